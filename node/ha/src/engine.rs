@@ -432,10 +432,7 @@ impl Engine {
 
     fn obey(&mut self, command: Command) {
         match command {
-            Command::Apply(snapshot) => {
-                self.snapshot = Some(snapshot);
-                self.upkeep.list_soon();
-            }
+            Command::Apply(snapshot) => self.take_up(snapshot),
             Command::Standing { group, standing } => {
                 self.standings.insert(group.clone(), standing);
                 if let Some(running) = self.groups.get_mut(&group) {

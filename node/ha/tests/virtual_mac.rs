@@ -6,6 +6,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ballast_ha::Ha;
 use ballast_ha::kernel::{Device, Netlink};
 use ballast_model::ha::GroupState;
 use ballast_model::{Snapshot, VirtualAddress};
@@ -304,23 +305,40 @@ fn what_led_to_a_transition_can_be_played_again() {
     assert_eq!(states, [Part::Backup, Part::Active, Part::Initialize]);
 }
 
+/// How often the node has listed its devices.
+fn lookups(ha: &Ha) -> u64 {
+    let mut metrics = Metrics::default();
+    ha.write_metrics(&mut metrics);
+    let text = metrics.finish();
+    let line = text.lines().find(|line| line.starts_with("ballast_ha_device_lookups_total"));
+    line.and_then(|line| line.split(' ').nth(1)).expect("a number").parse().expect("a number")
+}
+
+#[test]
+fn changes_that_concern_neither_groups_nor_nodes_are_carried_out_without_a_list_of_devices() {
+    const CHANGE_COUNT: u64 = 50;
+    let (world, first) = (World::new(), snapshot(1, false));
+    let ha = world.start(0, Arc::clone(&first));
+    world.until_active(&ha);
+    let before = lookups(&ha);
+    for index in 2..2 + CHANGE_COUNT {
+        ha.apply(Arc::new(Snapshot { index, state: first.state.clone() }));
+        world.until("it is carried out", || *ha.applied().borrow() == index);
+    }
+    assert!(lookups(&ha) - before < CHANGE_COUNT / 2, "{before} to {}", lookups(&ha));
+    world.stop(&ha);
+}
+
 #[test]
 fn an_idle_active_lists_devices_every_five_seconds_and_no_more() {
     let world = World::new();
     let ha = world.start(0, snapshot(1, false));
     world.until_active(&ha);
-    let lookups = || -> u64 {
-        let mut metrics = Metrics::default();
-        ha.write_metrics(&mut metrics);
-        let text = metrics.finish();
-        let line = text.lines().find(|line| line.starts_with("ballast_ha_device_lookups_total"));
-        line.and_then(|line| line.split(' ').nth(1)).expect("a number").parse().expect("a number")
-    };
     let started = Instant::now();
     // What came with the takeover is looked at first.
     world.until("a second has passed", || started.elapsed() > Duration::from_secs(1));
-    let (before, began) = (lookups(), Instant::now());
-    world.until("two lists later", || lookups() >= before + 2);
+    let (before, began) = (lookups(&ha), Instant::now());
+    world.until("two lists later", || lookups(&ha) >= before + 2);
     assert!(began.elapsed() > Duration::from_secs(5), "{:?}", began.elapsed());
     world.stop(&ha);
 }

@@ -5,7 +5,9 @@
 
 use std::collections::btree_map::Entry;
 use std::io;
+use std::sync::Arc;
 
+use ballast_model::Snapshot;
 use ballast_vrrp::{Family, Input};
 
 use super::group::Running;
@@ -14,6 +16,25 @@ use crate::kernel::{Device, FrameSocket, VrrpSocket};
 use crate::wanted::{GroupPlan, WantedGroup, wanted};
 
 impl Engine {
+    /// Has a configuration carried out. Most changes concern neither groups nor nodes: devices are not listed for those.
+    pub(super) fn take_up(&mut self, snapshot: Arc<Snapshot>) {
+        let (index, config) = (snapshot.index, &snapshot.state.config);
+        let is_as_carried_out = self.snapshot.as_ref().is_some_and(|before| {
+            self.applied == Some(before.index)
+                && before.index < index
+                && before.state.config.traffic_groups.is_same(&config.traffic_groups)
+                && before.state.config.nodes.is_same(&config.nodes)
+        });
+        self.snapshot = Some(snapshot);
+        // A list that is under way would report its older index afterwards.
+        if is_as_carried_out && self.problems.is_empty() && !self.upkeep.is_listing() {
+            self.report_applied(Some(index));
+        }
+        if self.applied != Some(index) || !is_as_carried_out {
+            self.upkeep.list_soon();
+        }
+    }
+
     /// Compares what there is with what should be, and sees to the difference. Nothing is asked of the kernel where
     /// there is none.
     pub(super) fn compare(&mut self, listed: io::Result<Vec<Device>>) {

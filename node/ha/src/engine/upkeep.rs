@@ -109,6 +109,11 @@ impl Upkeep {
         self.list.due_at = kernel::monotonic();
     }
 
+    /// Whether a list of devices is under way.
+    pub(super) fn is_listing(&self) -> bool {
+        self.list.asked_at.is_some()
+    }
+
     /// Has devices listed where the kernel tells of changes, or can't.
     pub(super) fn hear_changes(&mut self) {
         if self.monitor.drain().unwrap_or(true) {

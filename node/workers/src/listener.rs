@@ -103,16 +103,13 @@ pub fn listen(
     let open = || -> io::Result<Vec<_>> {
         let sockets: Vec<_> = (0..worker_count).map(bind).collect::<io::Result<_>>()?;
         // Listen only when all are bound: the kernel spreads connections over listening sockets.
-        let sockets = sockets.into_iter().map(|socket| {
-            socket.set_nonblocking(true)?;
-            match transport {
-                Transport::Tcp => {
-                    set_for_clients(&SockRef::from(&socket))?;
-                    socket.listen(BACKLOG_COUNT)?;
-                    Ok(ListenSocket::Stream(socket.into()))
-                }
-                Transport::Udp => Ok(ListenSocket::Datagram(socket.into())),
+        let sockets = sockets.into_iter().map(|socket| match transport {
+            Transport::Tcp => {
+                set_for_clients(&SockRef::from(&socket))?;
+                socket.listen(BACKLOG_COUNT)?;
+                Ok(ListenSocket::Stream(socket.into()))
             }
+            Transport::Udp => Ok(ListenSocket::Datagram(socket.into())),
         });
         sockets.collect()
     };
@@ -148,9 +145,11 @@ fn bound((transport, address): Listener, share_port: bool) -> io::Result<Socket>
         Transport::Tcp => (Type::STREAM, Protocol::TCP),
         Transport::Udp => (Type::DGRAM, Protocol::UDP),
     };
-    let socket = Socket::new(Domain::for_address(address), kind, Some(protocol))?;
+    let socket = Socket::new(Domain::for_address(address), kind.nonblocking(), Some(protocol))?;
     let socket = descriptors::within_limit(socket)?;
-    socket.set_reuse_port(share_port)?;
+    if share_port {
+        socket.set_reuse_port(true)?;
+    }
     match address.ip() {
         IpAddr::V4(_) => socket.set_freebind_v4(true)?,
         IpAddr::V6(_) => {

@@ -45,14 +45,13 @@ const APPLY_ATTEMPT_COUNT: usize = 10;
 
 pub(crate) async fn plan(call: &Call) -> Answer {
     let pruning = Pruning::of(call, options(call)?)?;
-    let declared = call.large_text(Declared::read_quickly, Declared::read).await?;
-    pruning.check_declared(declared.pointers.len())?;
+    let mut declared = Declared::of(call, &pruning).await?;
     let snapshot = match call.app.fresh_snapshot().await {
         Ok(snapshot) => snapshot,
         // A plan against what this node knows is better than none; its index says how old it is.
         Err(_) => call.app.snapshot(),
     };
-    let (drafts, found) = declared.prepared(call, &snapshot.state).await?;
+    let (drafts, found) = declared.take_prepared(call, &snapshot.state).await?;
     check_unchanged(call, &snapshot, &declared)?;
     let (node, kinds) = (Arc::clone(&call.app.node), declared.kinds.clone());
     let reports = outlook::observed(call, &snapshot.state.config, true).await;
@@ -93,11 +92,11 @@ pub(crate) async fn plan(call: &Call) -> Answer {
 
 pub(crate) async fn apply(call: &Call) -> Answer {
     let pruning = Pruning::of(call, options(call)?)?;
-    let declared = call.large_text(Declared::read_quickly, Declared::read).await?;
-    pruning.check_declared(declared.pointers.len())?;
     let mut attempt = 1;
     loop {
-        match apply_once(call, &declared, &pruning).await {
+        // Read anew for each attempt, which is rare: to keep a copy would cost every one.
+        let mut declared = Declared::of(call, &pruning).await?;
+        match apply_once(call, &mut declared, &pruning).await {
             Err(failure) if is_conflict(&failure) && attempt < APPLY_ATTEMPT_COUNT => {
                 attempt += 1;
             }
@@ -106,10 +105,10 @@ pub(crate) async fn apply(call: &Call) -> Answer {
     }
 }
 
-async fn apply_once(call: &Call, declared: &Declared, pruning: &Pruning) -> Answer {
+async fn apply_once(call: &Call, declared: &mut Declared, pruning: &Pruning) -> Answer {
     let snapshot = call.app.fresh_snapshot().await?;
     check_unchanged(call, &snapshot, declared)?;
-    let (drafts, faults) = declared.prepared(call, &snapshot.state).await?;
+    let (drafts, faults) = declared.take_prepared(call, &snapshot.state).await?;
     let (pruning, kinds) = (pruning.clone(), declared.kinds.clone());
     let is_dry_run = call.flag("dry_run")?;
     let State { config: before, cluster, .. } = snapshot.state.clone();
@@ -184,7 +183,7 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot, declared: &Declared) -> Ans
         return Ok(());
     }
     let index = call.number("if_index", 0, 0, u64::MAX)?;
-    let mut since = call.app.recent.since(index, snapshot, declared.gives_states());
+    let mut since = call.app.recent.since(index, snapshot, declared.gives_states);
     let scope = call.scope();
     // Of what is gone nobody knows whose it was: it counts where the caller names it.
     since.changed.retain(|it, _| {
@@ -235,14 +234,26 @@ struct Declared {
     kinds: BTreeSet<Kind>,
     /// Where each resource stands in the declaration.
     pointers: BTreeMap<ResourceRef, String>,
+    /// Whether it sets what operators want of members.
+    gives_states: bool,
 }
 
 impl Declared {
+    /// What the caller has sent.
+    async fn of(call: &Call, pruning: &Pruning) -> Answer<Self> {
+        let declared = call.large_text(Self::read_quickly, Self::read).await?;
+        pruning.check_declared(declared.pointers.len())?;
+        let gives =
+            |draft: &AnyDraft| matches!(draft, AnyDraft::Pool(it) if it.spec.gives_states());
+        Ok(Self { gives_states: declared.drafts.iter().any(gives), ..declared })
+    }
+
     /// The same as [`Declared::read`]; none where that is to say what is wrong.
     fn read_quickly(text: &str) -> Option<Self> {
         let mut declared = Self::default();
         for (kind, drafts) in quick::read(text)? {
             declared.kinds.insert(kind);
+            declared.drafts.reserve(drafts.len());
             for (i, draft) in drafts.into_iter().enumerate() {
                 let resource = ResourceRef { kind, name: draft.name().to_owned() };
                 let pointer = format!("/{}/{i}", kind.field());
@@ -324,21 +335,14 @@ impl Declared {
         }
     }
 
-    /// Whether it sets what operators want of members.
-    fn gives_states(&self) -> bool {
-        let gives =
-            |draft: &AnyDraft| matches!(draft, AnyDraft::Pool(it) if it.spec.gives_states());
-        self.drafts.iter().any(gives)
-    }
-
-    /// The drafts as they may be stored, and what is wrong with them besides.
-    async fn prepared(
-        &self,
+    /// Takes the drafts out as they may be stored, and says what is wrong with them besides.
+    async fn take_prepared(
+        &mut self,
         call: &Call,
         state: &State,
     ) -> Answer<(Vec<AnyDraft>, Vec<FieldError>)> {
         let mut errors = FieldErrors::default();
-        let mut drafts = self.drafts.clone();
+        let mut drafts = std::mem::take(&mut self.drafts);
         for draft in &mut drafts {
             state.complete_for_older_nodes(draft);
             prepare(&call.app, &state.config, draft, &mut errors).await?;

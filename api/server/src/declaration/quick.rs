@@ -65,8 +65,12 @@ pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
     let named = named.into_iter().filter_map(|(kind, list)| Some((kind, list?)));
     named
         .map(|(kind, list)| {
-            let drafts = list.into_iter().map(|document| read_one(kind, document.get()));
-            Some((kind, drafts.collect::<Option<Vec<_>>>()?))
+            // Drafts are large: a list that grows would copy them again and again.
+            let mut drafts = Vec::with_capacity(list.len());
+            for document in list {
+                drafts.push(read_one(kind, document.get())?);
+            }
+            Some((kind, drafts))
         })
         .collect()
 }

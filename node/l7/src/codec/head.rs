@@ -93,24 +93,27 @@ impl HeadScanner {
     /// # Errors
     /// A line ends in a bare LF.
     pub fn advance(&mut self, input: &[u8]) -> Result<Scan, HeadError> {
-        while let Some(found) = syntax::line_feed(&input[self.scanned_bytes..]) {
-            let lf = self.scanned_bytes + found;
-            if lf == self.line_start || input[lf - 1] != b'\r' {
+        let Self { mut scanned_bytes, mut line_start, mut line_count } = *self;
+        let scan = loop {
+            let Some(lf) = syntax::line_feed(input, scanned_bytes) else {
+                scanned_bytes = input.len();
+                break Scan::Partial;
+            };
+            if lf == line_start || input[lf - 1] != b'\r' {
                 return Err(HeadError::BareLf);
             }
-            let is_empty = lf - self.line_start == 1;
-            self.scanned_bytes = lf + 1;
-            self.line_start = lf + 1;
-            if is_empty && self.line_count == 0 {
-                return Ok(Scan::EmptyLine);
-            }
+            let is_empty = lf - line_start == 1;
+            (scanned_bytes, line_start) = (lf + 1, lf + 1);
             if is_empty {
-                return Ok(Scan::Complete { length: lf + 1, field_count: self.line_count - 1 });
+                break match line_count.checked_sub(1) {
+                    Some(field_count) => Scan::Complete { length: lf + 1, field_count },
+                    None => Scan::EmptyLine,
+                };
             }
-            self.line_count += 1;
-        }
-        self.scanned_bytes = input.len();
-        Ok(Scan::Partial)
+            line_count += 1;
+        };
+        *self = Self { scanned_bytes, line_start, line_count };
+        Ok(scan)
     }
 }
 

@@ -14,9 +14,9 @@ use super::head::{Field, FieldName, HeadError, Span};
 const ONES: u64 = 0x0101_0101_0101_0101;
 const HIGHS: u64 = 0x80 * ONES;
 
-/// Words looked at one by one for the end of a line; longer lines are left to `memchr`, which is
+/// Bytes looked at word by word for the end of a line; longer lines are left to `memchr`, which is
 /// faster once it runs.
-const SHORT_LINE_WORDS: usize = 6;
+const SHORT_LINE_BYTES: usize = 48;
 
 /// Whether a byte may stand in a token (RFC 9110 §5.6.2).
 static TOKEN: [bool; 256] = {
@@ -155,6 +155,7 @@ fn token_end(head: &[u8], at: usize) -> usize {
 
 /// Where the CRLF is that ends the line; none where something stands before it that neither a field's
 /// value nor a reason phrase may hold.
+#[inline(always)]
 fn line_end(head: &[u8], at: usize) -> Option<usize> {
     let mut end = control(head, at);
     while head.get(end) == Some(&b'\t') {
@@ -199,18 +200,29 @@ fn zeros(word: u64) -> u64 {
     word.wrapping_sub(ONES) & !word & HIGHS
 }
 
-/// Where the first LF is.
-pub(super) fn line_feed(bytes: &[u8]) -> Option<usize> {
-    let mut at = 0;
-    for _ in 0..SHORT_LINE_WORDS {
-        let Some(chunk) = bytes[at..].first_chunk() else { break };
-        let found = zeros(u64::from_le_bytes(*chunk) ^ (u64::from(b'\n') * ONES));
+/// Where the first LF at or behind `at` is.
+#[inline]
+pub(super) fn line_feed(bytes: &[u8], mut at: usize) -> Option<usize> {
+    let line_feeds = |word: u64| zeros(word ^ (u64::from(b'\n') * ONES));
+    if let Some(line) = bytes.get(at..).and_then(<[u8]>::first_chunk::<SHORT_LINE_BYTES>) {
+        for (number, word) in line.as_chunks().0.iter().enumerate() {
+            let found = line_feeds(u64::from_le_bytes(*word));
+            if found != 0 {
+                return Some(at + 8 * number + found.trailing_zeros() as usize / 8);
+            }
+        }
+        at += SHORT_LINE_BYTES;
+        return memchr(b'\n', &bytes[at..]).map(|found| at + found);
+    }
+    let (words, rest) = bytes.get(at..)?.as_chunks();
+    for word in words {
+        let found = line_feeds(u64::from_le_bytes(*word));
         if found != 0 {
             return Some(at + found.trailing_zeros() as usize / 8);
         }
         at += 8;
     }
-    memchr(b'\n', &bytes[at..]).map(|found| at + found)
+    rest.iter().position(|byte| *byte == b'\n').map(|found| at + found)
 }
 
 #[cfg(test)]

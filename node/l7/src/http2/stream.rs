@@ -13,9 +13,10 @@
 
 mod download;
 mod piece;
+mod response_head;
 mod upload;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::future::{pending, poll_fn};
 use std::io;
 use std::pin::Pin;
@@ -29,6 +30,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use self::download::Download;
 pub(super) use self::piece::Piece;
+use self::response_head::HeadReader;
 use self::upload::Upload;
 use super::inflow::Inflow;
 use super::request::Written;
@@ -39,13 +41,14 @@ use crate::worker::HttpWorker;
 /// sending more, in ms.
 const REST_MS: u64 = 2_000;
 
-/// Frames that streams have sent and that the protocol also sends by itself.
+/// What the streams of a connection have sent. Frames are counted that the protocol also sends by itself.
 #[derive(Default)]
 pub(super) struct SentByStreams {
     /// HEADERS that ended a stream.
     pub(super) last_headers: Cell<u64>,
     /// RST_STREAM by which a stream was refused.
     pub(super) refusals: Cell<u64>,
+    heads: RefCell<HeadReader>,
 }
 
 /// A stream of HTTP/2 that looks like a connection with one request.

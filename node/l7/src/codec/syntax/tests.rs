@@ -119,7 +119,10 @@ proptest! {
     #[test]
     fn the_first_lf_is_found_wherever_it_is(mut bytes in proptest::collection::vec(any::<u8>(), 0..200), at in 0usize..200) {
         bytes.iter_mut().take(at).filter(|byte| **byte == b'\n').for_each(|byte| *byte = 0x0b);
-        prop_assert_eq!(line_feed(&bytes), bytes.iter().position(|byte| *byte == b'\n'));
+        for from in 0..=bytes.len() {
+            let first = (from..bytes.len()).find(|at| bytes[*at] == b'\n');
+            prop_assert_eq!(line_feed(&bytes, from), first);
+        }
     }
 }
 

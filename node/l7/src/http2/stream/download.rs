@@ -9,14 +9,13 @@ use std::task::{Context, Poll};
 
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
-use http::header::{self, HeaderName};
-use http::{HeaderMap, HeaderValue, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 
 use super::super::request::{Accept, Written};
 use super::piece::{Piece, Pieces};
+use super::response_head::read_trailer;
 use super::{SentByStreams, failed, malformed};
-use crate::codec::framing::{BodyDecoder, BodyLength, FramingFields};
-use crate::codec::head::{HeadScanner, Scan};
+use crate::codec::framing::{BodyDecoder, BodyLength};
 use crate::worker::HttpWorker;
 
 /// A response on its way.
@@ -38,14 +37,6 @@ enum State {
     Raw(SendStream<Piece>),
     /// The response is whole.
     Done,
-}
-
-/// What a head says.
-struct Head {
-    status: StatusCode,
-    fields: HeaderMap,
-    framing: FramingFields,
-    accept: Option<HeaderValue>,
 }
 
 impl Download {
@@ -183,11 +174,8 @@ impl Download {
     /// Sends the head at the front of `bytes`; its length.
     fn write_head(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let State::Head(respond) = &mut self.state else { return Ok(0) };
-        let scan = HeadScanner::default().advance(bytes);
-        let Ok(Scan::Complete { length, field_count }) = scan else {
-            return Err(malformed("a head in pieces"));
-        };
-        let mut head = read_head(&bytes[..length], field_count)?;
+        let mut head = self.sent.heads.borrow_mut().read(bytes)?;
+        let length = head.length;
         if head.status.is_informational() && head.status != StatusCode::SWITCHING_PROTOCOLS {
             respond.send_informational(respond_with(head.status, head.fields)).map_err(failed)?;
             return Ok(length);
@@ -240,78 +228,4 @@ fn respond_with(status: StatusCode, fields: HeaderMap) -> Response<()> {
     *response.status_mut() = status;
     *response.headers_mut() = fields;
     response
-}
-
-/// Understands a head that an exchange has written, without what concerns HTTP/1.1 alone.
-fn read_head(bytes: &[u8], field_count: usize) -> io::Result<Head> {
-    let mut lines = Lines(bytes);
-    let status = lines.next().and_then(|line| line.get(9..12));
-    let status = status.and_then(|code| StatusCode::from_bytes(code).ok());
-    let mut head = Head {
-        status: status.ok_or_else(|| malformed("no status"))?,
-        fields: HeaderMap::with_capacity(field_count),
-        framing: FramingFields::default(),
-        accept: None,
-    };
-    for line in lines {
-        if line.is_empty() {
-            break;
-        }
-        let (name, value) = read_field(line)?;
-        let framing = match name {
-            header::CONTENT_LENGTH => head.framing.content_length(value.as_bytes()),
-            header::TRANSFER_ENCODING => head.framing.transfer_encoding(value.as_bytes()),
-            _ => Ok(()),
-        };
-        framing.map_err(|_| malformed("no length"))?;
-        match name {
-            // RFC 9113 §8.2.2.
-            header::CONNECTION | header::TRANSFER_ENCODING | header::UPGRADE => {}
-            header::SEC_WEBSOCKET_ACCEPT => head.accept = Some(value),
-            _ if is_connection_specific(&name) => {}
-            _ => {
-                head.fields.append(name, value);
-            }
-        }
-    }
-    Ok(head)
-}
-
-/// The lines of a trailer section, if there are any.
-fn read_trailer(section: &[u8]) -> io::Result<Option<HeaderMap>> {
-    if section.is_empty() {
-        return Ok(None);
-    }
-    let mut fields = HeaderMap::new();
-    for line in Lines(section) {
-        let (name, value) = read_field(line)?;
-        fields.append(name, value);
-    }
-    Ok(Some(fields))
-}
-
-fn is_connection_specific(name: &HeaderName) -> bool {
-    matches!(name.as_str(), "keep-alive" | "proxy-connection")
-}
-
-fn read_field(line: &[u8]) -> io::Result<(HeaderName, HeaderValue)> {
-    let colon = memchr::memchr(b':', line).ok_or_else(|| malformed("a line without a colon"))?;
-    let name = HeaderName::from_bytes(&line[..colon]).map_err(|_| malformed("no name"))?;
-    // Copied one by one: the protocol remembers some, each with all that it shares its bytes with.
-    let value = HeaderValue::from_bytes(line[colon + 1..].trim_ascii());
-    Ok((name, value.map_err(|_| malformed("no value"))?))
-}
-
-/// The lines of a head, without their CRLF.
-struct Lines<'a>(&'a [u8]);
-
-impl<'a> Iterator for Lines<'a> {
-    type Item = &'a [u8];
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let end = memchr::memchr(b'\n', self.0)?;
-        let line = &self.0[..end.saturating_sub(1)];
-        self.0 = &self.0[end + 1..];
-        Some(line)
-    }
 }

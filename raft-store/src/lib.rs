@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+mod compressed;
 mod connect;
 mod envelope;
 pub mod history;

@@ -5,7 +5,7 @@ use std::io::Cursor;
 use std::sync::{Arc, Weak};
 
 use ballast_model::{Command, Outcome};
-use openraft::BasicNode;
+use openraft::{BasicNode, EntryPayload};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -37,7 +37,8 @@ pub(crate) type RaftMetrics = openraft::RaftMetrics<u64, BasicNode>;
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct EncodedCommand {
-    text: Arc<RawValue>,
+    /// In the box that it was made in: a large one is not copied.
+    text: Arc<Box<RawValue>>,
     /// What was read of it, while somebody waits for its outcome.
     #[serde(skip)]
     read: Weak<Command>,
@@ -45,7 +46,7 @@ pub(crate) struct EncodedCommand {
 
 impl EncodedCommand {
     pub(crate) fn encode(command: &Command) -> Result<Self, serde_json::Error> {
-        let text = serde_json::value::to_raw_value(command)?.into();
+        let text = Arc::new(serde_json::value::to_raw_value(command)?);
         Ok(Self { text, read: Weak::new() })
     }
 
@@ -65,6 +66,14 @@ impl EncodedCommand {
 
     pub(crate) fn as_str(&self) -> &str {
         self.text.get()
+    }
+}
+
+/// Bytes of an entry's command, which are nearly all that it takes.
+pub(crate) fn command_bytes(entry: &Entry) -> usize {
+    match &entry.payload {
+        EntryPayload::Normal(command) => command.len_bytes(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     }
 }
 

@@ -112,7 +112,8 @@ pub(crate) fn open_with(
     let machine = StateMachine::open(SnapshotFiles::open(snapshots)?)?;
     machine.check_against(&found)?;
     let (writer, writer_thread) = Writer::start(Arc::clone(&backend), sequence)?;
-    let log = LogStore::new(backend, writer, found.sizes);
+    let snapshots = machine.published().snapshot.subscribe();
+    let log = LogStore::new(backend, writer, found.sizes).compressing(snapshots);
     let machine = machine.behind(log.flushes());
     Ok(Opened { log, machine, writer_thread })
 }

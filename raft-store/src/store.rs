@@ -20,9 +20,9 @@ use ballast_model::status::RaftStatus;
 use ballast_model::{
     Command, CommandBody, NodeRole, Origin, Outcome, Rejection, ResourceRef, Snapshot,
 };
-use tokio::sync::{Semaphore, broadcast, watch};
+use tokio::sync::{Semaphore, broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 pub use self::auditing::AuditFinding;
 use self::contact::Contact;
@@ -46,6 +46,7 @@ mod auditing;
 mod clearing;
 mod clocks;
 pub(crate) mod contact;
+mod forwarding;
 mod lag;
 mod moving;
 mod opening;
@@ -68,6 +69,8 @@ pub(crate) const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 pub(crate) const ELECTION_TIMEOUT_MAX: Duration = Duration::from_millis(700);
 /// A leader that was not answered by a quorum for this long has none.
 pub(crate) const QUORUM_SILENT_AFTER: Duration = Duration::from_secs(2);
+/// The least time between two looks of tasks that follow Raft's metrics. Those change several times with each write.
+const METRICS_PAUSE: Duration = Duration::from_millis(20);
 /// How long a join token is good for.
 const JOIN_TOKEN_LIFETIME_MS: u64 = 15 * 60 * 1_000;
 /// How long to wait for the thread that writes to end.
@@ -248,6 +251,8 @@ struct Inner {
     deadlines: Deadlines,
     /// Bytes of the commands that wait for their outcome on this node as the leader.
     writing_bytes: AtomicUsize,
+    /// Edits on their way to the leader.
+    forwarding: mpsc::Sender<forwarding::Queued>,
     stop: CancellationToken,
     tasks: TaskTracker,
     writer_thread: Mutex<Option<std::thread::JoinHandle<()>>>,
@@ -400,7 +405,11 @@ impl Store {
     /// Resolves when the store can't go on by itself (its disk failed, this node was removed from the
     /// cluster, or has another role now). Never after [`Store::shutdown`].
     pub async fn failed(&self) -> StoreFailure {
-        self.wait_for_failure().await
+        // In a task of the runtime: it wakes with every entry, and the caller's thread may be another one.
+        let store = self.clone();
+        let waiting = tokio::spawn(async move { store.wait_for_failure().await });
+        let failure = AbortOnDropHandle::new(waiting).await;
+        failure.unwrap_or_else(|error| StoreFailure::Broken(error.to_string()))
     }
 
     /// Stops replicating and listening, and closes the database.

@@ -1,19 +1,21 @@
 //! How nodes talk: HTTP/1.1 over TLS 1.3, both sides certified by the cluster's own authority.
 //!
 //! ```text
-//! POST /join                no certificate needed: a token admits
-//! POST /raft/v1/append      ┐
-//! POST /raft/v1/vote        │ certificate of a node of this cluster
-//! POST /raft/v1/snapshot    │ that was not removed
-//! POST /raft/v1/propose     │
-//! POST /raft/v1/read-index  │
-//! POST /raft/v1/moved       │
-//! POST /raft/v1/start       │
-//! POST /raft/v1/clock       │
-//! POST /raft/v1/reaches     │
-//! POST /raft/v1/rejoin      │
-//! POST /raft/v1/audit       │
-//! POST /peer/v1/…           ┘
+//! POST /join                  no certificate needed: a token admits
+//! POST /raft/v1/append        ┐
+//! POST /raft/v1/append-lz4    │
+//! POST /raft/v1/vote          │ certificate of a node of this cluster
+//! POST /raft/v1/snapshot      │ that was not removed
+//! POST /raft/v1/propose       │
+//! POST /raft/v1/propose-many  │
+//! POST /raft/v1/read-index    │
+//! POST /raft/v1/moved         │
+//! POST /raft/v1/start         │
+//! POST /raft/v1/clock         │
+//! POST /raft/v1/reaches       │
+//! POST /raft/v1/rejoin        │
+//! POST /raft/v1/audit         │
+//! POST /peer/v1/…             ┘
 //! ```
 //!
 //! Invariant: a node talks to the node whose number it means (the certificate names it), and
@@ -33,9 +35,11 @@ pub(crate) const MESSAGE_MAX_BYTES: usize = PROPOSAL_MAX_BYTES + 4 * 1024 * 1024
 pub(crate) const SNAPSHOT_CHUNK_BYTES: u64 = 1024 * 1024;
 
 pub(crate) const APPEND: &str = "/raft/v1/append";
+pub(crate) const APPEND_COMPRESSED: &str = "/raft/v1/append-lz4";
 pub(crate) const VOTE: &str = "/raft/v1/vote";
 pub(crate) const SNAPSHOT: &str = "/raft/v1/snapshot";
 pub(crate) const PROPOSE: &str = "/raft/v1/propose";
+pub(crate) const PROPOSE_MANY: &str = "/raft/v1/propose-many";
 pub(crate) const READ_INDEX: &str = "/raft/v1/read-index";
 pub(crate) const MOVED: &str = "/raft/v1/moved";
 pub(crate) const START: &str = "/raft/v1/start";
@@ -50,6 +54,9 @@ pub(crate) const JOIN: &str = "/join";
 pub(crate) const QUORUM_HEADER: &str = "x-ballast-quorum";
 /// On every request: which start of its node sends it. Versions without it are older.
 pub(crate) const START_HEADER: &str = "x-ballast-start";
+/// On every answer: that its node has [`APPEND_COMPRESSED`] and [`PROPOSE_MANY`]. To try them would not tell: an older node
+/// may close the connection before its refusal is read.
+pub(crate) const BULK_HEADER: &str = "x-ballast-bulk";
 /// On a refusal: why, for programs.
 pub(crate) const REFUSAL_HEADER: &str = "x-ballast-refusal";
 /// [`REFUSAL_HEADER`] where the caller was removed from the cluster.

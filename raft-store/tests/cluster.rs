@@ -16,6 +16,7 @@ use ballast_raft_store::identity::{self, InitOptions, JoinOptions};
 use ballast_raft_store::{
     Listen, OpenError, PeerError, ProposeError, SnapshotPolicy, Store, StoreConfig,
 };
+use futures_util::future::join_all;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::time::{Instant, interval, timeout};
@@ -234,6 +235,28 @@ async fn any_node_takes_any_write_and_all_have_it() {
         nodes.iter().all(|node| node.store().status().has_quorum)
     })
     .await;
+    stop_all(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn edits_that_are_forwarded_together_have_each_their_own_outcome() {
+    let nodes = cluster().await;
+    let follower = nodes[(wait_for_leader(&nodes).await + 1) % nodes.len()].store();
+    applied(follower, "there").await;
+    let outcomes = (0..200).map(|number| {
+        let name = if number % 7 == 0 { "there".to_owned() } else { format!("m{number}") };
+        let edits = vec![edit(&name).only_if(Precondition::Absent)];
+        follower.propose(command(CommandBody::Edit { edits }))
+    });
+    for (number, outcome) in join_all(outcomes).await.into_iter().enumerate() {
+        match outcome.unwrap() {
+            Outcome::Rejected { rejection: Rejection::AlreadyExists { .. } } => {
+                assert_eq!(number % 7, 0);
+            }
+            Outcome::Applied { changed, .. } => assert_eq!(changed[0].name, format!("m{number}")),
+            other => panic!("{number}: {other:?}"),
+        }
+    }
     stop_all(nodes).await;
 }
 

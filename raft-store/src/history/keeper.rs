@@ -11,6 +11,8 @@ use super::{Event, History};
 /// What the entries that wait to enter the history may hold together, see [`Event::weight`]. Whoever applies more makes it
 /// first.
 const WAITING_MAX: usize = 200_000;
+/// Resources of a change that is called large.
+const LARGE_MIN_COUNT: usize = 1_000;
 
 /// See the module. Clones share it.
 #[derive(Clone, Default)]
@@ -19,9 +21,16 @@ pub(crate) struct HistoryKeeper(Arc<Inner>);
 #[derive(Default)]
 struct Inner {
     /// Held for a moment only.
-    waiting: Mutex<Vec<Event>>,
+    waiting: Mutex<Waiting>,
     /// Held while it is made.
     made: Mutex<Made>,
+}
+
+#[derive(Default)]
+struct Waiting {
+    events: Vec<Event>,
+    /// Of all of them.
+    weight: usize,
 }
 
 #[derive(Default)]
@@ -34,20 +43,26 @@ impl HistoryKeeper {
     /// Goes on with that history; what waits to enter the one before is forgotten.
     pub(crate) fn replace(&self, history: History) {
         let mut made = self.made();
-        self.waiting().clear();
+        *self.waiting() = Waiting::default();
         made.history = Arc::new(history);
     }
 
     /// Takes in entries that were applied, in their order.
     pub(crate) fn follow(&self, events: Vec<Event>) {
-        let weight: usize = {
+        let weight = {
             let mut waiting = self.waiting();
-            waiting.extend(events);
-            waiting.iter().map(Event::weight).sum()
+            waiting.weight += events.iter().map(Event::weight).sum::<usize>();
+            waiting.events.extend(events);
+            waiting.weight
         };
         if weight > WAITING_MAX {
             self.read();
         }
+    }
+
+    /// Whether a change waits that takes long to write down.
+    pub(crate) fn awaits_large_change(&self) -> bool {
+        self.waiting().events.iter().any(|event| event.change.changed.len() >= LARGE_MIN_COUNT)
     }
 
     /// The history of all that was applied until now. Blocks for a while after a large change.
@@ -55,7 +70,7 @@ impl HistoryKeeper {
         let mut made = self.made();
         let waiting = std::mem::take(&mut *self.waiting());
         let Made { history, scribe } = &mut *made;
-        for event in &waiting {
+        for event in &waiting.events {
             History::follow(history, event, scribe);
         }
         Arc::clone(history)
@@ -69,7 +84,7 @@ impl HistoryKeeper {
         reading.await.unwrap_or_default()
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Vec<Event>> {
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
         self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! tree   key                          value (in the envelope of `codec`)
-//! log    index, u64 BE │ part, u16 BE  1 byte "last part" │ a part of the entry's JSON
+//! log    index, u64 BE │ part, u16 BE  1 byte of flags │ a part of the entry's JSON, or of its compressed JSON
 //! meta   "purged", "committed"        JSON of a log id
 //! vote   "vote"                       JSON of the vote
 //! ```
@@ -16,19 +16,22 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ballast_model::Snapshot;
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{AnyError, OptionalSend, RaftLogReader};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::watch;
 
 use self::sizes::Sizes;
-use self::tail::{Tail, size_of_entry};
+use self::tail::Tail;
 use super::backend::{Backend, Batch, Change, Tree};
 use super::flushes::Flushes;
 use super::sled_backend::VALUE_MAX_BYTES;
 use super::writer::Writer;
 use super::{StorageError, codec};
-use crate::raft::{self, Entry, LogId, StorageIOError, TypeConfig, Vote};
+use crate::compressed;
+use crate::raft::{self, Entry, LogId, StorageIOError, TypeConfig, Vote, command_bytes};
 
 mod sizes;
 mod tail;
@@ -41,6 +44,10 @@ const READ_MAX_BYTES: usize = 1024 * 1024;
 const UNFLUSHED_MAX_BYTES: usize = 64 * 1024 * 1024;
 /// Keys removed in one batch.
 const REMOVE_MAX_COUNT: usize = 1_024;
+
+/// Flags of a part: it is the last one, and all of them together are [`compressed`].
+const IS_LAST: u8 = 1;
+const IS_COMPRESSED: u8 = 2;
 
 const PURGED: &[u8] = b"purged";
 const COMMITTED: &[u8] = b"committed";
@@ -58,6 +65,8 @@ pub(crate) struct LogStore {
     node_id: Option<u64>,
     /// Whether it leads, by the vote that was stored last.
     leads: bool,
+    /// Tell whether large entries may be stored compressed.
+    snapshots: Option<watch::Receiver<Arc<Snapshot>>>,
 }
 
 /// The sizes of a log's entries. Clones share them.
@@ -111,7 +120,7 @@ pub(crate) fn verify(backend: &dyn Backend) -> Result<Found, StorageError> {
             )));
         }
         last = Some(entry.log_id);
-        sizes.append(entry.log_id.index, size_of_entry(&entry));
+        sizes.append(entry.log_id.index, command_bytes(&entry));
         Ok(true)
     })?;
     Ok(Found { purged, last, vote, sizes })
@@ -129,7 +138,14 @@ impl LogStore {
             flushes: Flushes::default(),
             node_id: None,
             leads: false,
+            snapshots: None,
         }
+    }
+
+    /// The same, which compresses large entries once all nodes are newer than the first release. Until then this node may
+    /// have to go back to that version, which can't read them.
+    pub(crate) fn compressing(self, snapshots: watch::Receiver<Arc<Snapshot>>) -> Self {
+        Self { snapshots: Some(snapshots), ..self }
     }
 
     /// Which entries are not on the disk yet.
@@ -297,10 +313,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         };
         let (first, last) = (first.log_id.index, last.log_id.index);
         for entry in &entries {
-            self.sizes.lock().append(entry.log_id.index, size_of_entry(entry));
+            self.sizes.lock().append(entry.log_id.index, command_bytes(entry));
         }
         self.tail().append(entries.clone());
-        self.flushes.begin(first, entries.iter().map(size_of_entry).sum());
+        self.flushes.begin(first, entries.iter().map(command_bytes).sum());
         // While a leader waits it takes no command, and sends no entry. What depends on the disk waits by itself.
         let is_ahead = self.leads && self.flushes.bytes() <= UNFLUSHED_MAX_BYTES;
         let (at_once, when_flushed) =
@@ -315,7 +331,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 callback.log_io_completed(done);
             }
         };
-        let appended = self.writer.write_then(move || encode_entries(&entries), flushed).await;
+        let may_compress =
+            self.snapshots.as_ref().is_some_and(|it| it.borrow().state.keeps_history());
+        let encode = move || encode_entries(&entries, may_compress);
+        let appended = self.writer.write_then(encode, flushed).await;
         appended.map_err(|e| StorageIOError::write_logs(AnyError::new(&e)))?;
         if let Some(callback) = at_once {
             callback.log_io_completed(Ok(()));
@@ -382,18 +401,23 @@ fn put_json(tree: Tree, key: &[u8], value: &impl Serialize) -> io::Result<Batch>
     Ok(Batch { tree, changes: vec![Change::Insert(key.to_vec(), codec::encode(key, &body))] })
 }
 
-fn encode_entries(entries: &[Entry]) -> Result<Vec<Batch>, StorageError> {
+fn encode_entries(entries: &[Entry], may_compress: bool) -> Result<Vec<Batch>, StorageError> {
     let failed = |why: io::Error| StorageError::io("write an entry as JSON", why);
     let mut changes = Vec::with_capacity(entries.len());
     for entry in entries {
-        let json = serde_json::to_vec(entry).map_err(|e| failed(e.into()))?;
-        let parts = json.len().div_ceil(PART_BYTES);
-        for (part, chunk) in json.chunks(PART_BYTES).enumerate() {
+        let (stored, last_flags) = if may_compress && command_bytes(entry) >= compressed::MIN_BYTES
+        {
+            (compressed::encode(entry).map_err(failed)?, IS_LAST | IS_COMPRESSED)
+        } else {
+            (serde_json::to_vec(entry).map_err(|e| failed(e.into()))?, IS_LAST)
+        };
+        let parts = stored.len().div_ceil(PART_BYTES);
+        for (part, chunk) in stored.chunks(PART_BYTES).enumerate() {
             let number = u16::try_from(part)
                 .map_err(|_| failed(io::Error::other("it is too large to be stored")))?;
             let key = part_key(entry.log_id.index, number);
             let mut body = Vec::with_capacity(1 + chunk.len());
-            body.push(u8::from(part + 1 == parts));
+            body.push(if part + 1 == parts { last_flags } else { 0 });
             body.extend_from_slice(chunk);
             changes.push(Change::Insert(key.to_vec(), codec::encode(&key, &body)));
         }
@@ -429,15 +453,20 @@ fn visit_entries(
             return Err(StorageError::corrupt(format!("entry {index} of the log is incomplete")));
         }
         let body = codec::decode(key, value)?;
-        let Some((&is_last, chunk)) = body.split_first() else {
+        let Some((&flags, chunk)) = body.split_first() else {
             return Err(StorageError::corrupt(format!("entry {index} of the log is empty")));
         };
         json.extend_from_slice(chunk);
-        if is_last == 0 {
+        if flags & IS_LAST == 0 {
             expected = Some((index, part.saturating_add(1)));
             return Ok(true);
         }
         expected = None;
+        if flags & IS_COMPRESSED != 0 {
+            json = compressed::decode(&json).map_err(|e| {
+                StorageError::corrupt(format!("entry {index} of the log can't be unpacked: {e}"))
+            })?;
+        }
         let entry: Entry = serde_json::from_slice(&json).map_err(|e| {
             StorageError::Newer(format!("entry {index} of the log can't be understood: {e}"))
         })?;

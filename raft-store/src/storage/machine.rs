@@ -24,7 +24,9 @@ use crate::history::keeper::HistoryKeeper;
 use crate::history::scribe::Scribe;
 use crate::history::{Event, History};
 use crate::keys::random_id;
-use crate::raft::{self, Entry, LogId, SnapshotMeta, StorageIOError, StoredMembership, TypeConfig};
+use crate::raft::{
+    self, Entry, LogId, SnapshotMeta, StorageIOError, StoredMembership, TypeConfig, command_bytes,
+};
 use crate::store::Change;
 
 /// Changes kept for readers that are behind; one that is further behind is told so.
@@ -334,13 +336,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         .await
         .map_err(|e| StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&e)))?;
         Ok(openraft::Snapshot { meta, snapshot: Box::new(Cursor::new(data)) })
-    }
-}
-
-fn command_bytes(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(command) => command.len_bytes(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     }
 }
 

@@ -97,6 +97,12 @@ impl Backend for SledBackend {
     }
 
     fn write(&self, batch: Batch) -> Result<(), StorageError> {
+        let tree = self.tree(batch.tree);
+        // One change is atomic by itself, and costs much less than a batch of sled.
+        if let [Change::Insert(key, value)] = batch.changes.as_slice() {
+            debug_assert!(value.len() <= VALUE_MAX_BYTES);
+            return guarded("write", || tree.insert(key, value.as_slice()).map(drop));
+        }
         let mut changes = sled::Batch::default();
         for change in batch.changes {
             match change {
@@ -107,7 +113,7 @@ impl Backend for SledBackend {
                 Change::Remove(key) => changes.remove(key),
             }
         }
-        guarded("write", || self.tree(batch.tree).apply_batch(changes))
+        guarded("write", || tree.apply_batch(changes))
     }
 
     fn flush(&self) -> Result<(), StorageError> {

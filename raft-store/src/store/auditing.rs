@@ -37,6 +37,10 @@ impl Store {
         let following = async {
             while snapshots.changed().await.is_ok() {
                 tokio::time::sleep(HISTORY_DELAY).await;
+                // It may have come a moment ago.
+                if self.0.published.history.awaits_large_change() {
+                    tokio::time::sleep(HISTORY_DELAY).await;
+                }
                 snapshots.mark_unchanged();
                 self.history().await;
             }

@@ -10,9 +10,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::Store;
+use super::{METRICS_PAUSE, Store};
 use crate::raft::LogId;
 use crate::storage::log::SharedSizes;
 
@@ -66,6 +66,7 @@ impl Store {
                     return;
                 }
             }
+            sleep(METRICS_PAUSE).await;
             let is_time = async {
                 match snapshot_at {
                     Some(at) => sleep_until(at).await,

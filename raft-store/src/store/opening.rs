@@ -20,7 +20,7 @@ use super::contact::Contact;
 use super::provisional::Deadlines;
 use super::{
     ELECTION_TIMEOUT_MAX, ELECTION_TIMEOUT_MIN, HEARTBEAT_INTERVAL, Inner, Listen, OpenError,
-    ProposeError, SnapshotPolicy, Store, StoreConfig,
+    ProposeError, SnapshotPolicy, Store, StoreConfig, forwarding,
 };
 use crate::identity::files::DIRECTORY as IDENTITY_DIR;
 use crate::identity::{Identity, IdentityError};
@@ -64,6 +64,7 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
     )
     .await
     .map_err(|e| OpenError::Raft(e.to_string()))?;
+    let (forwarding, queued) = forwarding::queue();
     let store = Store(Arc::new(Inner {
         identity,
         raft,
@@ -75,6 +76,7 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
         log_ends: Mutex::default(),
         deadlines: Deadlines::default(),
         writing_bytes: AtomicUsize::new(0),
+        forwarding,
         stop: CancellationToken::new(),
         tasks: TaskTracker::new(),
         writer_thread: Mutex::new(Some(opened.writer_thread)),
@@ -87,6 +89,7 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
         stop: store.0.stop.clone(),
     };
     store.0.tasks.spawn(server.run(listener));
+    store.0.tasks.spawn(store.clone().forward_queued(queued));
     store.learn_nodes();
     store.look_for_original().await;
     if let Some(why) = store.0.contact.starts.why_copied() {

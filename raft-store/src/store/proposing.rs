@@ -18,7 +18,7 @@ use super::status::leads_with_quorum;
 use super::{ProposeError, Store};
 use crate::raft::EncodedCommand;
 use crate::transport::network::time_for;
-use crate::transport::{PROPOSAL_MAX_BYTES, PROPOSE, READ_INDEX};
+use crate::transport::{PROPOSAL_MAX_BYTES, READ_INDEX};
 
 /// How long to look for a leader with a quorum. An election takes one to two seconds, two in a row
 /// seldom more than three.
@@ -27,8 +27,6 @@ const LEADER_WAIT: Duration = Duration::from_secs(5);
 /// of those before it.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const SLOWEST_BYTES_PER_S: usize = 512 * 1024;
-/// The most that another node waits for the leader's answer; less where that leads no more.
-const FORWARD_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long one may go on with a command that may be repeated.
 const REPEAT_FOR: Duration = Duration::from_secs(25);
 /// How long a former leader may take to answer once another leads.
@@ -179,7 +177,7 @@ impl Store {
         }
         match metrics.current_leader {
             Some(leader) if leader == self.node_id() => self.propose_here(proposal.clone()).await,
-            Some(leader) => self.forward(leader, &proposal.encoded).await,
+            Some(leader) => self.forward(leader, proposal).await,
             None => Answer::NotLeader,
         }
     }
@@ -250,26 +248,11 @@ impl Store {
         checking.await.unwrap_or_else(|error| Some(unusable(&error)))
     }
 
-    async fn forward(&self, leader: u64, encoded: &EncodedCommand) -> Answer {
-        let body = encoded.as_str().to_owned().into();
-        let asked = self.0.peers.exchange(leader, PROPOSE, body, FORWARD_TIMEOUT);
+    async fn forward(&self, leader: u64, proposal: &Proposal) -> Answer {
         // Cancel-safe: what is cancelled is over.
-        let answer = tokio::select! {
-            answer = asked => answer,
-            () = self.lead_is_lost(leader) => return Answer::Unknown,
-        };
-        match answer {
-            Ok(answer) => serde_json::from_slice(&answer).unwrap_or(Answer::Unknown),
-            Err(error) if error.is_certainly_not_sent() => Answer::NotLeader,
-            // The leader is older and can't read it, so it is not in the log.
-            Err(error @ crate::PeerError::Refused { status: 400, .. }) => {
-                Answer::Done { outcome: Outcome::Rejected { rejection: unusable(&error) } }
-            }
-            Err(crate::PeerError::Refused { .. }) => Answer::NotLeader,
-            Err(error) => {
-                tracing::warn!(%error, "a forwarded command has an open end");
-                Answer::Unknown
-            }
+        tokio::select! {
+            answer = self.ask_leader(leader, &proposal.command.body, &proposal.encoded) => answer,
+            () = self.lead_is_lost(leader) => Answer::Unknown,
         }
     }
 
@@ -386,7 +369,7 @@ impl Drop for Writing<'_> {
 }
 
 /// Refuses a command that can't be read or judged.
-fn unusable(error: &dyn Display) -> Rejection {
+pub(super) fn unusable(error: &dyn Display) -> Rejection {
     let mut errors = FieldErrors::default();
     errors.here("unusable", format!("can't be stored: {error}"));
     Rejection::Invalid { errors: errors.into_vec() }

@@ -19,9 +19,9 @@ use ballast_model::{Command, CommandBody, Origin, Snapshot};
 use openraft::{BasicNode, ChangeMembers, Membership};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::Store;
 use super::proposing::ReadAnswer;
 use super::status::leads_with_quorum;
+use super::{METRICS_PAUSE, Store};
 use crate::raft::{LogId, RaftMetrics};
 
 /// Entries that a learner may lack and still be called caught up.
@@ -117,6 +117,7 @@ impl Store {
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            tokio::time::sleep(METRICS_PAUSE).await;
             tokio::select! {
                 changed = metrics.changed() => if changed.is_err() { return },
                 changed = snapshots.changed() => if changed.is_err() { return },

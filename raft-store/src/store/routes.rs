@@ -1,5 +1,6 @@
 //! What this node answers to the others.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,23 +12,28 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use axum::{Extension, Json, Router};
 use ballast_clock::now_ms;
+use ballast_model::Outcome;
+use futures_util::future::join_all;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
 use tokio::time::timeout;
 
 use super::Store;
 use super::auditing::AuditFinding;
+use super::forwarding::GROUP_MAX_COUNT;
 use super::moving::{MoveAnswer, Whereabouts};
-use super::proposing::{Answer, Proposal, ReadAnswer};
+use super::proposing::{Answer, Proposal, ReadAnswer, unusable};
 use super::starts::Speaker;
+use crate::compressed;
 use crate::identity::joining::{JoinAnswer, JoinRequest};
 use crate::identity::rejoining::RejoinAnswer;
 use crate::raft::TypeConfig;
 use crate::transport::network::decode_chunk;
 use crate::transport::server::{Admission, Caller, Guard, demand_node};
 use crate::transport::{
-    APPEND, AUDIT, CLOCK, JOIN, MESSAGE_MAX_BYTES, MOVED, PEER_PREFIX, PROPOSE, QUORUM_HEADER,
-    REACHES, READ_INDEX, REJOIN, SNAPSHOT, START, VOTE,
+    APPEND, APPEND_COMPRESSED, AUDIT, CLOCK, JOIN, MESSAGE_MAX_BYTES, MOVED, PEER_PREFIX, PROPOSE,
+    PROPOSE_MANY, QUORUM_HEADER, REACHES, READ_INDEX, REJOIN, SNAPSHOT, START, VOTE,
 };
 
 const JOIN_MAX_BYTES: usize = 64 * 1024;
@@ -38,11 +44,13 @@ impl Store {
     pub(super) fn router(&self, peer_routes: Router) -> Router {
         let replication = Router::new()
             .route(APPEND, post(append))
+            .route(APPEND_COMPRESSED, post(append_compressed))
             .route(VOTE, post(vote))
             .route(SNAPSHOT, post(snapshot))
             .layer(from_fn_with_state(self.guard(true), demand_node));
         let others = Router::new()
             .route(PROPOSE, post(propose))
+            .route(PROPOSE_MANY, post(propose_many))
             .route(READ_INDEX, post(read_index))
             .route(MOVED, post(moved))
             .route(CLOCK, post(clock))
@@ -135,10 +143,31 @@ async fn append(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    let rpc: AppendEntriesRequest<TypeConfig> = match read(&body) {
-        Ok(rpc) => rpc,
-        Err(refusal) => return refusal,
-    };
+    match read(&body) {
+        Ok(rpc) => take_entries(&store, caller, &headers, rpc).await,
+        Err(refusal) => refusal,
+    }
+}
+
+async fn append_compressed(
+    State(store): State<Store>,
+    Extension(caller): Extension<Caller>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
+    let read = move || Ok(serde_json::from_slice(&compressed::decode(&body)?)?);
+    match tokio::task::spawn_blocking(read).await.map_err(io::Error::other).flatten() {
+        Ok(rpc) => take_entries(&store, caller, &headers, rpc).await,
+        Err(error) => (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
+    }
+}
+
+async fn take_entries(
+    store: &Store,
+    caller: Caller,
+    headers: &HeaderMap,
+    rpc: AppendEntriesRequest<TypeConfig>,
+) -> Response {
     let leader = rpc.vote.leader_id.node_id;
     if let Err(refusal) = demand_caller(caller, leader) {
         return refusal;
@@ -195,6 +224,24 @@ async fn propose(State(store): State<Store>, body: Bytes) -> Response {
         Err(error) => return (StatusCode::BAD_REQUEST, error).into_response(),
     };
     Json(answer).into_response()
+}
+
+/// Each command has its own outcome, as if it had come alone.
+async fn propose_many(State(store): State<Store>, body: Bytes) -> Response {
+    let commands: Vec<&RawValue> = match serde_json::from_slice(&body) {
+        Ok(commands) => commands,
+        Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
+    };
+    if commands.len() > GROUP_MAX_COUNT {
+        return (StatusCode::BAD_REQUEST, "too many commands at once").into_response();
+    }
+    let answers = commands.iter().map(async |command| {
+        match Proposal::receive(body.slice_ref(command.get().as_bytes())).await {
+            Ok(proposal) => store.propose_here(proposal).await,
+            Err(why) => Answer::Done { outcome: Outcome::Rejected { rejection: unusable(&why) } },
+        }
+    });
+    Json(join_all(answers).await).into_response()
 }
 
 async fn read_index(State(store): State<Store>) -> Json<ReadAnswer> {

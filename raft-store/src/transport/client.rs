@@ -22,8 +22,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{
-    MESSAGE_MAX_BYTES, PEER_PREFIX, QUORUM_HEADER, REFUSAL_COPY, REFUSAL_HEADER, REFUSAL_REMOVED,
-    START_HEADER,
+    BULK_HEADER, MESSAGE_MAX_BYTES, PEER_PREFIX, QUORUM_HEADER, REFUSAL_COPY, REFUSAL_HEADER,
+    REFUSAL_REMOVED, START_HEADER,
 };
 use crate::identity::authority::node_name;
 use crate::identity::{Identity, IdentityError};
@@ -31,8 +31,7 @@ use crate::store::contact::Contact;
 
 /// How long to wait for a connection, its handshake included.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Connections to one node that are kept while idle: as many as writes that a node forwards at once. To open one takes longer
-/// than a write.
+/// Connections to one node that are kept while idle. To open one takes longer than a write.
 const IDLE_MAX_COUNT: usize = 64;
 /// How long one is kept; the other side keeps it longer, so that it is not closed while in use.
 const IDLE_MAX: Duration = Duration::from_secs(30);
@@ -126,6 +125,14 @@ struct Inner {
 struct Node {
     address: String,
     idle: Vec<Idle>,
+    /// Whether its last answer had [`BULK_HEADER`].
+    takes_bulk: bool,
+}
+
+impl Node {
+    fn at(address: &str) -> Self {
+        Self { address: address.to_owned(), idle: Vec::new(), takes_bulk: false }
+    }
 }
 
 struct Idle {
@@ -221,6 +228,9 @@ impl Peers {
         // A node may be heard of otherwise, so a failure says nothing: only silence counts.
         if answer.is_ok() {
             self.heard(node_id);
+        } else {
+            // An older version may run there by now.
+            self.note_bulk(node_id, false);
         }
         answer
     }
@@ -231,15 +241,25 @@ impl Peers {
         match nodes.get_mut(&node_id) {
             Some(node) if node.address == address => {}
             _ => {
-                nodes.insert(node_id, Node { address: address.to_owned(), idle: Vec::new() });
+                nodes.insert(node_id, Node::at(address));
             }
         }
     }
 
     /// Learns where a node is, where nothing is known of it.
     pub(crate) fn learn_new(&self, node_id: u64, address: &str) {
-        let new = || Node { address: address.to_owned(), idle: Vec::new() };
-        self.nodes().entry(node_id).or_insert_with(new);
+        self.nodes().entry(node_id).or_insert_with(|| Node::at(address));
+    }
+
+    /// Whether a node is known to take compressed appends, and several commands at once.
+    pub(crate) fn takes_bulk(&self, node_id: u64) -> bool {
+        self.nodes().get(&node_id).is_some_and(|node| node.takes_bulk)
+    }
+
+    fn note_bulk(&self, node_id: u64, takes_bulk: bool) {
+        if let Some(node) = self.nodes().get_mut(&node_id) {
+            node.takes_bulk = takes_bulk;
+        }
     }
 
     /// The numbers of the nodes that are known.
@@ -333,6 +353,7 @@ impl Peers {
                 None => return Err(broken(error.error().to_string())),
             },
         };
+        self.note_bulk(node_id, response.headers().contains_key(BULK_HEADER));
         if response.status() != StatusCode::OK {
             let refusal = self.refusal(node_id, response).await;
             self.put_idle(node_id, sender);

@@ -11,6 +11,7 @@
 
 #![expect(clippy::result_large_err, reason = "openraft decides what its errors hold")]
 
+use std::io;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -28,8 +29,9 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 
 use super::client::{PeerError, Peers};
-use super::{APPEND, SNAPSHOT, VOTE};
-use crate::raft::{LogId, SnapshotMeta, TypeConfig, Vote};
+use super::{APPEND, APPEND_COMPRESSED, SNAPSHOT, VOTE};
+use crate::compressed;
+use crate::raft::{LogId, SnapshotMeta, TypeConfig, Vote, command_bytes};
 use crate::storage::flushes::Flushes;
 
 /// Appends above this size have beats beside them: on the slowest link half a second goes by with it.
@@ -85,6 +87,22 @@ impl Exchange {
                 tokio::time::sleep(pause).await;
             }
             peers.exchange(node_id, APPEND, body, timeout).await
+        }))
+    }
+
+    /// Sends an append compressed.
+    fn start_compressed(
+        peers: &Peers,
+        node_id: u64,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        timeout: Duration,
+    ) -> Self {
+        let peers = peers.clone();
+        Self(tokio::spawn(async move {
+            let body = tokio::task::spawn_blocking(move || compressed::encode(&rpc)).await;
+            let body = body.map_err(io::Error::other).flatten();
+            let body = body.map_err(|e| PeerError::Format { node_id, why: e.to_string() })?;
+            peers.exchange(node_id, APPEND_COMPRESSED, body.into(), timeout).await
         }))
     }
 
@@ -234,10 +252,21 @@ impl PeerNetwork {
         of: AppendKey,
         rpc: &AppendEntriesRequest<TypeConfig>,
     ) -> Result<Append, NetworkError> {
-        let body = to_json(rpc)?;
-        let is_large = body.len() >= LARGE_MIN_BYTES;
-        let timeout = APPEND_TIMEOUT + time_for(body.len(), SLOWEST_BYTES_PER_S);
-        let answer = Exchange::start(&self.peers, self.node_id, body, Duration::ZERO, timeout);
+        let (peers, node_id) = (&self.peers, self.node_id);
+        let timeout = |bytes| APPEND_TIMEOUT + time_for(bytes, SLOWEST_BYTES_PER_S);
+        let bytes = rpc.entries.iter().map(command_bytes).sum();
+        let (answer, is_large) = if bytes >= compressed::MIN_BYTES && peers.takes_bulk(node_id) {
+            let entries = rpc.entries.clone();
+            let rpc = AppendEntriesRequest { entries, ..*rpc };
+            (Exchange::start_compressed(peers, node_id, rpc, timeout(bytes)), true)
+        } else {
+            let body = to_json(rpc)?;
+            let (bytes, at_once) = (body.len(), Duration::ZERO);
+            (
+                Exchange::start(peers, node_id, body, at_once, timeout(bytes)),
+                bytes >= LARGE_MIN_BYTES,
+            )
+        };
         Ok(Append { of, is_large, answer, beat: None, beats_missed_count: 0 })
     }
 

@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::ServiceExt;
 
-use super::{REFUSAL_COPY, REFUSAL_HEADER, REFUSAL_REMOVED, START_HEADER};
+use super::{BULK_HEADER, REFUSAL_COPY, REFUSAL_HEADER, REFUSAL_REMOVED, START_HEADER};
 use crate::identity::authority::node_id_of;
 use crate::source::{Share, Shares};
 use crate::store::starts::{Speaker, Start};
@@ -181,7 +181,11 @@ async fn serve_requests(
         let mut request = request.map(axum::body::Body::new);
         request.extensions_mut().insert(caller);
         let router = router.clone();
-        async move { Ok::<_, Infallible>(router.oneshot(request).await.into_response()) }
+        async move {
+            let mut response = router.oneshot(request).await.into_response();
+            response.headers_mut().insert(BULK_HEADER, HeaderValue::from_static("1"));
+            Ok::<_, Infallible>(response)
+        }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())

@@ -4,9 +4,7 @@
 
 use std::collections::VecDeque;
 
-use openraft::EntryPayload;
-
-use crate::raft::Entry;
+use crate::raft::{Entry, command_bytes};
 
 /// Bytes of commands that are kept.
 const KEEP_MAX_BYTES: usize = 4 * 1024 * 1024;
@@ -29,7 +27,7 @@ impl Tail {
             if !follows {
                 self.clear();
             }
-            self.bytes += size_of_entry(&entry);
+            self.bytes += command_bytes(&entry);
             self.entries.push_back(entry);
         }
         self.shrink();
@@ -64,7 +62,7 @@ impl Tail {
         self.flushed_end = self.flushed_end.min(index);
         while self.entries.back().is_some_and(|entry| entry.log_id.index >= index) {
             if let Some(entry) = self.entries.pop_back() {
-                self.bytes -= size_of_entry(&entry);
+                self.bytes -= command_bytes(&entry);
             }
         }
     }
@@ -84,7 +82,7 @@ impl Tail {
         let mut found: Vec<Entry> = Vec::new();
         let mut bytes = 0;
         for entry in self.entries.iter().skip(skip) {
-            bytes += size_of_entry(entry);
+            bytes += command_bytes(entry);
             if entry.log_id.index >= end || (!found.is_empty() && bytes > max_bytes) {
                 break;
             }
@@ -95,20 +93,12 @@ impl Tail {
 
     fn pop_front(&mut self) {
         if let Some(entry) = self.entries.pop_front() {
-            self.bytes -= size_of_entry(&entry);
+            self.bytes -= command_bytes(&entry);
         }
     }
 
     fn clear(&mut self) {
         self.entries.clear();
         self.bytes = 0;
-    }
-}
-
-/// Bytes of an entry's command, which are nearly all that it takes.
-pub(super) fn size_of_entry(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryPayload::Normal(command) => command.len_bytes(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     }
 }

@@ -1,6 +1,8 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ballast_model::format::FORMAT;
+use ballast_model::{AnyDraft, Draft, Edit, NodeRole, NodeSpec, State, testing};
 use openraft::StoredMembership;
 use openraft::storage::{RaftLogStorageExt, RaftStateMachine};
 use openraft::testing::{StoreBuilder, Suite};
@@ -184,6 +186,31 @@ async fn large_entries_survive_a_restart_and_leave_no_file_of_their_own() {
     let read = read_entries(&backend, 0, 10, usize::MAX).unwrap();
     let texts = |entries: &[Entry]| serde_json::to_string(entries).unwrap();
     assert_eq!(texts(&read), texts(&entries));
+}
+
+#[tokio::test]
+async fn large_entries_are_compressed_once_no_node_may_go_back_to_the_first_release() {
+    let directory = TempDir::new().unwrap();
+    let (log, thread) = open_log(directory.path());
+    let node = NodeSpec::new(1, NodeRole::Traffic, "10.0.0.1:7400", Vec::new());
+    let config = testing::config([Edit::put(AnyDraft::Node(Draft::new("a", node)), "uid")]);
+    let mut snapshot = Snapshot { index: 1, state: State { config, ..State::default() } };
+    let published = watch::Sender::new(Arc::new(snapshot.clone()));
+    let mut log = log.compressing(published.subscribe());
+    let entries = [entry(0, 1 << 20), entry(1, 1 << 20), entry(2, 10), entry(3, 30 << 20)];
+    log.blocking_append(entries[..1].to_vec()).await.unwrap();
+    Arc::make_mut(&mut snapshot.state.cluster).formats.insert(1, FORMAT);
+    published.send_replace(Arc::new(snapshot));
+    log.blocking_append(entries[1..].to_vec()).await.unwrap();
+    drop(log);
+    thread.join().unwrap();
+    let backend = SledBackend::open(&directory.path().join(STORE_DIR)).unwrap();
+    let has_part = |index, part| backend.get(Tree::Log, &part_key(index, part)).unwrap().is_some();
+    assert!(has_part(0, 64) && !has_part(1, 1) && has_part(3, 1) && !has_part(3, 64));
+    assert_eq!(verify(&backend).unwrap().last, Some(log_id(1, 3)));
+    let read = read_entries(&backend, 0, 10, usize::MAX).unwrap();
+    let texts = |entries: &[Entry]| serde_json::to_string(entries).unwrap();
+    assert!(texts(&read) == texts(&entries));
 }
 
 #[tokio::test]

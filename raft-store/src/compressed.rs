@@ -1,0 +1,91 @@
+//! Large entries of the log, compressed for the disk and for other nodes. Declarations repeat themselves: ten thousand
+//! virtual servers shrink to a twentieth, and LZ4 takes less time than it saves in copying them.
+//!
+//! ```text
+//! LZ4 frame of the JSON │ length of the JSON, u32 LE
+//! ```
+//!
+//! Invariant: nothing is unpacked to more than the largest message between nodes.
+
+use std::io::{self, Read, Write};
+
+use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+use serde::Serialize;
+
+use crate::transport::MESSAGE_MAX_BYTES;
+
+/// Commands of fewer bytes stay as they are.
+pub(crate) const MIN_BYTES: usize = 64 * 1024;
+
+/// The compressed JSON of `value`. Takes a while.
+pub(crate) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
+    let frame = FrameInfo::new().block_size(BlockSize::Max256KB);
+    let mut json = Counted { into: FrameEncoder::with_frame_info(frame, Vec::new()), bytes: 0 };
+    serde_json::to_writer(&mut json, value)?;
+    let mut compressed = json.into.finish()?;
+    let length = u32::try_from(json.bytes).map_err(io::Error::other)?;
+    compressed.extend_from_slice(&length.to_le_bytes());
+    Ok(compressed)
+}
+
+/// The JSON that [`encode`] has compressed. Takes a while.
+pub(crate) fn decode(compressed: &[u8]) -> io::Result<Vec<u8>> {
+    let (frame, length) = compressed.split_last_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
+    let length = u32::from_le_bytes(*length) as usize;
+    if length > MESSAGE_MAX_BYTES {
+        return Err(io::Error::other(format!("it would be {length} bytes long")));
+    }
+    let mut json = vec![0; length];
+    FrameDecoder::new(frame).read_exact(&mut json)?;
+    Ok(json)
+}
+
+/// Counts what is written through it.
+struct Counted<W> {
+    into: W,
+    bytes: usize,
+}
+
+impl<W: Write> Write for Counted<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.into.write(bytes).inspect(|written| self.bytes += written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.into.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn what_repeats_itself_gets_small_and_comes_back_whole() {
+        let value = vec![("10.0.0.1", 8080); 50_000];
+        let (json, compressed) = (serde_json::to_vec(&value).unwrap(), encode(&value).unwrap());
+        assert!(compressed.len() * 20 < json.len(), "{}", compressed.len());
+        assert_eq!(decode(&compressed).unwrap(), json);
+    }
+
+    #[test]
+    fn a_length_beyond_the_limit_or_beyond_the_content_is_refused() {
+        for length in [u32::MAX, 100] {
+            let mut compressed = encode(&"short").unwrap();
+            *compressed.last_chunk_mut().unwrap() = length.to_le_bytes();
+            decode(&compressed).unwrap_err();
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn damage_never_makes_it_longer(text in "[ab]{0,200}", at: usize, byte: u8) {
+            let mut compressed = encode(&text).unwrap();
+            let at = at % (compressed.len() - 4);
+            compressed[at] = byte;
+            prop_assert!(decode(&compressed).ok().is_none_or(|json| json.len() == text.len() + 2));
+        }
+    }
+}

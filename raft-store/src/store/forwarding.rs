@@ -1,0 +1,167 @@
+//! Sends commands to the leader. Small edits that come at about the same time share one request.
+//!
+//! ```text
+//! edit ─┐            no request is under way: at once
+//! edit ─┼─► queue ─► else: when the last one is answered, or after 2 ms ─► leader ─► an answer for each
+//! edit ─┘
+//! ```
+//!
+//! Invariant: a command is sent again only where the leader has certainly not taken it.
+
+use std::time::Duration;
+
+use ballast_model::{CommandBody, Outcome};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use serde::de::DeserializeOwned;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+
+use super::proposing::{Answer, unusable};
+use super::{PeerError, Store};
+use crate::raft::EncodedCommand;
+use crate::transport::{PROPOSE, PROPOSE_MANY};
+
+/// The longest wait for the leader's answer. Callers give up earlier when that node leads no more.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long an edit waits for others while a request is under way.
+const GATHER_TIME: Duration = Duration::from_millis(2);
+/// Edits in one request.
+pub(super) const GROUP_MAX_COUNT: usize = 128;
+/// Larger edits have a request of their own, because all answers of a group wait for the slowest.
+const GROUPED_MAX_BYTES: usize = 16 * 1024;
+
+/// An edit that waits for its request.
+pub(super) struct Queued {
+    leader: u64,
+    command: EncodedCommand,
+    answer: oneshot::Sender<Answer>,
+}
+
+/// The queue between those who propose and [`Store::forward_queued`].
+pub(super) fn queue() -> (mpsc::Sender<Queued>, mpsc::Receiver<Queued>) {
+    mpsc::channel(GROUP_MAX_COUNT)
+}
+
+impl Store {
+    /// What the leader answers to a command. Cancel-safe: the command may take effect all the same.
+    pub(super) async fn ask_leader(
+        &self,
+        leader: u64,
+        body: &CommandBody,
+        command: &EncodedCommand,
+    ) -> Answer {
+        if !matches!(body, CommandBody::Edit { .. }) || command.len_bytes() > GROUPED_MAX_BYTES {
+            return self.send_one(leader, command).await;
+        }
+        let (answer, answered) = oneshot::channel();
+        let queued = Queued { leader, command: command.clone(), answer };
+        if self.0.forwarding.send(queued).await.is_err() {
+            return Answer::Stopped;
+        }
+        answered.await.unwrap_or(Answer::Unknown)
+    }
+
+    /// Sends what is queued, until the store stops.
+    pub(super) async fn forward_queued(self, queue: mpsc::Receiver<Queued>) {
+        let forwarding = in_groups(queue, |group| self.forward_group(group));
+        self.0.stop.run_until_cancelled(forwarding).await;
+    }
+
+    async fn forward_group(&self, group: Vec<Queued>) {
+        let Some(leader) = group.first().map(|queued| queued.leader) else { return };
+        let (commands, mut callers): (Vec<_>, Vec<_>) =
+            group.into_iter().map(|queued| (queued.command, queued.answer)).unzip();
+        let given_up = async {
+            for caller in &mut callers {
+                caller.closed().await;
+            }
+        };
+        // Cancel-safe: nobody waits for a request that is cancelled.
+        let answers = tokio::select! {
+            answers = self.send_all(leader, &commands) => answers,
+            () = given_up => return,
+        };
+        for (caller, answer) in callers.into_iter().zip(answers) {
+            // This caller may have given up alone.
+            let _ = caller.send(answer);
+        }
+    }
+
+    /// An answer for each command, in their order.
+    async fn send_all(&self, leader: u64, commands: &[EncodedCommand]) -> Vec<Answer> {
+        if commands.len() == 1 || !self.0.peers.takes_bulk(leader) {
+            return join_all(commands.iter().map(|command| self.send_one(leader, command))).await;
+        }
+        let texts: Vec<&str> = commands.iter().map(EncodedCommand::as_str).collect();
+        let body = format!("[{}]", texts.join(","));
+        let answers = self.exchange(leader, PROPOSE_MANY, body.into()).await;
+        answers.unwrap_or_else(|error| commands.iter().map(|_| answer_of(&error)).collect())
+    }
+
+    async fn send_one(&self, leader: u64, command: &EncodedCommand) -> Answer {
+        let answer = self.exchange(leader, PROPOSE, command.as_str().to_owned().into()).await;
+        answer.unwrap_or_else(|error| answer_of(&error))
+    }
+
+    async fn exchange<T: DeserializeOwned>(
+        &self,
+        leader: u64,
+        path: &str,
+        body: Bytes,
+    ) -> Result<T, PeerError> {
+        let answer = self.0.peers.exchange(leader, path, body, FORWARD_TIMEOUT).await?;
+        serde_json::from_slice(&answer)
+            .map_err(|error| PeerError::Format { node_id: leader, why: error.to_string() })
+    }
+}
+
+/// What a failed request means for a command in it.
+fn answer_of(error: &PeerError) -> Answer {
+    match error {
+        _ if error.is_certainly_not_sent() => Answer::NotLeader,
+        // The leader is older and can't read it, so it is not in the log.
+        PeerError::Refused { status: 400, .. } => {
+            Answer::Done { outcome: Outcome::Rejected { rejection: unusable(error) } }
+        }
+        PeerError::Refused { .. } => Answer::NotLeader,
+        _ => {
+            tracing::warn!(%error, "a forwarded command has an open end");
+            Answer::Unknown
+        }
+    }
+}
+
+/// Calls `send` with groups of what is queued, each for one leader. Ends with the queue.
+async fn in_groups<F: Future<Output = ()>>(
+    mut queue: mpsc::Receiver<Queued>,
+    send: impl Fn(Vec<Queued>) -> F,
+) {
+    let mut under_way = FuturesUnordered::new();
+    loop {
+        // Cancel-safe: requests go on in `under_way`, and the queue keeps what is not returned.
+        let first = tokio::select! {
+            Some(()) = under_way.next() => continue,
+            first = queue.recv() => first,
+        };
+        let Some(first) = first else { return };
+        let answered = async { while under_way.next().await.is_some() {} };
+        // A slow request holds nobody up for longer.
+        let _late = timeout(GATHER_TIME, answered).await;
+        let mut group = vec![first];
+        while group.len() < GROUP_MAX_COUNT
+            && let Ok(next) = queue.try_recv()
+        {
+            if next.leader != group[0].leader {
+                under_way.push(send(std::mem::take(&mut group)));
+            }
+            group.push(next);
+        }
+        under_way.push(send(group));
+    }
+}
+
+#[cfg(test)]
+mod tests;

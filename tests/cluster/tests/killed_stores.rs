@@ -22,7 +22,10 @@ use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
 const ROUND_COUNT: usize = 40;
-const CLUSTER_COUNT: usize = 4;
+/// Clusters at the same time: one for so many rounds, within these bounds.
+const ROUNDS_PER_CLUSTER: usize = 400;
+const CLUSTER_MIN_COUNT: usize = 4;
+const CLUSTER_MAX_COUNT: usize = 16;
 const NODE_COUNT: usize = 3;
 /// Rounds after which a long run says how far it is.
 const PROGRESS_ROUNDS: usize = 500;
@@ -55,10 +58,12 @@ async fn killed_stores_lose_no_acknowledged_write() -> Result<()> {
         Ok(text) => text.parse().context("BALLAST_STORE_KILL_ROUNDS is a number of rounds")?,
         Err(_) => ROUND_COUNT,
     };
+    let cluster_count =
+        (round_count / ROUNDS_PER_CLUSTER).clamp(CLUSTER_MIN_COUNT, CLUSTER_MAX_COUNT);
     let (started, done) = (Instant::now(), Cell::new(0));
     let run = async |number: usize| {
         let mut nodes = form().await.context("forming a cluster")?;
-        for round in (number..round_count).step_by(CLUSTER_COUNT) {
+        for round in (number..round_count).step_by(cluster_count) {
             kill_some(&mut nodes, round).await.with_context(|| format!("round {round}"))?;
             done.set(done.get() + 1);
             if done.get() % PROGRESS_ROUNDS == 0 {
@@ -67,7 +72,7 @@ async fn killed_stores_lose_no_acknowledged_write() -> Result<()> {
         }
         anyhow::Ok(())
     };
-    try_join_all((0..CLUSTER_COUNT).map(run)).await?;
+    try_join_all((0..cluster_count).map(run)).await?;
     ensure!(done.get() == round_count, "{} of {round_count} rounds were made", done.get());
     Ok(())
 }

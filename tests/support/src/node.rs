@@ -377,6 +377,13 @@ impl Node {
         lines.filter_map(number).collect()
     }
 
+    /// Has the processes end with this node that it has started by itself, as it does to take up new keys.
+    pub fn adopt_heirs(&mut self) {
+        let begun = self.upgrades("an upgrade begins").into_iter().skip(self.heirs.len());
+        // An error means that it has ended already.
+        self.heirs.extend(begun.filter_map(|pid| Heir::of(pid).ok()));
+    }
+
     /// Whether every process of it but the newest has ended.
     pub fn has_one_process(&mut self) -> bool {
         let Some((_, old)) = self.heirs.split_last() else { return true };

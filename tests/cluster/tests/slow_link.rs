@@ -1,0 +1,58 @@
+//! A change that takes seconds to reach the other nodes costs the cluster neither its leader nor another write.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::Ipv6Addr;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use ballast_client::WriteOptions;
+use ballast_model::PlanOptions;
+use ballast_test_support::{Cluster, Lab, process, wait_for};
+use ballast_tests_cluster::write_value;
+use serde_json::json;
+
+const LIMIT: Duration = Duration::from_secs(60);
+/// What the leader may send. Both others get 400 kB over it, which takes three times as long as an election waits.
+const SHAPING: &str = "qdisc add dev eth0 root tbf rate 1500kbit burst 16kb latency 200ms";
+const NETWORK_COUNT: u32 = 10_000;
+
+/// A network that is unlike all others, so that their list can't be compressed.
+fn network(number: u32) -> String {
+    let half = |half: u8| {
+        let mut hasher = DefaultHasher::new();
+        (number, half).hash(&mut hasher);
+        u128::from(hasher.finish())
+    };
+    format!("{}/128", Ipv6Addr::from(half(0) << 64 | half(1)))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_change_over_a_slow_link_is_no_lost_leader() -> Result<()> {
+    let lab = Lab::namespaces()?;
+    let cluster = Cluster::three_nodes(&lab).await?;
+    let leader = cluster.leader().await?;
+    let client = cluster.client_of(leader);
+    let mut shaping = cluster.nodes[leader].host().command("tc");
+    shaping.args(SHAPING.split(' '));
+    process::run(shaping, LIMIT).await?;
+    let before = client.node_status().await?.raft;
+
+    let networks: Vec<String> = (0..NETWORK_COUNT).map(network).collect();
+    let large = json!({ "regions": [{ "name": "many", "spec": { "cidrs": networks } }] });
+    let (plan, options) = (PlanOptions::default(), WriteOptions::new().wait_applied());
+    let applying = async { anyhow::Ok(client.apply(&large, &plan, &options).await?) };
+    let writing = async {
+        wait_for("the large change to be in the leader's log", LIMIT, async || {
+            let status = client.node_status().await;
+            status.is_ok_and(|status| status.raft.last_log_index > before.last_log_index)
+        })
+        .await?;
+        anyhow::Ok(write_value(client, "behind", 1).await?)
+    };
+    let (applied, ()) = tokio::try_join!(applying, writing)?;
+
+    ensure!(applied.not_applied.is_empty(), "{:?}", applied.not_applied);
+    let after = client.node_status().await?.raft;
+    ensure!(after.term == before.term, "there was an election: {before:?}, then {after:?}");
+    Ok(())
+}

@@ -33,7 +33,6 @@ mod strace;
 mod subject;
 mod wrk;
 
-use baseline::Baseline;
 use certificate::Certificate;
 use load::Load;
 use origin::Origin;
@@ -56,9 +55,6 @@ const TURN_COUNT: u32 = 5;
 
 /// Length of the run under strace; that one is slow, and only its counts are used.
 const TRACE_S: u32 = 2;
-
-/// CPU per request relative to another build of ballast, at most.
-const BASELINE_LIMIT: f64 = 1.02;
 
 const START_LIMIT: Duration = Duration::from_secs(20);
 
@@ -88,8 +84,8 @@ pub(crate) struct L7Options {
     /// Rows to measure, separated by commas; all without it. `memory` and `two-workers` are rows too.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Another build of `ballastd`, asked at the same time: no row may cost more than 2 % above what it costs there.
-    #[arg(long, value_name = "BALLASTD")]
+    /// Compares with another build of `ballastd` instead of the peers: no row may cost more than 2 % above it.
+    #[arg(long, value_name = "BALLASTD", conflicts_with = "document")]
     baseline: Option<PathBuf>,
     /// The document whose section `l7` is replaced.
     #[arg(long)]
@@ -109,7 +105,6 @@ struct Bench {
     load: Load,
     origin: Origin,
     subjects: Vec<Subject>,
-    baseline: Option<Baseline>,
 }
 
 fn expect_two_cpus() -> Result<()> {
@@ -122,18 +117,19 @@ fn expect_two_cpus() -> Result<()> {
 pub(crate) async fn run(options: &L7Options, rounds: u32) -> Result<Report> {
     ensure!(rounds > 0, "no rounds");
     expect_two_cpus()?;
+    let scenarios: Vec<_> = SCENARIOS.iter().filter(|it| options.wants(it.name)).collect();
+    if let Some(program) = &options.baseline {
+        ensure!(!scenarios.is_empty(), "no row that sends load has such a name");
+        return baseline::compare(program, &scenarios, rounds).await;
+    }
     let lab = Lab::loopback()?;
     let origin = Origin::start(&lab).await?;
     let certificate = Certificate::issue(&lab)?;
     let subjects = subject::all(&lab, &origin, &certificate).await?;
-    let baseline = match &options.baseline {
-        Some(program) => Some(Baseline::start(&lab, &certificate, program).await?),
-        None => None,
-    };
     let load = Load { lab, certificate, members: origin.load.clone() };
-    let bench = Bench { load, origin, subjects, baseline };
+    let bench = Bench { load, origin, subjects };
     let mut report = Report::new("l7", rounds);
-    for scenario in SCENARIOS.iter().filter(|scenario| options.wants(scenario.name)) {
+    for scenario in scenarios {
         report.add_row(bench.row(scenario, rounds).await.context(scenario.name)?);
     }
     if options.wants("memory") {
@@ -188,12 +184,6 @@ impl Bench {
             report.bars.push(Bar::at_most("CPU per request vs the better peer", ratio, limit));
         } else {
             report.shown = Some((shown.to_owned(), unit.to_owned()));
-        }
-        if let Some(baseline) = &self.baseline {
-            let own = (&self.subjects[0], &self.load);
-            let ratio = baseline.ratio(own, scenario, rounds * TURN_COUNT).await?;
-            report.ratios.insert("cpu_vs_baseline".to_owned(), ratio);
-            report.bars.push(Bar::at_most("CPU vs the baseline", ratio, BASELINE_LIMIT));
         }
         let failures = samples["ballast"].iter().map(|metrics| metrics["failures"]).sum();
         report.bars.push(Bar::at_most("failed requests", failures, 0.0));

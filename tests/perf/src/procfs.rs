@@ -1,5 +1,7 @@
 //! What the kernel has counted for a process, all its threads together.
 
+use std::collections::HashMap;
+use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;
 
@@ -48,15 +50,26 @@ impl Usage {
     }
 }
 
-/// How long the threads of a process that are there have run, in µs, to the nanosecond.
-pub(crate) fn ran_us(pid: u32) -> Result<f64> {
-    let mut ran_ns = 0.0;
-    for task in fs::read_dir(format!("/proc/{pid}/task"))?.flatten() {
-        // A thread may end between the listing and the reading.
-        let counted = fs::read_to_string(task.path().join("schedstat")).unwrap_or_default();
-        ran_ns += counted.split(' ').next().and_then(|it| it.parse::<f64>().ok()).unwrap_or(0.0);
+/// How long each thread of a process has run, in ns, by the thread's id.
+pub(crate) struct ThreadTimes(HashMap<OsString, u64>);
+
+impl ThreadTimes {
+    pub(crate) fn of(pid: u32) -> Result<Self> {
+        let tasks = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+        let times = tasks.filter_map(|task| {
+            // A thread may end between the listing and the reading.
+            let counted = fs::read_to_string(task.path().join("schedstat")).ok()?;
+            Some((task.file_name(), counted.split(' ').next()?.parse().ok()?))
+        });
+        Ok(Self(times.collect()))
     }
-    Ok(ran_ns / 1e3)
+
+    /// What the threads have run since `before`, in µs. One that has ended meanwhile counts as idle.
+    pub(crate) fn us_since(&self, before: &Self) -> f64 {
+        let earlier = |thread| before.0.get(thread).copied().unwrap_or(0);
+        let ran = self.0.iter().map(|(thread, ns)| ns.saturating_sub(earlier(thread)));
+        ran.sum::<u64>() as f64 / 1e3
+    }
 }
 
 /// For how long a CPU has had nothing to do, or was not there because others on the host had it, in µs.
@@ -91,6 +104,14 @@ fn field(status: &str, name: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_thread_that_has_ended_takes_nothing_from_the_others() {
+        let before = ThreadTimes([("1".into(), 1000), ("2".into(), 9_000_000)].into());
+        let after = ThreadTimes([("1".into(), 3000), ("3".into(), 1000)].into());
+
+        assert_eq!(after.us_since(&before).to_string(), "3");
+    }
 
     #[test]
     fn this_process_is_resident() {

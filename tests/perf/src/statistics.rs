@@ -20,9 +20,39 @@ pub(crate) fn percentile(values: &[f64], quantile: f64) -> f64 {
     sorted.get(rank.saturating_sub(1)).copied().unwrap_or(0.0)
 }
 
+/// The two values between which the true median lies with 95 % confidence, whatever the distribution is (the sign test).
+/// None of fewer than six values.
+pub(crate) fn median_interval(values: &[f64]) -> Option<(f64, f64)> {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    let count = sorted.len();
+    // The chance that exactly so many values lie below the true median, and that at most so many do.
+    let mut exactly = 0.5_f64.powi(i32::try_from(count).ok()?);
+    let mut at_most = exactly;
+    let mut interval = None;
+    for below in 0..count / 2 {
+        if at_most > 0.025 {
+            break;
+        }
+        interval = Some((sorted[below], sorted[count - 1 - below]));
+        exactly *= (count - below) as f64 / (below + 1) as f64;
+        at_most += exactly;
+    }
+    interval
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_interval_of_a_median_has_the_ranks_of_the_sign_test() {
+        let of = |count: u8| median_interval(&(1..=count).map(f64::from).collect::<Vec<_>>());
+        assert_eq!(of(5), None);
+        assert_eq!(of(6), Some((1.0, 6.0)));
+        assert_eq!(of(9), Some((2.0, 8.0)));
+        assert_eq!(of(20), Some((6.0, 15.0)));
+    }
 
     #[test]
     fn percentiles_are_values_of_the_sample() {

@@ -1,72 +1,118 @@
 //! Another build of ballast, compared with this one.
 //!
-//! Both are asked at the same time: a machine that runs other machines changes its speed from one second to the next, which
-//! then concerns both alike. Two processes of one build may still differ by 3 %: compare a build with itself before a
-//! difference of that size is believed.
+//! Both are asked at the same time, because a machine that runs other machines changes its speed from one second to the next.
+//! Two processes of one build differ by up to 3 % for as long as they run, so each sample has a new pair of processes.
+//!
+//! Invariant: both builds are treated alike, and a row gets more samples while its result is open, whichever side it leans to.
 
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use ballast_test_support::Lab;
 
 use super::certificate::Certificate;
 use super::load::Load;
 use super::origin::Origin;
-use super::scenario::Scenario;
-use super::subject::{Subject, other_build};
+use super::scenario::{Generator, Scenario};
+use super::subject::{self, Subject};
 use super::{TURN_S, metrics};
-use crate::procfs::{Usage, ran_us};
-use crate::statistics::median;
+use crate::driver::Outcome;
+use crate::procfs::{ThreadTimes, Usage};
+use crate::report::{Bar, Report};
+use crate::statistics::{median, median_interval};
 
-/// The other build, with what it needs for itself.
-pub(super) struct Baseline {
-    load: Load,
+/// CPU time relative to the other build, at most.
+const LIMIT: f64 = 1.02;
+/// Length of a turn of wrk over TLS. Two of them on one CPU may take the first second for their handshakes.
+const TLS_TURN_S: u32 = 4;
+/// Pairs of processes for each round, at most.
+const PAIR_MAX_COUNT: u32 = 12;
+
+/// What this build needs of a CPU for each of these rows, relative to `program`.
+pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> Result<Report> {
+    let mut samples: Vec<_> = rows.iter().map(|row| (*row, Vec::new())).collect();
+    for number in 0..rounds * PAIR_MAX_COUNT {
+        let open: Vec<_> = samples.iter_mut().filter(|(_, ratios)| is_open(ratios)).collect();
+        if open.is_empty() {
+            break;
+        }
+        // The builds take turns at being started and asked first.
+        let is_own_first = number.is_multiple_of(2);
+        let first = Build::start((!is_own_first).then_some(program)).await?;
+        let second = Build::start(is_own_first.then_some(program)).await?;
+        for (row, ratios) in open {
+            let ratio = ratio(&first, &second, row).await.context(row.name)?;
+            let ratio = if is_own_first { ratio } else { ratio.recip() };
+            eprintln!("baseline {ratio:.3} ({} {})", row.name, number + 1);
+            ratios.push(ratio);
+        }
+    }
+    let mut report = Report::new("baseline", rounds);
+    for (row, ratios) in &samples {
+        let (low, high) = median_interval(ratios).context("too few samples")?;
+        let name = format!("{} ({low:.3} to {high:.3}, {} pairs)", row.name, ratios.len());
+        report.ratios.insert(row.name.to_owned(), median(ratios));
+        report.bars.push(Bar::at_most(&name, median(ratios), LIMIT));
+    }
+    Ok(report)
+}
+
+/// Whether chance may have decided on which side of the limit the median lies.
+fn is_open(ratios: &[f64]) -> bool {
+    median_interval(ratios).is_none_or(|(low, high)| (low..=high).contains(&LIMIT))
+}
+
+/// What the first needs of a CPU for the same, relative to the second.
+async fn ratio(first: &Build, second: &Build, row: &Scenario) -> Result<f64> {
+    // The first requests cost more than those that follow.
+    tokio::try_join!(first.send(row, TURN_S), second.send(row, TURN_S))?;
+    let (first, second) = tokio::try_join!(first.cost(row), second.cost(row))?;
+    Ok(first / second)
+}
+
+/// A process of one build, with members and load of its own.
+struct Build {
     subject: Subject,
+    load: Load,
     _origin: Origin,
 }
 
-impl Baseline {
-    pub(super) async fn start(
-        lab: &Lab,
-        certificate: &Certificate,
-        program: &Path,
-    ) -> Result<Self> {
-        let origin = Origin::second(lab).await?;
-        let subject = other_build(lab, &origin, certificate, program).await?;
-        let load = Load {
-            lab: lab.clone(),
-            certificate: certificate.clone(),
-            members: origin.load.clone(),
-        };
-        Ok(Self { load, subject, _origin: origin })
+impl Build {
+    /// Starts that program, or this build.
+    async fn start(program: Option<&Path>) -> Result<Self> {
+        let lab = Lab::loopback()?;
+        let origin = Origin::start(&lab).await?;
+        let certificate = Certificate::issue(&lab)?;
+        let subject = subject::build(&lab, &origin, &certificate, program).await?;
+        let load = Load { lab, certificate, members: origin.load.clone() };
+        Ok(Self { subject, load, _origin: origin })
     }
 
-    /// What `own` needs of a CPU for the same, relative to it.
-    pub(super) async fn ratio(
-        &self,
-        (own, load): (&Subject, &Load),
-        scenario: &Scenario,
-        turns: u32,
-    ) -> Result<f64> {
-        let mut ratios = Vec::new();
-        for turn in 0..=turns {
-            let (own_cost, other_cost) = tokio::try_join!(
-                cost(load, own, scenario),
-                cost(&self.load, &self.subject, scenario),
-            )?;
-            // What only the first requests cost is nobody's.
-            if turn > 0 {
-                ratios.push(own_cost / other_cost);
-                eprintln!("baseline {:.3} ({} {turn})", own_cost / other_cost, scenario.name);
-            }
-        }
-        Ok(median(&ratios))
+    async fn send(&self, row: &Scenario, seconds: u32) -> Result<Outcome> {
+        self.load.send(&self.subject, row, seconds).await
+    }
+
+    async fn cost(&self, row: &Scenario) -> Result<f64> {
+        let begins_slowly = row.listener.is_tls() && matches!(row.generator, Generator::Wrk { .. });
+        let before = ThreadTimes::of(self.subject.pid)?;
+        let outcome = self.send(row, if begins_slowly { TLS_TURN_S } else { TURN_S }).await?;
+        let cpu_us = ThreadTimes::of(self.subject.pid)?.us_since(&before);
+        let usage = Usage { cpu_us, ..Usage::default() };
+        // An error costs less than an answer.
+        ensure!(outcome.failures == 0, "{} requests failed", outcome.failures);
+        Ok(metrics(row, &outcome, &usage)?[row.cost.metric()])
     }
 }
 
-async fn cost(load: &Load, subject: &Subject, scenario: &Scenario) -> Result<f64> {
-    let before_us = ran_us(subject.pid)?;
-    let outcome = load.send(subject, scenario, TURN_S).await?;
-    let usage = Usage { cpu_us: ran_us(subject.pid)? - before_us, ..Usage::default() };
-    Ok(metrics(scenario, &outcome, &usage)?[scenario.cost.metric()])
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_is_open_until_its_samples_agree_on_either_side() {
+        assert!(is_open(&[1.0; 5]));
+        assert!(!is_open(&[1.0; 6]));
+        assert!(!is_open(&[1.03; 6]));
+        assert!(is_open(&[1.0, 1.0, 1.0, 1.0, 1.0, 1.03]));
+    }
 }

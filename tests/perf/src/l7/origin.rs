@@ -30,15 +30,7 @@ pub(super) struct Origin {
 
 impl Origin {
     pub(super) async fn start(lab: &Lab) -> Result<Self> {
-        Self::of(&lab.host("origin", 21)?).await
-    }
-
-    /// One for a proxy that is measured while another one is.
-    pub(super) async fn second(lab: &Lab) -> Result<Self> {
-        Self::of(&lab.host("second-origin", 29)?).await
-    }
-
-    async fn of(host: &Host) -> Result<Self> {
+        let host = &lab.host("origin", 21)?;
         let dir = host.dir()?;
         for (name, bytes) in FILES {
             fs::write(dir.join(name), vec![b'x'; bytes])?;

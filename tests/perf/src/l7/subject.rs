@@ -70,31 +70,31 @@ pub(super) async fn ballast(
 ) -> Result<Subject> {
     let options =
         NodeOptions { wrapper: cpus.to_vec(), workers, ..NodeOptions::new(NodeRole::Traffic) };
-    node("ballast", options, lab, origin, certificate).await
+    node(options, lab, origin, certificate).await
 }
 
-/// Another build of `ballastd`, set up as [`ballast`] is with one worker.
-pub(super) async fn other_build(
+/// That build of `ballastd`, or this one, with one worker.
+pub(super) async fn build(
     lab: &Lab,
     origin: &Origin,
     certificate: &Certificate,
-    program: &Path,
+    program: Option<&Path>,
 ) -> Result<Subject> {
     let options = NodeOptions {
         wrapper: PROXY_CPU.to_vec(),
-        program: Some(program.to_owned()),
+        program: program.map(Path::to_owned),
         ..NodeOptions::new(NodeRole::Traffic)
     };
-    node("baseline", options, lab, origin, certificate).await
+    node(options, lab, origin, certificate).await
 }
 
 async fn node(
-    name: &'static str,
     options: NodeOptions,
     lab: &Lab,
     origin: &Origin,
     certificate: &Certificate,
 ) -> Result<Subject> {
+    let name = "ballast";
     let access_log = lab.dir().join(format!("{name}-access.log")).display().to_string();
     let options = NodeOptions { access_log, ..options };
     let cluster = Cluster::form(lab, &[(name, options)], |_| ()).await?;

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::Result;
 use clap::ValueEnum;
+use serde_json::Value;
 
 use crate::console;
 use crate::layout;
@@ -40,8 +41,9 @@ impl Profile {
     }
 }
 
-/// A test of few needs. Whatever is built together with a test gets the features that tests need of its dependencies.
-const ANY_TEST: &str = "codec";
+/// What is built together with these two shares its dependencies with the suites. A test, any of few needs, gives them
+/// the features that tests need. `xtask` is there for `unicode-ident`: its manifest says why.
+const AS_THE_SUITES: [&str; 2] = ["--test=lab", "--bin=xtask"];
 
 /// The console, `ballastd` and `ballastctl`.
 pub(crate) fn run(profile: Profile) -> Result<()> {
@@ -62,12 +64,13 @@ pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
     console::build()?;
     let step = Step::start(format!("building {} ({})", packages.join(", "), profile.name()));
     let mut cargo = cargo("build");
-    cargo.args(["--profile", profile.name(), "--bins"]);
+    cargo.args(["--profile", profile.name()]);
     if profile == Profile::Dev {
         // With the suites' own selection and features: `test` compiles none of it again, nor does this after `test`.
-        cargo.args(HOST_PACKAGES).args(["--test", ANY_TEST]);
+        cargo.args(HOST_PACKAGES).args(AS_THE_SUITES);
+        cargo.args(programs_of(packages)?.iter().map(|program| format!("--bin={program}")));
     } else {
-        cargo.args(packages.iter().flat_map(|package| ["--package", package]));
+        cargo.arg("--bins").args(packages.iter().flat_map(|package| ["--package", package]));
     }
     if profile == Profile::Dist {
         cargo.env("CARGO_ENCODED_RUSTFLAGS", flags(&[]));
@@ -77,10 +80,21 @@ pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
     Ok(())
 }
 
+/// The names of the programs that these packages have.
+fn programs_of(packages: &[&str]) -> Result<Vec<String>> {
+    let metadata = process::output(cargo("metadata").args(["--no-deps", "--format-version=1"]))?;
+    let metadata: Value = serde_json::from_str(&metadata)?;
+    let members = metadata["packages"].as_array().into_iter().flatten();
+    let wanted = members.filter(|member| packages.iter().any(|name| member["name"] == *name));
+    let targets = wanted.filter_map(|member| member["targets"].as_array()).flatten();
+    let programs = targets.filter(|target| target["kind"][0] == "bin");
+    Ok(programs.filter_map(|program| Some(program["name"].as_str()?.to_owned())).collect())
+}
+
 /// What a program or an example of the workspace prints; built with the suites' features, as all that is not shipped.
 pub(crate) fn printed_by(kind: &str, name: &str) -> Result<String> {
     let mut cargo = cargo("build");
-    cargo.arg("--quiet").args(HOST_PACKAGES).args(["--test", ANY_TEST, kind, name]);
+    cargo.arg("--quiet").args(HOST_PACKAGES).args(AS_THE_SUITES).args([kind, name]);
     process::run(&mut cargo)?;
     let folder = Profile::Dev.folder();
     let folder = if kind == "--example" { folder.join("examples") } else { folder };

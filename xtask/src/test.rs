@@ -30,27 +30,44 @@ pub(crate) fn run(nextest: &[String]) -> Result<()> {
     build(&[])?;
     let mut suites = vec![suite("unit and cluster", nextest_command(nextest))?];
     if nextest.is_empty() {
-        let mut doctests = build::cargo("test");
-        doctests.args(HOST_PACKAGES).arg("--doc");
-        suites.push(suite("documentation", doctests)?);
-        suites.extend(package_suite());
-        if let Some(browser) = browser_command() {
-            suites.push(suite("browser", browser)?);
-        }
+        // The browser leaves a CPU idle.
+        let (browser, others) = both(
+            || browser_command().map(|browser| suite("browser", browser)).transpose(),
+            || {
+                let mut doctests = build::cargo("test");
+                doctests.args(HOST_PACKAGES).arg("--doc");
+                suite("documentation", doctests).map(|doctests| (doctests, package_suite()))
+            },
+        );
+        let (doctests, package) = others?;
+        suites.extend([Some(doctests), package, browser?].into_iter().flatten());
     }
     report(&suites, started.elapsed())
 }
 
 /// Sets up, and builds the programs, the suites and what `more` names.
 pub(crate) fn build(more: &[&str]) -> Result<()> {
-    setup::run(Purpose::Test)?;
+    setup::run(Purpose::Build)?;
     console::build()?;
-    let step = Step::start("building programs and suites (dev)");
-    // One invocation for both: the suites run the programs, and must not find older ones.
-    let mut cargo = build::cargo("build");
-    process::run(cargo.args(HOST_PACKAGES).args(["--lib", "--bins", "--tests"]).args(more))?;
-    step.done();
-    Ok(())
+    let compile = || {
+        let step = Step::start("building programs and suites (dev)");
+        // One invocation for both: the suites run the programs, and must not find older ones.
+        let mut cargo = build::cargo("build");
+        process::run(cargo.args(HOST_PACKAGES).args(["--lib", "--bins", "--tests"]).args(more))?;
+        step.done();
+        Ok(())
+    };
+    // Installing waits for the network and the disk most of the time.
+    let (compiled, installed) = both(compile, || setup::run(Purpose::Test));
+    installed.and(compiled)
+}
+
+/// Runs both at the same time.
+fn both<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce() -> B + Send) -> (A, B) {
+    thread::scope(|scope| {
+        let second = scope.spawn(second);
+        (first(), second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
 }
 
 /// How many tests run at once, where somebody says so.

@@ -128,6 +128,7 @@ const LOAD: u8 = 0x61;
 /// Takes two instructions: the value's lower half is in this one, the upper half in the next.
 const LOAD_WIDE_VALUE: u8 = 0x18;
 pub(super) const STORE_WIDE: u8 = 0x7b;
+const STORE_WIDE_VALUE: u8 = 0x7a;
 pub(super) const MOVE: u8 = 0xbf;
 pub(super) const MOVE_VALUE: u8 = 0xb7;
 pub(super) const ADD_VALUE: u8 = 0x07;
@@ -149,6 +150,11 @@ impl Writer {
         code.put(MOVE, 7, 10, 0, 0);
         code.put(ADD_VALUE, 7, 0, 0, FRAME.into());
         code.expect_before(until);
+        // Without `CAP_PERFMON`, Linux 7.3 lets nobody read a place that only a function of the kernel has filled.
+        // Values, not registers: older kernels let nobody write half of a place that holds a register.
+        for offset in (FRAME & !7..0).step_by(8) {
+            code.put(STORE_WIDE_VALUE, 10, 0, offset, 0);
+        }
         code
     }
 

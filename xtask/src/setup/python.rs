@@ -8,9 +8,9 @@ use anyhow::{Context, Result};
 use crate::process::{self, Step};
 use crate::workspace;
 
-/// A provider of OpenID Connect for people to sign in with.
+/// A provider of OpenID Connect for people to sign in with. It reads a field that authlib 1.10 does not have.
 pub(crate) const OIDC_PROVIDER: Program =
-    Program { name: "oidc-provider-mock", version: "0.3.4", companions: &[] };
+    Program { name: "oidc-provider-mock", version: "0.3.4", companions: &["authlib==1.6.12"] };
 
 /// Asks the API for all that its document offers.
 pub(crate) const SCHEMATHESIS: Program =

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use ballast_telemetry::FailureReason;
-use ballast_workers::{Connection, Interrupted};
+use ballast_workers::{Connection, ConnectionTask, Interrupted};
 
 use crate::buffer::Buffer;
 use crate::codec::head::{HeadError, HeadScanner, Scan};
@@ -47,24 +47,23 @@ const LINGER_MAX_MS: u64 = 30_000;
 /// Buffers that are read meanwhile before other connections have their turn.
 const TURN_FILL_COUNT: u32 = 8;
 
-/// Serves a connection to its end.
-pub(crate) async fn serve(worker: Rc<HttpWorker>, connection: Connection) {
+/// The task that serves a connection to its end.
+pub(crate) fn serve(worker: Rc<HttpWorker>, connection: Connection) -> ConnectionTask {
     let Connection { stream, peer, local, server, admission, guard } = connection;
     let mut session = Session::new(worker, server, peer, local, admission, guard);
-    // In boxes of their own: an idle connection holds what it needs and not room for all that it
-    // might.
-    match session.server.tls.clone() {
-        None => Box::pin(Serving::new(&mut session, stream).run()).await,
-        Some(tls) => {
-            let Some(stream) = shake_hands(&mut session, &tls, stream).await else { return };
-            drop(tls);
-            if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
-                Box::pin(http2::serve(&mut session, stream, Buffer::default())).await;
-            } else {
-                Box::pin(Serving::new(&mut session, stream).run()).await;
-            }
+    // Each kind has a box of its own size: an idle connection holds only what it needs.
+    let Some(tls) = session.server.tls.clone() else {
+        return Box::pin(async move { Serving::new(&mut session, stream).run().await });
+    };
+    Box::pin(async move {
+        let Some(stream) = shake_hands(&mut session, &tls, stream).await else { return };
+        drop(tls);
+        if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
+            Box::pin(http2::serve(&mut session, stream, Buffer::default())).await;
+        } else {
+            Box::pin(Serving::new(&mut session, stream).run()).await;
         }
-    }
+    })
 }
 
 /// A connection being served.

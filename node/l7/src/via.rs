@@ -148,9 +148,11 @@ pub(crate) fn digest(before: u64, bytes: &[u8]) -> u64 {
         (wide as u64) ^ ((wide >> 64) as u64)
     };
     let (words, rest) = bytes.as_chunks::<8>();
-    let mut last = [bytes.len() as u8; 8];
-    last[..rest.len()].copy_from_slice(rest);
-    fold(words.iter().fold(before, fold), &last)
+    // The last eight bytes, where there are so many: to copy fewer costs more than all the rest.
+    let short = || rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)).to_le_bytes();
+    let last = bytes.last_chunk::<8>().copied().unwrap_or_else(short);
+    let length = (bytes.len() as u64).rotate_right(8);
+    fold(words.iter().fold(before, fold) ^ length, &last)
 }
 
 /// All eight digits at once: one after the other they would cost more than the mark itself.

@@ -194,7 +194,7 @@ impl HttpWorker {
 
 impl ConnectionHandler for HttpWorker {
     fn serve(self: Rc<Self>, connection: Connection) -> ConnectionTask {
-        Box::pin(connection::serve(self, connection))
+        connection::serve(self, connection)
     }
 
     fn refuse(&self, refused: &Refused, may_tell: bool) -> Option<Vec<u8>> {

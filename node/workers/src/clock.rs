@@ -4,16 +4,16 @@
 //! Invariant: times never run backwards within a worker.
 
 use std::cell::Cell;
-use std::time::Instant;
 
 use ballast_clock::since_epoch;
+use rustix::time::{ClockId, clock_gettime};
 
 /// A monotonic clock in µs and ms since its creation, with the wall clock beside it.
 #[derive(Debug)]
 pub struct Clock {
-    start: Instant,
+    start_us: u64,
     coarse_us: Cell<u64>,
-    /// Unix time of `start`, corrected at every tick: the wall clock may be set while we run.
+    /// Unix time of `start_us`, corrected at every tick: the wall clock may be set while we run.
     start_unix_us: Cell<u64>,
 }
 
@@ -27,14 +27,14 @@ impl Clock {
     /// A clock that starts at 0 now.
     pub fn new() -> Self {
         let clock =
-            Self { start: Instant::now(), coarse_us: Cell::new(0), start_unix_us: Cell::new(0) };
+            Self { start_us: monotonic_us(), coarse_us: Cell::new(0), start_unix_us: Cell::new(0) };
         clock.tick();
         clock
     }
 
     /// Reads the real clock, in µs.
     pub fn now_us(&self) -> u64 {
-        let now_us = self.start.elapsed().as_micros() as u64;
+        let now_us = monotonic_us() - self.start_us;
         self.coarse_us.set(now_us);
         now_us
     }
@@ -59,4 +59,10 @@ impl Clock {
     pub fn tick(&self) {
         self.start_unix_us.set((since_epoch().as_micros() as u64).saturating_sub(self.now_us()));
     }
+}
+
+/// What `Instant` reads, without its checked arithmetic: each request reads the clock three times.
+fn monotonic_us() -> u64 {
+    let now = clock_gettime(ClockId::Monotonic);
+    now.tv_sec as u64 * 1_000_000 + now.tv_nsec as u64 / 1_000
 }

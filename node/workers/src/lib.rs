@@ -36,6 +36,7 @@ mod scheduling;
 pub mod splice;
 mod stall;
 mod stream;
+pub mod transfer;
 mod unwanted;
 mod worker;
 

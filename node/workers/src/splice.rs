@@ -25,6 +25,9 @@ pub const SPLICE_MIN_BYTES: u64 = 64 * 1024;
 const PIPE_BYTES: usize = 256 * 1024;
 /// What is moved before other connections have their turn, in bytes.
 const TURN_BYTES: u64 = 512 * 1024;
+/// How many of a worker's pipes hold a whole turn instead, which takes a tenth less CPU time for fast transfers. Not
+/// all do, because the kernel limits what the pipes of a user hold together (pipe(7)).
+const LARGE_MAX_COUNT: u32 = 16;
 /// Most pipes of a worker; each is two descriptors.
 const PIPE_MAX_COUNT: u32 = 512;
 /// Most pipes that a worker keeps for later.
@@ -33,8 +36,16 @@ const IDLE_MAX_COUNT: usize = 64;
 /// The pipes of one worker.
 #[derive(Debug, Default)]
 pub struct PipePool {
+    /// The large ones are at the end, and are taken first.
     idle: RefCell<Vec<Pipe>>,
-    open_count: Rc<Cell<u32>>,
+    open: Rc<OpenPipes>,
+}
+
+/// How many pipes of a worker are open, and how many of them are large.
+#[derive(Debug, Default)]
+struct OpenPipes {
+    count: Cell<u32>,
+    large_count: Cell<u32>,
 }
 
 impl PipePool {
@@ -43,22 +54,35 @@ impl PipePool {
         if let Some(pipe) = self.idle.borrow_mut().pop() {
             return Some(pipe);
         }
-        if self.open_count.get() >= PIPE_MAX_COUNT {
+        if self.open.count.get() >= PIPE_MAX_COUNT {
             return None;
         }
         let (read, write) = pipe_with(PipeFlags::NONBLOCK | PipeFlags::CLOEXEC).ok()?;
-        // A smaller one does as well, only slower.
-        let _smaller = fcntl_setpipe_size(&write, PIPE_BYTES);
-        self.open_count.set(self.open_count.get() + 1);
-        let open_count = Rc::clone(&self.open_count);
-        Some(Pipe { read, write, held_bytes: 0, is_turn_over: false, open_count })
+        let open = Rc::clone(&self.open);
+        let is_large = open.large_count.get() < LARGE_MAX_COUNT
+            && fcntl_setpipe_size(&write, TURN_BYTES as usize).is_ok();
+        if !is_large {
+            // A smaller one does as well, only slower.
+            let _smaller = fcntl_setpipe_size(&write, PIPE_BYTES);
+        }
+        open.count.update(|count| count + 1);
+        open.large_count.update(|count| count + u32::from(is_large));
+        Some(Pipe { read, write, held_bytes: 0, is_turn_over: false, is_large, open })
     }
 
     /// Takes a pipe back. One that still holds something is closed.
     pub fn give(&self, pipe: Pipe) {
         let mut idle = self.idle.borrow_mut();
-        if pipe.is_empty() && idle.len() < IDLE_MAX_COUNT {
+        if !pipe.is_empty() {
+            return;
+        }
+        if pipe.is_large {
             idle.push(pipe);
+        } else {
+            idle.insert(0, pipe);
+        }
+        if idle.len() > IDLE_MAX_COUNT {
+            idle.remove(0);
         }
     }
 }
@@ -98,12 +122,14 @@ pub struct Pipe {
     held_bytes: usize,
     /// Whether it stopped for the sake of others, and not for want of bytes.
     is_turn_over: bool,
-    open_count: Rc<Cell<u32>>,
+    is_large: bool,
+    open: Rc<OpenPipes>,
 }
 
 impl Drop for Pipe {
     fn drop(&mut self) {
-        self.open_count.set(self.open_count.get().saturating_sub(1));
+        self.open.count.update(|count| count - 1);
+        self.open.large_count.update(|count| count - u32::from(self.is_large));
     }
 }
 
@@ -164,7 +190,8 @@ impl Pipe {
         from: &TcpStream,
         left_bytes: u64,
     ) -> Poll<io::Result<usize>> {
-        let count = usize::try_from(left_bytes).map_or(PIPE_BYTES, |left| left.min(PIPE_BYTES));
+        // The kernel stops where the pipe is full.
+        let count = left_bytes.min(TURN_BYTES) as usize;
         loop {
             ready!(from.poll_read_ready(cx))?;
             let filled = from.try_io(Interest::READABLE, || {

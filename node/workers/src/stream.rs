@@ -7,16 +7,18 @@
 //!
 //! Invariant: `Pending` is answered only by a stream that the reactor knows.
 
-use std::io::{self, IoSlice, Read as _, Write as _};
+use std::io::{self, IoSlice, Write as _};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use rustix::net::{RecvFlags, SendAncillaryBuffer, SendFlags, recv, send, sendmsg};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
+
+use crate::transfer::{poll_receive, poll_send};
 
 /// Transfers without the reactor. It also sees to it that a task which always finds work lets others
 /// have their turn (tokio's "coop" budget).
@@ -170,9 +172,13 @@ impl AsyncRead for ClientStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        match self.attempt(|stream| stream.read(buffer.initialize_unfilled())) {
+        match self
+            .attempt(|stream| Ok(recv(stream, buffer.initialize_unfilled(), RecvFlags::empty())?.0))
+        {
             Some(read) => buffer.advance(read?),
-            None => ready!(self.poll_registered(|stream| stream.poll_read(cx, buffer)))?,
+            None => {
+                ready!(self.poll_registered(|stream| poll_receive(stream.get_mut(), cx, buffer)))?;
+            }
         }
         self.has_received |= buffer.filled().len() > before;
         Poll::Ready(Ok(()))
@@ -188,9 +194,9 @@ impl AsyncWrite for ClientStream {
         if self.end_follows {
             return self.poll_write_last(cx, &[IoSlice::new(bytes)]);
         }
-        match self.attempt(|stream| stream.write(bytes)) {
+        match self.attempt(|stream| Ok(send(stream, bytes, SendFlags::NOSIGNAL)?)) {
             Some(written) => Poll::Ready(written),
-            None => self.poll_registered(|stream| stream.poll_write(cx, bytes)),
+            None => self.poll_registered(|stream| poll_send(&stream, cx, bytes)),
         }
     }
 

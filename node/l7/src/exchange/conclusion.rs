@@ -29,8 +29,10 @@ impl<S: Stream> Exchange<'_, S> {
                     .unwrap_or(self.session.server.http.tunnel_idle_timeout_ms),
             }));
         };
-        self.client.output.release(&worker.buffers);
+        // The request's buffer goes first. The next response takes those that are given back last, and the CPU's caches
+        // still hold those of this response.
         member.output.release(&worker.buffers);
+        self.client.output.release(&worker.buffers);
         if is_reusable && let Some(chosen) = &self.record.chosen {
             member.input.release(&worker.buffers);
             if request.is_authenticated {

@@ -7,6 +7,7 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
+use ballast_workers::transfer::{poll_receive, poll_send};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
@@ -87,7 +88,7 @@ impl AsyncRead for MemberStream {
         space: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Self::Plain(stream) => Pin::new(stream).poll_read(cx, space),
+            Self::Plain(stream) => poll_receive(stream, cx, space),
             Self::Tls(stream) => Pin::new(stream).poll_read(cx, space),
             Self::Http2(stream) => stream.poll_read(cx, space),
         }
@@ -101,7 +102,7 @@ impl AsyncWrite for MemberStream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Self::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Self::Plain(stream) => poll_send(stream, cx, bytes),
             Self::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
             Self::Http2(stream) => stream.poll_write(cx, bytes),
         }

@@ -117,18 +117,33 @@ async fn a_pipe_that_holds_something_does_not_go_back_to_the_pool() {
     assert_eq!(pipe.held_bytes, 11);
     pool.give(pipe);
     assert!(pool.idle.borrow().is_empty());
-    assert_eq!(pool.open_count.get(), 0);
+    assert_eq!(pool.open.count.get(), 0);
     pool.give(pool.take().unwrap());
     assert_eq!(pool.idle.borrow().len(), 1);
-    assert_eq!(pool.open_count.get(), 1);
+    assert_eq!(pool.open.count.get(), 1);
 }
 
 #[test]
 fn a_worker_has_only_so_many_pipes() {
     let pool = PipePool::default();
-    pool.open_count.set(PIPE_MAX_COUNT - 1);
+    pool.open.count.set(PIPE_MAX_COUNT - 1);
     let last = pool.take().unwrap();
     assert!(pool.take().is_none());
     drop(last);
     assert!(pool.take().is_some());
+}
+
+#[test]
+fn a_few_pipes_are_large_and_those_are_kept_and_taken_first() {
+    let pool = PipePool::default();
+    let pipes: Vec<_> = (0..2 * IDLE_MAX_COUNT).map(|_| pool.take().unwrap()).collect();
+    let is_large =
+        |pipe: &Pipe| rustix::pipe::fcntl_getpipe_size(&pipe.write).unwrap() > PIPE_BYTES;
+    assert_eq!(pipes.iter().filter(|pipe| is_large(pipe)).count(), LARGE_MAX_COUNT as usize);
+    pipes.into_iter().for_each(|pipe| pool.give(pipe));
+    assert_eq!(pool.open.count.get(), IDLE_MAX_COUNT as u32);
+    let again: Vec<_> = (0..LARGE_MAX_COUNT).map(|_| pool.take().unwrap()).collect();
+    assert!(again.iter().all(is_large));
+    drop(again);
+    assert_eq!(pool.open.large_count.get(), 0);
 }

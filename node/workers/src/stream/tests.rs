@@ -1,4 +1,5 @@
 use std::future::poll_fn;
+use std::io::Read as _;
 use std::task::Waker;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,7 +19,7 @@ async fn arrived(stream: &ClientStream) {
     let socket = stream.socket().unwrap();
     loop {
         let mut byte = [0];
-        let peeked = rustix::net::recv(socket, &mut byte, rustix::net::RecvFlags::PEEK);
+        let peeked = recv(socket, &mut byte, RecvFlags::PEEK);
         if peeked.is_ok() {
             return;
         }

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::statistics::percentile;
 
-mod handshakes;
+pub(crate) mod handshakes;
 mod idle;
 pub(crate) mod packets;
 pub(crate) mod requests;

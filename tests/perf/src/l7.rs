@@ -344,7 +344,9 @@ fn metrics(scenario: &Scenario, outcome: &Outcome, usage: &Usage) -> Result<Metr
     // Of large content few answers may have ended.
     ensure!(requests > 0.0 || bytes > 0.0, "it answered nothing");
     if let Generator::Handshakes { resumed } = scenario.generator {
-        let share = outcome.resumed as f64 / requests;
+        // The first handshake of each client has no session to resume.
+        let later = (requests - crate::driver::handshakes::CLIENT_COUNT as f64).max(1.0);
+        let share = outcome.resumed as f64 / later;
         let is_as_asked = if resumed { share > 0.95 } else { share == 0.0 };
         ensure!(is_as_asked, "{:.1} % of its handshakes resumed a session", share * 100.0);
     }

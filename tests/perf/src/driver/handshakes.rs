@@ -17,6 +17,9 @@ use tokio_rustls::TlsConnector;
 
 use super::{CLOSE, Outcome, PATIENCE, Sessions, Target, ask, request, tls};
 
+/// Clients that connect at a time, unless it is said.
+pub(crate) const CLIENT_COUNT: usize = 16;
+
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Options {
     #[command(flatten)]
@@ -25,7 +28,7 @@ pub(crate) struct Options {
     #[arg(long)]
     sessions: Sessions,
     /// Connections at a time.
-    #[arg(long, default_value_t = 16)]
+    #[arg(long, default_value_t = CLIENT_COUNT)]
     connections: usize,
     /// How long, in s.
     #[arg(long, default_value_t = 4)]

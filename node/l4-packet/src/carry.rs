@@ -30,19 +30,21 @@ pub(crate) struct Scene<'a, W> {
     pub(crate) world: &'a W,
     pub(crate) settings: &'a Settings,
     pub(crate) now_ns: u64,
+    now_s: u32,
 }
 
 impl<'a, W: World> Scene<'a, W> {
     /// That of this moment.
     #[inline(always)]
     pub(crate) fn new(world: &'a W, settings: &'a Settings) -> Self {
-        Self { world, settings, now_ns: world.now_ns() }
+        let now = world.now();
+        Self { world, settings, now_ns: now.ns, now_s: now.s as u32 }
     }
 
     /// The time in s since the machine started.
     #[inline(always)]
     pub(crate) const fn now_s(&self) -> u32 {
-        (self.now_ns / 1_000_000_000) as u32
+        self.now_s
     }
 
     /// The time in s since 1970, as all nodes have it.

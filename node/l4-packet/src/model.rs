@@ -20,7 +20,7 @@ use crate::layout::{
 };
 use crate::rate::Budget;
 use crate::verdict::{Fate, Verdict};
-use crate::world::{Route, World};
+use crate::world::{Route, Time, World};
 
 /// What an element of a map is while the program runs. It stays where it is, as long as the process lives.
 type Element<T> = &'static RefCell<T>;
@@ -185,8 +185,8 @@ impl World for Model {
         Some(&self.settings)
     }
 
-    fn now_ns(&self) -> u64 {
-        self.now_ns.get()
+    fn now(&self) -> Time {
+        Time::from_ns(self.now_ns.get())
     }
 
     fn random(&self) -> u32 {
@@ -286,7 +286,7 @@ impl World for Model {
     }
 
     fn spend(&self, budget_per_s: u32) -> bool {
-        self.budget.borrow_mut().spend(self.now_ns(), budget_per_s)
+        self.budget.borrow_mut().spend(self.now_ns.get(), budget_per_s)
     }
 
     fn known_hop(&self, member: u32) -> Option<RefMut<'_, KnownHop>> {

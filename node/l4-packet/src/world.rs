@@ -29,6 +29,24 @@ pub enum Route {
     None,
 }
 
+/// The time since the machine started, in two units: a division takes as long as the look-up of a flow.
+#[repr(C)]
+#[derive(Clone, Copy, Debug)]
+pub struct Time {
+    /// In ns.
+    pub ns: u64,
+    /// In whole s.
+    pub s: u64,
+}
+
+impl Time {
+    /// So many ns.
+    #[inline(always)]
+    pub const fn from_ns(ns: u64) -> Self {
+        Self { ns, s: ns / 1_000_000_000 }
+    }
+}
+
 /// What a decision needs beside the packet. Methods take `&self`, as maps are shared with other CPUs; what they lend to be
 /// changed is never asked for a second time while it is lent.
 pub trait World {
@@ -41,8 +59,8 @@ pub trait World {
 
     /// What holds for the node.
     fn settings(&self) -> Option<&Settings>;
-    /// ns since the machine started; a few ms late at most.
-    fn now_ns(&self) -> u64;
+    /// The time; a few ms late at most.
+    fn now(&self) -> Time;
     /// A number that cannot be foretold.
     fn random(&self) -> u32;
 

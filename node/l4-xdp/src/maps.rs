@@ -14,6 +14,7 @@ use ballast_l4_packet::layout::{
     Settings, SlotChunk, SourceAddress, program::tail,
 };
 use ballast_l4_packet::rate::Budget;
+use ballast_l4_packet::world::Time;
 
 /// Flows of each protocol.
 const FLOW_MAX_COUNT: usize = 1_048_576;
@@ -33,6 +34,14 @@ pub struct Recent {
     pub key: ListenerKey,
     pub epoch: u32,
     pub found: u32,
+}
+
+/// The time as this CPU read it last, and the kernel's tick at that moment.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct Reading {
+    pub tick: u64,
+    pub time: Time,
 }
 
 /// What one part of the program tells the next one.
@@ -95,6 +104,8 @@ pub static TAILS: ProgramArray<{ tail::COUNT as usize }> = ProgramArray::new();
 /// For the program alone.
 #[btf_map]
 pub static RECENT: PerCpuArray<Recent, RECENT_COUNT> = PerCpuArray::new();
+#[btf_map]
+pub static CLOCK: PerCpuArray<Reading, 1> = PerCpuArray::new();
 #[btf_map]
 pub static ROUTE: PerCpuArray<bpf_fib_lookup, 1> = PerCpuArray::new();
 #[btf_map]

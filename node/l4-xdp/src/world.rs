@@ -11,8 +11,8 @@ use aya_ebpf::bindings::{
 };
 use aya_ebpf::btf_maps::{Array, PerCpuArray};
 use aya_ebpf::helpers::{
-    bpf_fib_lookup as fib_lookup, bpf_get_prandom_u32, bpf_ktime_get_coarse_ns, bpf_sk_release,
-    bpf_skc_lookup_tcp, bpf_xdp_load_bytes,
+    bpf_fib_lookup as fib_lookup, bpf_get_prandom_u32, bpf_jiffies64, bpf_ktime_get_coarse_ns,
+    bpf_sk_release, bpf_skc_lookup_tcp, bpf_xdp_load_bytes,
 };
 use aya_ebpf::maps::lpm_trie::Key;
 use ballast_l4_packet::flow::Draft;
@@ -24,13 +24,13 @@ use ballast_l4_packet::layout::{
     SourceAddress, event,
 };
 use ballast_l4_packet::packet::protocol;
-use ballast_l4_packet::world::{Route, World};
+use ballast_l4_packet::world::{Route, Time, World};
 
 use crate::frame::KernelFrame;
 use crate::maps::{
-    BLOCKS, BUDGET, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FRAGMENTS, HOPS, LINKS, LISTENERS,
-    MEMBER_COUNTS, MEMBERS, NETWORKS, POOLS, PROVEN, RANGES, RATES, RECENT, RECENT_COUNT, ROUTE,
-    Recent, SERVICES, SETTINGS, SLOTS, SOURCES, TCP_FLOWS, UDP_FLOWS,
+    BLOCKS, BUDGET, CLOCK, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FRAGMENTS, HOPS, LINKS,
+    LISTENERS, MEMBER_COUNTS, MEMBERS, NETWORKS, POOLS, PROVEN, RANGES, RATES, RECENT,
+    RECENT_COUNT, ROUTE, Reading, Recent, SERVICES, SETTINGS, SLOTS, SOURCES, TCP_FLOWS, UDP_FLOWS,
 };
 
 /// Sockets' families as the kernel's routes have them.
@@ -89,9 +89,16 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn now_ns(&self) -> u64 {
+    fn now(&self) -> Time {
+        // That clock moves once a tick, and the kernel reads its ticks without a call.
+        let Some(last) = own(&CLOCK, 0) else { return Time::from_ns(0) };
         // SAFETY: it has no arguments.
-        unsafe { bpf_ktime_get_coarse_ns() }
+        let tick = unsafe { bpf_jiffies64() };
+        if last.tick != tick {
+            // SAFETY: the same.
+            *last = Reading { tick, time: Time::from_ns(unsafe { bpf_ktime_get_coarse_ns() }) };
+        }
+        last.time
     }
 
     #[inline(always)]
@@ -262,7 +269,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn spend(&self, budget_per_s: u32) -> bool {
-        !LIVE || own(&BUDGET, 0).is_some_and(|budget| budget.spend(self.now_ns(), budget_per_s))
+        !LIVE || own(&BUDGET, 0).is_some_and(|budget| budget.spend(self.now().ns, budget_per_s))
     }
 
     #[inline(always)]
@@ -397,7 +404,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
         unsafe {
             (*sample).kind = event::SAMPLE;
             (*sample).length = length;
-            (*sample).at_ns = self.now_ns();
+            (*sample).at_ns = self.now().ns;
             (*sample).service = service;
             let bytes = &raw mut (*sample).bytes;
             let failed = bpf_xdp_load_bytes(self.context, 0, bytes.cast(), copied) != 0;

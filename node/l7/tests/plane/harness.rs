@@ -259,6 +259,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Io<S> {
     }
 }
 
+/// What a script does. In a box, so that tokio's tasks are not compiled anew for each of hundreds of scripts.
+pub(crate) type Task = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
+
 /// A server that does for each connection what its script says.
 pub(crate) struct Origin {
     pub(crate) address: SocketAddr,
@@ -273,6 +276,10 @@ impl Origin {
         F: Fn(usize, Io) -> Fut + Send + 'static,
         Fut: Future<Output = ()> + Send + 'static,
     {
+        Self::start_boxed(Box::new(move |number, io| Box::pin(serve(number, io)))).await
+    }
+
+    async fn start_boxed(serve: Box<dyn Fn(usize, Io) -> Task + Send>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let connections = Arc::new(AtomicUsize::new(0));

@@ -32,11 +32,19 @@ where
     F: Fn(usize, Exchange) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = ()> + Send + 'static,
 {
+    let serve = move |number, exchange| Box::pin(serve(number, exchange)) as Task;
+    start_boxed(config, builder, Arc::new(serve)).await
+}
+
+async fn start_boxed(
+    config: Option<ServerConfig>,
+    builder: Builder,
+    serve: Arc<dyn Fn(usize, Exchange) -> Task + Send + Sync>,
+) -> Origin {
     let acceptor = config.map(|mut config| {
         config.alpn_protocols = vec![b"h2".to_vec()];
         TlsAcceptor::from(Arc::new(config))
     });
-    let serve = Arc::new(serve);
     Origin::start(move |number, io: Io| {
         let (acceptor, builder, serve) = (acceptor.clone(), builder.clone(), Arc::clone(&serve));
         async move {

@@ -22,7 +22,8 @@ export default defineConfig({
     ignoreHTTPSErrors: true,
     locale: "en-US",
     viewport: { width: 1360, height: 900 },
-    trace: "retain-on-failure",
+    // A trace costs a quarter more CPU time: run a test that fails again with `--trace on`.
+    screenshot: "only-on-failure",
     launchOptions,
   },
 });

@@ -103,7 +103,7 @@ pub(crate) fn objcopy() -> Option<PathBuf> {
 
 /// What drives the console in a browser.
 pub(crate) fn browser() -> Result<()> {
-    debian::install_programs(&["chromium", "nodejs", "npm"])?;
+    debian::install_programs(&["chromium-headless-shell", "nodejs", "npm"])?;
     install_npm_packages()
 }
 

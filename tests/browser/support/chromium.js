@@ -2,10 +2,12 @@
 
 const fs = require("node:fs");
 
-const candidates = [process.env.CHROMIUM, "/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
+// The first program has no windows or menus, and takes a quarter less CPU time than the others.
+const programs = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
+const candidates = [process.env.CHROMIUM, ...programs.map((name) => `/usr/bin/${name}`)];
 const executablePath = candidates.find((path) => path && fs.existsSync(path));
 if (!executablePath) {
-  throw new Error("no Chromium was found: apt-get install chromium, or set CHROMIUM to its path");
+  throw new Error("no Chromium was found: apt-get install chromium-headless-shell, or set CHROMIUM to its path");
 }
 
 exports.launchOptions = {

@@ -79,8 +79,7 @@ const PACKAGES: &[Package] = &[
     program("jq", Purpose::Test, "jq"),
     program("prometheus", Purpose::Test, "promtool"),
     program("python3", Purpose::Test, "python3"),
-    program("chromium", Purpose::Test, "chromium"),
-    program("chromium-driver", Purpose::Test, "chromedriver"),
+    program("chromium-headless-shell", Purpose::Test, "chromium-headless-shell"),
     Package {
         name: "fonts-noto-cjk",
         purpose: Purpose::Test,

@@ -15,6 +15,9 @@ use ballast_model::{AdminState, Draft, MemberSpec, PoolSpec, Resource};
 use ballast_test_support::Cluster;
 use ballast_test_support::wait::wait_for_some;
 
+/// What the suites give Ansible as `ANSIBLE_CONFIG`.
+pub const ANSIBLE_CONFIG: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/ansible.cfg");
+
 /// Longest time for a cluster that has a quorum to take a write again after it lost its leader.
 pub const ELECTION_LIMIT: Duration = Duration::from_secs(20);
 

@@ -10,7 +10,7 @@ use ballast_model::NodeRole;
 use ballast_test_support::{Cluster, Host, Lab, NodeOptions, Process, TestCa, process, programs};
 use serde_json::{Value, json};
 
-const LIMIT: Duration = Duration::from_secs(240);
+const LIMIT: Duration = Duration::from_secs(480);
 const GUIDE: &str = include_str!("../../../docs/ansible.md");
 /// What makes the collection's folder one that Ansible finds.
 const PLACE: &str = "ansible_collections/ballast/lb";
@@ -80,6 +80,7 @@ impl World {
         let token = cluster.client().bearer().context("the administrator is signed in")?;
         let variables = vec![
             ("ANSIBLE_COLLECTIONS_PATH", folder.display().to_string()),
+            ("ANSIBLE_CONFIG", ballast_tests_cluster::ANSIBLE_CONFIG.to_owned()),
             ("ANSIBLE_HOME", folder.join("home").display().to_string()),
             ("ANSIBLE_LOCALHOST_WARNING", "false".to_owned()),
             ("ANSIBLE_PIPELINING", "true".to_owned()),

@@ -128,6 +128,7 @@ impl World {
             .arg("--inventory")
             .arg(self.folder.join("lab.yml"))
             .env("ANSIBLE_COLLECTIONS_PATH", &self.folder)
+            .env("ANSIBLE_CONFIG", ballast_tests_cluster::ANSIBLE_CONFIG)
             .env("ANSIBLE_HOME", self.folder.join("home"))
             .env("ANSIBLE_PIPELINING", "true")
             .env("BALLAST_ADMIN_PASSWORD", PASSWORD)

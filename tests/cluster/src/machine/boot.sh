@@ -25,6 +25,8 @@ mount -t proc proc "$root/proc"
 mount --rbind /dev "$root/dev"
 mount -t tmpfs -o mode=755 tmpfs "$root/run"
 mount -t tmpfs -o mode=1777 tmpfs "$root/tmp"
+# Otherwise each package that is installed has all manual pages indexed anew.
+rm -f "$root/var/lib/man-db/auto-update"
 if [ "$kind" = services ]; then
     mkdir -p "$root/run/systemd/system"
     install -m 0755 "$(dirname "$0")/systemctl.sh" "$root/usr/bin/systemctl"

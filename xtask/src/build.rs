@@ -68,7 +68,7 @@ pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
     if profile == Profile::Dev {
         // With the suites' own selection and features: `test` compiles none of it again, nor does this after `test`.
         cargo.args(HOST_PACKAGES).args(AS_THE_SUITES);
-        cargo.args(programs_of(packages)?.iter().map(|program| format!("--bin={program}")));
+        cargo.args(program_flags(|package| packages.contains(&package))?);
     } else {
         cargo.arg("--bins").args(packages.iter().flat_map(|package| ["--package", package]));
     }
@@ -80,15 +80,18 @@ pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// The names of the programs that these packages have.
-fn programs_of(packages: &[&str]) -> Result<Vec<String>> {
+/// What tells cargo to build the programs of some packages.
+pub(crate) fn program_flags(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>> {
     let metadata = process::output(cargo("metadata").args(["--no-deps", "--format-version=1"]))?;
     let metadata: Value = serde_json::from_str(&metadata)?;
     let members = metadata["packages"].as_array().into_iter().flatten();
-    let wanted = members.filter(|member| packages.iter().any(|name| member["name"] == *name));
+    let wanted = members.filter(|member| member["name"].as_str().is_some_and(&is_wanted));
     let targets = wanted.filter_map(|member| member["targets"].as_array()).flatten();
-    let programs = targets.filter(|target| target["kind"][0] == "bin");
-    Ok(programs.filter_map(|program| Some(program["name"].as_str()?.to_owned())).collect())
+    let is_plain = |target: &&Value| target["required-features"].is_null();
+    let programs = targets.filter(|target| target["kind"][0] == "bin").filter(is_plain);
+    Ok(programs
+        .filter_map(|program| Some(format!("--bin={}", program["name"].as_str()?)))
+        .collect())
 }
 
 /// What a program or an example of the workspace prints; built with the suites' features, as all that is not shipped.
@@ -119,8 +122,21 @@ pub(crate) fn flags(more: &[&str]) -> String {
 
 /// `cargo VERB` in the workspace.
 pub(crate) fn cargo(verb: &str) -> Command {
-    let mut command = Command::new("cargo");
-    command.arg(verb).current_dir(workspace::root());
+    in_workspace("cargo", &[verb])
+}
+
+/// `cargo VERB` with the CPU time that other programs leave.
+pub(crate) fn yielding_cargo(verb: &str) -> Command {
+    in_workspace("nice", &["-n", "19", "cargo", verb])
+}
+
+fn in_workspace(program: &str, arguments: &[&str]) -> Command {
+    let mut command = Command::new(program);
+    command.args(arguments).current_dir(workspace::root());
+    // To prepare for later builds makes the first one a fifth longer. Who edits the sources sets this to 1.
+    if std::env::var_os("CARGO_INCREMENTAL").is_none() {
+        command.env("CARGO_INCREMENTAL", "0");
+    }
     command
 }
 

@@ -7,7 +7,9 @@ use anyhow::{Context, Result};
 use crate::build::{self, Profile};
 use crate::setup::{self, Purpose};
 
-const PACKAGES: &[&str] = &["ballastd", "ballast-cli", "ballast-test-support", "ballast-demo"];
+/// The packages whose programs make a lab.
+pub(crate) const PACKAGES: &[&str] =
+    &["ballastd", "ballast-cli", "ballast-test-support", "ballast-demo"];
 
 /// Runs the demonstration; does not return when it could be started.
 pub(crate) fn run(check: bool, loopback: bool) -> Result<()> {

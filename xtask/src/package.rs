@@ -24,19 +24,20 @@ const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
 /// Builds what is shipped, packs it, and returns where the Debian package lies.
 pub(crate) fn run(profile: Profile) -> Result<PathBuf> {
-    let programs = match profile {
-        Profile::Dist => {
-            build::packages(profile, &["ballast-cli"])?;
-            [layout::ballastd()?, profile.folder().join("ballastctl")]
-        }
-        _ => {
-            build::packages(profile, &["ballastd", "ballast-cli"])?;
-            PROGRAMS.map(|(name, _)| profile.folder().join(name))
-        }
-    };
+    if profile != Profile::Dist {
+        build::packages(profile, &["ballastd", "ballast-cli"])?;
+        return pack_built(profile);
+    }
+    build::packages(profile, &["ballast-cli"])?;
+    let programs = [layout::ballastd()?, profile.folder().join("ballastctl")];
+    pack(&programs, &profile.folder().join("package"), "9")
+}
+
+/// Packs the programs as cargo has built them, to be tried; returns where the Debian package lies.
+pub(crate) fn pack_built(profile: Profile) -> Result<PathBuf> {
+    let programs = PROGRAMS.map(|(name, _)| profile.folder().join(name));
     // What is only tried is not worth a minute of compression.
-    let level = if profile == Profile::Dist { "9" } else { "1" };
-    pack(&programs, &profile.folder().join("package"), level)
+    pack(&programs, &profile.folder().join("package"), "1")
 }
 
 /// Packs `ballastd` and `ballastctl` into `folder`, which is made anew, and returns where the Debian package lies. The

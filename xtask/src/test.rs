@@ -2,6 +2,7 @@
 
 use std::env;
 use std::process::Command;
+use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -9,6 +10,7 @@ use anyhow::{Result, bail};
 
 use crate::build::{self, Profile};
 use crate::console;
+use crate::demo;
 use crate::package;
 use crate::process::{self, Step, seconds};
 use crate::setup::{self, Purpose, debian, python};
@@ -27,21 +29,12 @@ struct Suite {
 /// Sets up, builds and runs all suites, also those after a failed one; fails if any failed.
 pub(crate) fn run(nextest: &[String]) -> Result<()> {
     let started = Instant::now();
-    build(&[])?;
-    let mut suites = vec![suite("unit and cluster", nextest_command(nextest))?];
-    if nextest.is_empty() {
-        // The browser leaves a CPU idle.
-        let (browser, others) = both(
-            || browser_command().map(|browser| suite("browser", browser)).transpose(),
-            || {
-                let mut doctests = build::cargo("test");
-                doctests.args(HOST_PACKAGES).arg("--doc");
-                suite("documentation", doctests).map(|doctests| (doctests, package_suite()))
-            },
-        );
-        let (doctests, package) = others?;
-        suites.extend([Some(doctests), package, browser?].into_iter().flatten());
-    }
+    let mut suites = if nextest.is_empty() {
+        build_beside_suites()?
+    } else {
+        build(&[]).map(|()| Vec::new())?
+    };
+    suites.push(suite("unit and cluster", nextest_command(nextest))?);
     report(&suites, started.elapsed())
 }
 
@@ -49,17 +42,47 @@ pub(crate) fn run(nextest: &[String]) -> Result<()> {
 pub(crate) fn build(more: &[&str]) -> Result<()> {
     setup::run(Purpose::Build)?;
     console::build()?;
-    let compile = || {
-        let step = Step::start("building programs and suites (dev)");
-        // One invocation for both: the suites run the programs, and must not find older ones.
-        let mut cargo = build::cargo("build");
-        process::run(cargo.args(HOST_PACKAGES).args(["--lib", "--bins", "--tests"]).args(more))?;
-        step.done();
-        Ok(())
-    };
     // Installing waits for the network and the disk most of the time.
-    let (compiled, installed) = both(compile, || setup::run(Purpose::Test));
+    let compiling = || compile(build::cargo("build").arg("--bins").args(more));
+    let (compiled, installed) = both(compiling, || setup::run(Purpose::Test));
     installed.and(compiled)
+}
+
+/// Sets up and builds everything. The suites that need only the programs run meanwhile, because they leave a CPU idle.
+fn build_beside_suites() -> Result<Vec<Suite>> {
+    setup::run(Purpose::Build)?;
+    console::build()?;
+    let has_programs = OnceLock::new();
+    let compiling = || {
+        let built = build::packages(Profile::Dev, demo::PACKAGES);
+        has_programs.get_or_init(|| built.is_ok());
+        built?;
+        // The console's program runs in browsers alone.
+        let programs = build::program_flags(|package| package != "ballast-admin-ui")?;
+        compile(build::yielding_cargo("build").args(programs))?;
+        let mut doctests = build::yielding_cargo("test");
+        doctests.args(HOST_PACKAGES).arg("--doc");
+        suite("documentation", doctests)
+    };
+    let trying = || {
+        setup::run(Purpose::Test)?;
+        if !has_programs.wait() {
+            return Ok([None, None]);
+        }
+        let browser = || browser_command().map(|browser| suite("browser", browser)).transpose();
+        let (browser, package) = both(browser, package_suite);
+        browser.map(|browser| [browser, package])
+    };
+    let (doctests, others) = both(compiling, trying);
+    Ok(others?.into_iter().flatten().chain([doctests?]).collect())
+}
+
+/// Builds the suites besides what `cargo` names. They run the programs, and must not find older ones.
+fn compile(cargo: &mut Command) -> Result<()> {
+    let step = Step::start("building programs and suites (dev)");
+    process::run(cargo.args(HOST_PACKAGES).args(["--lib", "--tests"]))?;
+    step.done();
+    Ok(())
 }
 
 /// Runs both at the same time.
@@ -78,8 +101,8 @@ pub(crate) fn nextest_command(arguments: &[String]) -> Command {
     let mut command = build::cargo("nextest");
     command.arg("run").args(HOST_PACKAGES).arg("--no-fail-fast").args(arguments);
     if let (None, Ok(cpus)) = (env::var_os(THREADS), thread::available_parallelism()) {
-        // One more than the CPUs: half of the time a cluster waits for its clocks.
-        command.env(THREADS, (cpus.get() + 1).to_string());
+        // Two more than the CPUs: two clusters run at once, and they wait for their clocks most of the time.
+        command.env(THREADS, (cpus.get() + 2).to_string());
     }
     with_programs(command)
 }
@@ -91,7 +114,7 @@ fn package_suite() -> Option<Suite> {
         return None;
     }
     let step = Step::start("suite: package");
-    let outcome = package::run(Profile::Dev).and_then(|package| package::try_out(&package));
+    let outcome = package::pack_built(Profile::Dev).and_then(|package| package::try_out(&package));
     let time = step.elapsed();
     match &outcome {
         Ok(()) => step.done(),

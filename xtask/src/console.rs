@@ -110,6 +110,8 @@ fn compile() -> Result<PathBuf> {
         // The section that names the module's features is for wasm-bindgen; wasm-opt drops it later.
         .env("CARGO_PROFILE_WASM_STRIP", "debuginfo")
         .env("CARGO_ENCODED_RUSTFLAGS", build::flags(&[ERASED_VIEWS, RELOCATIONS]))
+        // Every build of the same sources must make the same files.
+        .env("CARGO_INCREMENTAL", "0")
         .env_remove("RUSTFLAGS");
     toolchain.configure(&mut cargo);
     process::run(&mut cargo)?;

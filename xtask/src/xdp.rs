@@ -54,6 +54,8 @@ pub(crate) fn build() -> Result<()> {
             .env("RUSTC_BOOTSTRAP", "1")
             .env("CARGO_TARGET_BPFEL_UNKNOWN_NONE_LINKER", linker)
             .env("CARGO_ENCODED_RUSTFLAGS", build::flags(&flags))
+            // An incremental build makes other code, which needs more stack than the kernel gives.
+            .env("CARGO_INCREMENTAL", "0")
             .env_remove("RUSTFLAGS")
             .env_remove("RUSTC_WORKSPACE_WRAPPER"),
     )?;

@@ -48,7 +48,7 @@ pub(crate) fn build(more: &[&str]) -> Result<()> {
     installed.and(compiled)
 }
 
-/// Sets up and builds everything. The suites that need only the programs run meanwhile, because they leave a CPU idle.
+/// Sets up and builds everything. The suites that need only the programs run meanwhile, because they often wait.
 fn build_beside_suites() -> Result<Vec<Suite>> {
     setup::run(Purpose::Build)?;
     console::build()?;

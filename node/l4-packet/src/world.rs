@@ -29,7 +29,7 @@ pub enum Route {
     None,
 }
 
-/// The time since the machine started, in two units: a division takes as long as the look-up of a flow.
+/// The time since the machine started, in two units: then no packet pays for the division.
 #[repr(C)]
 #[derive(Clone, Copy, Debug)]
 pub struct Time {

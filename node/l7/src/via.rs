@@ -148,7 +148,7 @@ pub(crate) fn digest(before: u64, bytes: &[u8]) -> u64 {
         (wide as u64) ^ ((wide >> 64) as u64)
     };
     let (words, rest) = bytes.as_chunks::<8>();
-    // The last eight bytes, where there are so many: to copy fewer costs more than all the rest.
+    // The last word overlaps the one before, which saves a copy of the remaining bytes.
     let short = || rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte)).to_le_bytes();
     let last = bytes.last_chunk::<8>().copied().unwrap_or_else(short);
     let length = (bytes.len() as u64).rotate_right(8);

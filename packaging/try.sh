@@ -20,8 +20,16 @@ for device in null random urandom; do
 done
 ip link set lo up
 
+# As on many servers: the log has a disk of its own, and documents are left out.
+mkdir -p "$root/var/log/ballast"
+mount -t tmpfs tmpfs "$root/var/log/ballast"
+install_package() { chroot "$root" dpkg --path-exclude='/usr/share/doc/*' --install /tmp/ballast.deb; }
+
 cp "$package" "$root/tmp/ballast.deb"
-chroot "$root" dpkg --install /tmp/ballast.deb
+install_package
+for file in bash-completion/completions/ballastctl zsh/vendor-completions/_ballastctl man/man1/ballastctl.1; do
+    [ "$(stat --format '%U %a' "$root/usr/share/$file")" = "root 644" ] || fail "not everybody can read $file"
+done
 code=$(chroot "$root" ballastd init --cluster-name trial --json | sed -n 's/.*"setup_code":"\([^"]*\)".*/\1/p')
 [ -n "$code" ] || fail "ballastd init gave no setup code"
 [ -s "$root/usr/share/ballast/alerts.yaml" ] || fail "there are no alerts for Prometheus"
@@ -52,6 +60,13 @@ put 'virtual-servers/web?wait=applied' \
 
 kill -TERM "$node"
 wait "$node" || fail "the node ended with status $?"
+echo "# edited" >>"$root/etc/ballast/node.toml"
+chroot "$root" dpkg --remove ballast
+install_package
+grep --quiet '^# edited' "$root/etc/ballast/node.toml" || fail "installing again has replaced the node's file"
+[ -d "$root/var/lib/ballast/identity" ] || fail "removing has taken the node's identity"
+touch "$root/var/log/ballast/access.log"
 chroot "$root" dpkg --purge ballast
+[ -z "$(ls -A "$root/var/log/ballast")" ] || fail "a purge leaves the logs"
 [ ! -e "$root/var/lib/ballast" ] || fail "a purge leaves the node's keys"
 echo "✓ installed, served and removed in a bare Debian"

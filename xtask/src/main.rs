@@ -176,8 +176,8 @@ fn perform(task: Task) -> Result<()> {
             if try_out { package::try_out(&package) } else { Ok(()) }
         }
         Task::Pack { programs, folder } => {
-            let programs = ["ballastd", "ballastctl"].map(|name| programs.join(name));
-            package::pack(&programs, &folder, "1").map(drop)
+            package::pack(&package::programs_in(&programs), &folder, package::Packing::Quick)
+                .map(drop)
         }
         Task::Demo { check, loopback } => demo::run(check, loopback),
         Task::Test { nextest } => test::run(&nextest),

@@ -22,27 +22,37 @@ pub(crate) use trial::run as try_out;
 const PROGRAMS: [(&str, &str); 2] = [("ballastd", "8"), ("ballastctl", "1")];
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
+/// What is made, and how much time its compression may take.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Packing {
+    /// Package and archive, as they are shipped.
+    Small,
+    /// Package and archive, to be tried.
+    Quick,
+    /// The package alone, to be tried.
+    QuickPackage,
+}
+
 /// Builds what is shipped, packs it, and returns where the Debian package lies.
 pub(crate) fn run(profile: Profile) -> Result<PathBuf> {
+    let folder = profile.folder().join("package");
     if profile != Profile::Dist {
         build::packages(profile, &["ballastd", "ballast-cli"])?;
-        return pack_built(profile);
+        return pack(&programs_in(&profile.folder()), &folder, Packing::Quick);
     }
     build::packages(profile, &["ballast-cli"])?;
     let programs = [layout::ballastd()?, profile.folder().join("ballastctl")];
-    pack(&programs, &profile.folder().join("package"), "9")
+    pack(&programs, &folder, Packing::Small)
 }
 
-/// Packs the programs as cargo has built them, to be tried; returns where the Debian package lies.
-pub(crate) fn pack_built(profile: Profile) -> Result<PathBuf> {
-    let programs = PROGRAMS.map(|(name, _)| profile.folder().join(name));
-    // What is only tried is not worth a minute of compression.
-    pack(&programs, &profile.folder().join("package"), "1")
+/// Where the programs are that cargo has built in `folder`.
+pub(crate) fn programs_in(folder: &Path) -> [PathBuf; 2] {
+    PROGRAMS.map(|(name, _)| folder.join(name))
 }
 
 /// Packs `ballastd` and `ballastctl` into `folder`, which is made anew, and returns where the Debian package lies. The
 /// archive lies beside it.
-pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, level: &str) -> Result<PathBuf> {
+pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, packing: Packing) -> Result<PathBuf> {
     let step = Step::start("packing");
     if folder.exists() {
         fs::remove_dir_all(folder)?;
@@ -56,6 +66,7 @@ pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, level: &str) -> Resul
     }
     let packaging = workspace::root().join("packaging");
     let document = Path::new("usr/share/doc/ballast");
+    let example = workspace::root().join("node/node.example.toml");
     for (from, to) in [
         (
             packaging.join("systemd/ballast.service"),
@@ -63,15 +74,33 @@ pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, level: &str) -> Resul
         ),
         (packaging.join("systemd/ballast.socket"), "usr/lib/systemd/system/ballast.socket".into()),
         (workspace::root().join("LICENSE"), document.join("copyright")),
-        (workspace::root().join("node/node.example.toml"), document.join("node.example.toml")),
+        (example.clone(), document.join("node.example.toml")),
+        // Installing needs it, and slim systems leave documents out (Debian Policy §12.3).
+        (example, "usr/share/ballast/node.example.toml".into()),
         (packaging.join("monitoring/alerts.yaml"), "usr/share/ballast/alerts.yaml".into()),
         (packaging.join("monitoring/dashboard.json"), "usr/share/ballast/dashboard.json".into()),
     ] {
         copy(&from, &tree.join(to), 0o644)?;
     }
-    let package = debian(&tree, folder, version, level)?;
-    copy(&packaging.join("install.sh"), &archive.join("install.sh"), 0o755)?;
-    copy(&packaging.join("debian/postinst"), &archive.join("postinst"), 0o755)?;
+    open_to_all(&archive)?;
+    let (package_level, archive_level) = if packing == Packing::Small { (9, 9) } else { (0, 1) };
+    let package = debian(&tree, folder, version, package_level)?;
+    let mut files = vec![package.clone()];
+    if packing != Packing::QuickPackage {
+        files.push(tarball(folder, &name, archive_level)?);
+    }
+    step.done();
+    for file in files {
+        eprintln!("  {} ({} MiB)", file.display(), fs::metadata(&file)?.len() >> 20);
+    }
+    Ok(package)
+}
+
+/// Makes the archive of the folder `name`, with what installs it.
+fn tarball(folder: &Path, name: &str, level: u8) -> Result<PathBuf> {
+    let packaging = workspace::root().join("packaging");
+    copy(&packaging.join("install.sh"), &folder.join(name).join("install.sh"), 0o755)?;
+    copy(&packaging.join("debian/postinst"), &folder.join(name).join("postinst"), 0o755)?;
     let packed = folder.join(format!("{name}.tar.gz"));
     process::run(
         Command::new("tar")
@@ -83,11 +112,7 @@ pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, level: &str) -> Resul
             .arg(folder)
             .arg(name),
     )?;
-    step.done();
-    for file in [&package, &packed] {
-        eprintln!("  {} ({} MiB)", file.display(), fs::metadata(file)?.len() >> 20);
-    }
-    Ok(package)
+    Ok(packed)
 }
 
 /// Lays a program into the tree without what only debuggers read, with its manual and completions.
@@ -101,7 +126,7 @@ fn install_program(
     let to = tree.join("usr/bin").join(name);
     copy(from, &to, 0o755)?;
     // The names of functions stay: backtraces of users have them.
-    process::run(Command::new("strip").arg("--strip-debug").arg(&to))?;
+    process::run(objcopy()?.arg("--strip-debug").arg(&to))?;
     let manual = manual.join(name);
     fs::create_dir_all(&manual)?;
     process::run(Command::new(&to).arg("manual").arg(&manual))?;
@@ -119,8 +144,18 @@ fn install_program(
     Ok(())
 }
 
+/// LLVM's `objcopy`, which comes with Rust. GNU's breaks a program that BOLT has laid out.
+fn objcopy() -> Result<Command> {
+    let place = |name| -> Result<PathBuf> {
+        Ok(process::output(Command::new("rustc").args(["--print", name]))?.trim().into())
+    };
+    let mut objcopy = Command::new(place("target-libdir")?.with_file_name("bin/rust-objcopy"));
+    objcopy.env("LD_LIBRARY_PATH", place("sysroot")?.join("lib"));
+    Ok(objcopy)
+}
+
 /// Makes the Debian package of a tree.
-fn debian(tree: &Path, folder: &Path, version: &str, level: &str) -> Result<PathBuf> {
+fn debian(tree: &Path, folder: &Path, version: &str, level: u8) -> Result<PathBuf> {
     let source = workspace::root().join("packaging/debian");
     let staged = folder.join("debian");
     process::run(Command::new("cp").arg("-a").arg(tree).arg(&staged))?;
@@ -141,6 +176,7 @@ fn debian(tree: &Path, folder: &Path, version: &str, level: &str) -> Result<Path
     for script in SCRIPTS {
         copy(&source.join(script), &staged.join("DEBIAN").join(script), 0o755)?;
     }
+    open_to_all(&staged)?;
     let package = folder.join(format!("ballast_{version}_{architecture}.deb"));
     process::run_logged(
         Command::new("dpkg-deb")
@@ -150,6 +186,11 @@ fn debian(tree: &Path, folder: &Path, version: &str, level: &str) -> Result<Path
         &folder.join("dpkg-deb.log"),
     )?;
     Ok(package)
+}
+
+/// Gives everything in a folder the usual rights, whatever the umask of who builds it.
+fn open_to_all(folder: &Path) -> Result<()> {
+    process::run(Command::new("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(folder))
 }
 
 fn copy(from: &Path, to: &Path, mode: u32) -> Result<()> {

@@ -1,8 +1,9 @@
 //! `test`: every suite, from a clean checkout, with a summary of what ran and how long it took.
 
 use std::env;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use anyhow::{Result, bail};
 use crate::build::{self, Profile};
 use crate::console;
 use crate::demo;
-use crate::package;
+use crate::package::{self, Packing};
 use crate::process::{self, Step, seconds};
 use crate::setup::{self, Purpose, debian, python};
 use crate::workspace;
@@ -19,6 +20,10 @@ use crate::workspace;
 /// All packages, as one selection: another one gets other features of the dependencies, and compiles them again. Of the
 /// console it holds what needs no browser.
 pub(crate) const HOST_PACKAGES: &[&str] = &["--workspace"];
+
+/// Tests that wait most of the time and need only the programs: they run while the others are compiled.
+const FAILOVER: &str = "binary_id(ballast-tests-failover::suites)";
+const ROLES_AND_SOAK: &str = "test(/^(ansible_roles|soak)::/)";
 
 struct Suite {
     name: &'static str,
@@ -29,12 +34,12 @@ struct Suite {
 /// Sets up, builds and runs all suites, also those after a failed one; fails if any failed.
 pub(crate) fn run(nextest: &[String]) -> Result<()> {
     let started = Instant::now();
-    let mut suites = if nextest.is_empty() {
-        build_beside_suites()?
+    let suites = if nextest.is_empty() {
+        all_suites()?
     } else {
-        build(&[]).map(|()| Vec::new())?
+        build(&[])?;
+        vec![suite("chosen tests", nextest_command(nextest))?]
     };
-    suites.push(suite("unit and cluster", nextest_command(nextest))?);
     report(&suites, started.elapsed())
 }
 
@@ -48,15 +53,13 @@ pub(crate) fn build(more: &[&str]) -> Result<()> {
     installed.and(compiled)
 }
 
-/// Sets up and builds everything. The suites that need only the programs run meanwhile, because they often wait.
-fn build_beside_suites() -> Result<Vec<Suite>> {
+/// Sets up, builds and runs everything. The compiler takes the CPU time that the suites of the programs leave.
+fn all_suites() -> Result<Vec<Suite>> {
     setup::run(Purpose::Build)?;
-    console::build()?;
-    let has_programs = OnceLock::new();
-    let compiling = || {
-        let built = build::packages(Profile::Dev, demo::PACKAGES);
-        has_programs.get_or_init(|| built.is_ok());
-        built?;
+    let (built, installed) = both(build_suites_of_programs, || setup::run(Purpose::Test));
+    installed.and(built)?;
+    let listed = list_suites_of_programs()?;
+    let compiling = || -> Result<Suite> {
         // The console's program runs in browsers alone.
         let programs = build::program_flags(|package| package != "ballast-admin-ui")?;
         compile(build::yielding_cargo("build").args(programs))?;
@@ -64,17 +67,40 @@ fn build_beside_suites() -> Result<Vec<Suite>> {
         doctests.args(HOST_PACKAGES).arg("--doc");
         suite("documentation", doctests)
     };
-    let trying = || {
-        setup::run(Purpose::Test)?;
-        if !has_programs.wait() {
-            return Ok([None, None]);
-        }
-        let browser = || browser_command().map(|browser| suite("browser", browser)).transpose();
-        let (browser, package) = both(browser, package_suite);
-        browser.map(|browser| [browser, package])
+    let failing_over = || suite("failover", listed_nextest(&listed, FAILOVER));
+    let trying = || -> Result<[Option<Suite>; 3]> {
+        let browser = browser_command().map(|browser| suite("browser", browser)).transpose()?;
+        let roles = suite("roles and soak", listed_nextest(&listed, ROLES_AND_SOAK))?;
+        Ok([browser, Some(roles), package_suite()])
     };
-    let (doctests, others) = both(compiling, trying);
-    Ok(others?.into_iter().flatten().chain([doctests?]).collect())
+    let (doctests, (failover, tried)) = both(compiling, || both(failing_over, trying));
+    let mut suites: Vec<_> = tried?.into_iter().flatten().chain([failover?, doctests?]).collect();
+    let others = format!("--filterset=not ({FAILOVER} or {ROLES_AND_SOAK})");
+    let arguments = ["--lib", "--bins", "--tests", &others].map(str::to_owned);
+    suites.push(suite("unit and cluster", nextest_command(&arguments))?);
+    Ok(suites)
+}
+
+/// The suites in `tests/` that start the programs.
+const SUITES_OF_PROGRAMS: &str = "--test=suites";
+
+/// Builds those suites, and every program that they start.
+fn build_suites_of_programs() -> Result<()> {
+    build::packages(Profile::Dev, demo::PACKAGES)?;
+    let step = Step::start("building the suites that start programs (dev)");
+    process::run(build::cargo("build").args(HOST_PACKAGES).arg(SUITES_OF_PROGRAMS))?;
+    step.done();
+    Ok(())
+}
+
+/// Writes down where they are. With that list nextest needs no cargo, which would wait for the compiler.
+fn list_suites_of_programs() -> Result<PathBuf> {
+    let mut list = build::cargo("nextest");
+    list.arg("list").args(HOST_PACKAGES).arg(SUITES_OF_PROGRAMS);
+    list.args(["--list-type=binaries-only", "--message-format=json"]);
+    let file = Profile::Dev.folder().join("suites.json");
+    fs::write(&file, process::output(&mut list)?)?;
+    Ok(file)
 }
 
 /// Builds the suites besides what `cargo` names. They run the programs, and must not find older ones.
@@ -98,11 +124,26 @@ const THREADS: &str = "NEXTEST_TEST_THREADS";
 
 /// nextest with these arguments, over all that is built for this machine.
 pub(crate) fn nextest_command(arguments: &[String]) -> Command {
+    let mut command = nextest();
+    command.args(HOST_PACKAGES).args(arguments);
+    command
+}
+
+/// nextest for some tests of the suites that the file `listed` names.
+fn listed_nextest(listed: &Path, filter: &str) -> Command {
+    let mut command = nextest();
+    command.arg("--binaries-metadata").arg(listed).args(["--filterset", filter]);
+    // Others write to the terminal at the same time.
+    command.env("NEXTEST_HIDE_PROGRESS_BAR", "1").env("NEXTEST_NO_INPUT_HANDLER", "1");
+    command
+}
+
+fn nextest() -> Command {
     let mut command = build::cargo("nextest");
-    command.arg("run").args(HOST_PACKAGES).arg("--no-fail-fast").args(arguments);
+    command.args(["run", "--no-fail-fast"]);
     if let (None, Ok(cpus)) = (env::var_os(THREADS), thread::available_parallelism()) {
-        // Two more than the CPUs: two clusters run at once, and they wait for their clocks most of the time.
-        command.env(THREADS, (cpus.get() + 2).to_string());
+        // More than the CPUs: clusters wait for their clocks most of the time.
+        command.env(THREADS, (cpus.get() + 3).to_string());
     }
     with_programs(command)
 }
@@ -114,7 +155,10 @@ fn package_suite() -> Option<Suite> {
         return None;
     }
     let step = Step::start("suite: package");
-    let outcome = package::pack_built(Profile::Dev).and_then(|package| package::try_out(&package));
+    let folder = Profile::Dev.folder();
+    let programs = package::programs_in(&folder);
+    let packed = package::pack(&programs, &folder.join("package"), Packing::QuickPackage);
+    let outcome = packed.and_then(|package| package::try_out(&package));
     let time = step.elapsed();
     match &outcome {
         Ok(()) => step.done(),
@@ -137,6 +181,8 @@ pub(crate) fn browser_command() -> Option<Command> {
 
 /// Says where the built programs are.
 fn with_programs(mut command: Command) -> Command {
+    // Containers often set these. Python would read each Ansible module byte by byte, and compile at every import.
+    command.env_remove("PYTHONUNBUFFERED").env_remove("PYTHONDONTWRITEBYTECODE");
     let folder = Profile::Dev.folder();
     if let Ok(provider) = python::OIDC_PROVIDER.path() {
         command.env("OIDC_PROVIDER_MOCK", provider);

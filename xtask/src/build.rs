@@ -137,6 +137,10 @@ fn in_workspace(program: &str, arguments: &[&str]) -> Command {
     if std::env::var_os("CARGO_INCREMENTAL").is_none() {
         command.env("CARGO_INCREMENTAL", "0");
     }
+    // The compiler is a few per cent faster with huge pages. Programs that tests start keep their own settings.
+    if arguments.ends_with(&["build"]) && std::env::var_os("MALLOC_CONF").is_none() {
+        command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    }
     command
 }
 

@@ -68,6 +68,11 @@ const PACKAGES: &[Package] = &[
         purpose: Purpose::Test,
         probe: Probe::File("/var/lib/dpkg/info/python3-venv.list"),
     },
+    Package {
+        name: "python3-pip",
+        purpose: Purpose::Test,
+        probe: Probe::File("/var/lib/dpkg/info/python3-pip.list"),
+    },
     Package { name: "slapd", purpose: Purpose::Test, probe: Probe::File("/usr/sbin/slapd") },
     program("pebble", Purpose::Test, "pebble"),
     program("nodejs", Purpose::Test, "node"),

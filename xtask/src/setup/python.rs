@@ -46,9 +46,12 @@ impl Program {
         let folder = program.ancestors().nth(2).context("the tool lies two folders deep")?;
         let log = workspace::root().join(format!("target/xtask/{name}.log"));
         let mut environment = Command::new("python3");
-        process::run_logged(environment.args(["-m", "venv", "--clear"]).arg(folder), &log)?;
-        let mut install = Command::new(folder.join("bin/python3"));
-        install.args(["-m", "pip", "install", "--disable-pip-version-check", "--quiet"]);
+        environment.args(["-m", "venv", "--clear", "--without-pip"]).arg(folder);
+        process::run_logged(&mut environment, &log)?;
+        // One pip serves all environments, and Python compiles only the modules that are used.
+        let mut install = Command::new("python3");
+        install.args(["-m", "pip", "--python"]).arg(folder.join("bin/python3"));
+        install.args(["install", "--disable-pip-version-check", "--quiet", "--no-compile"]);
         install.arg(format!("{name}=={version}")).args(*companions);
         process::run_logged(&mut install, &log)?;
         step.done();

@@ -7,10 +7,6 @@ use tokio::io::AsyncWriteExt;
 
 use crate::harness::*;
 
-fn pattern(length: usize) -> Vec<u8> {
-    (0..length).map(|n| (n * 7 % 251) as u8).collect()
-}
-
 /// Answers with the body of the request, in the framing of the request.
 async fn mirror() -> Origin {
     Origin::start(|_, mut io| async move {
@@ -187,7 +183,7 @@ async fn a_slow_reader_holds_the_origin_back() {
     // It goes on only until the buffers of the kernel are full.
     while tokio::time::timeout(Duration::from_millis(300), progress.changed()).await.is_ok() {}
     assert!(*progress.borrow() < 50_000_000, "{}", *progress.borrow());
-    assert!(client.exactly(100_000_000).await.iter().all(|byte| *byte == 7));
+    assert!(client.exactly(100_000_000).await.chunks(1_000).all(|part| part == [7; 1_000]));
 }
 
 #[tokio::test]

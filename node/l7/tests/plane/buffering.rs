@@ -62,14 +62,10 @@ impl Held {
     }
 }
 
-fn content(count: usize) -> Vec<u8> {
-    (0..count).map(|at| b'a' + (at * 7 % 26) as u8).collect()
-}
-
-/// Answers each request with the length of its body and whether it is [`content`].
+/// Answers each request with the length of its body and whether it is [`letters`].
 async fn checks() -> Origin {
     Origin::answering(|request| {
-        let is_right = request.body == content(request.body.len());
+        let is_right = request.body == letters(request.body.len());
         ok(&format!("{} {is_right}", request.body.len()))
     })
     .await
@@ -90,7 +86,7 @@ fn chunked(body: &[u8], piece: usize) -> Vec<u8> {
 async fn no_member_has_a_request_whose_body_still_comes() {
     let origin = checks().await;
     let held = held(&[&origin], |_| {}).await;
-    let body = content(600 * KIB);
+    let body = letters(600 * KIB);
     let fields = ["Content-Length: 614400", "Transfer-Encoding: chunked"];
     for (field, sent) in fields.iter().zip([body.clone(), chunked(&body, 5_000)]) {
         let before = origin.connections();
@@ -114,7 +110,7 @@ async fn a_body_over_http_2_is_held_too() {
     let origin = checks().await;
     let held = held(&[&origin], |_| {}).await;
     let mut client = Client::connect(&held.site).await;
-    let body = content(700 * KIB);
+    let body = letters(700 * KIB);
     let (response, mut send) = client.begin(http2_client::request(Method::PUT, "/"), false).await;
     let first = Bytes::copy_from_slice(&body[..690 * KIB]);
     soon(http2_client::send_all(&mut send, first, false)).await.unwrap();
@@ -138,7 +134,7 @@ async fn a_body_of_the_largest_size_is_held_and_one_byte_more_is_passed_on() {
                 while let Some(head) = io.head().await {
                     seen.lock().unwrap().push(Instant::now());
                     let body = io.body(&head).await;
-                    io.send(ok(&(body == content(body.len())).to_string())).await;
+                    io.send(ok(&(body == letters(body.len())).to_string())).await;
                 }
             }
         })
@@ -147,7 +143,7 @@ async fn a_body_of_the_largest_size_is_held_and_one_byte_more_is_passed_on() {
             site.server.http.buffering.request_max_bytes = Some(64 * KIB as u32);
         })
         .await;
-        let sent = chunked(&content(length), 1_000);
+        let sent = chunked(&letters(length), 1_000);
         let mut client = held.site.connect().await;
         client.send("PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n").await;
         client.send(&sent[..sent.len() - 5]).await;
@@ -185,7 +181,7 @@ async fn a_body_that_says_that_it_is_too_large_to_be_held_is_passed_on_from_the_
         .send("PUT / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 2049\r\n\r\n")
         .await;
     assert!(client.head().await.unwrap().starts_with("HTTP/1.1 100 "));
-    client.send(content(2_049)).await;
+    client.send(letters(2_049)).await;
     assert_eq!(client.message().await.unwrap().text(), "2049");
     assert_eq!(held.totals.whole_requests(), 0);
 }
@@ -222,7 +218,7 @@ async fn what_is_held_is_sent_again_to_another_member() {
         non_idempotent: true,
         ..RetryPolicy::default()
     };
-    let body = content(300 * KIB);
+    let body = letters(300 * KIB);
     for (is_held, expected) in [(true, 200), (false, 502)] {
         let (bad, good) = (hangs_up().await, checks().await);
         let held = held(&[&bad, &good], |site| {
@@ -312,7 +308,7 @@ async fn a_body_that_may_not_be_so_large_is_refused_before_any_member_hears_of_i
         .await;
         let mut client = held.site.connect().await;
         client.send("PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n").await;
-        client.send(chunked(&content(length), 4_000)).await;
+        client.send(chunked(&letters(length), 4_000)).await;
         assert_eq!(client.message().await.unwrap().status(), status, "{length}");
         assert_eq!(origin.connections(), usize::from(status == 200));
     }
@@ -324,10 +320,10 @@ async fn gives(count: usize, framing: &'static str) -> Origin {
         while io.message().await.is_some() {
             let (field, body) = match framing {
                 "chunked" => {
-                    ("Transfer-Encoding: chunked".to_owned(), chunked(&content(count), 7_777))
+                    ("Transfer-Encoding: chunked".to_owned(), chunked(&letters(count), 7_777))
                 }
-                "close" => ("Connection: close".to_owned(), content(count)),
-                _ => (format!("Content-Length: {count}"), content(count)),
+                "close" => ("Connection: close".to_owned(), letters(count)),
+                _ => (format!("Content-Length: {count}"), letters(count)),
             };
             if io.try_send(format!("HTTP/1.1 200 OK\r\n{field}\r\n\r\n")).await.is_err()
                 || io.try_send(body).await.is_err()
@@ -360,12 +356,12 @@ async fn a_member_is_free_before_a_slow_client_has_its_response() {
         assert!(held.totals.held_bytes() > 0, "{framing}");
         assert_eq!(held.site.totals().requests_total(), 0, "its client has not got it yet");
         let answer = client.message().await.expect("a response");
-        assert!(answer.body == content(MUCH), "{framing}");
+        assert!(answer.body == letters(MUCH), "{framing}");
         // The connection goes on.
         held.site.served(1).await;
         held.holds_nothing().await;
         client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
-        assert!(client.message().await.expect("another").body == content(MUCH), "{framing}");
+        assert!(client.message().await.expect("another").body == letters(MUCH), "{framing}");
         assert_eq!(held.site.totals().failures_total(), 0, "{framing}");
     }
 }
@@ -380,7 +376,7 @@ async fn without_it_a_member_waits_for_a_slow_client() {
     let begin = Instant::now();
     until(|| begin.elapsed() >= Duration::from_millis(500)).await;
     assert_eq!(held.in_flight(), 1);
-    assert!(client.message().await.expect("a response").body == content(MUCH));
+    assert!(client.message().await.expect("a response").body == letters(MUCH));
     assert_eq!(held.totals.early_releases(), 0);
 }
 
@@ -399,7 +395,7 @@ async fn streams_of_http_2_release_their_members_too() {
     until(|| held.totals.early_releases() == 3 && held.in_flight() == 0).await;
     let reads = responses.iter_mut().map(http2_client::read_body);
     for body in futures_util::future::join_all(reads).await {
-        assert!(body.unwrap() == content(count));
+        assert!(body.unwrap() == letters(count));
     }
     held.holds_nothing().await;
     assert_eq!(held.site.totals().failures_total(), 0);
@@ -417,7 +413,7 @@ async fn a_response_larger_than_may_be_held_comes_whole() {
         client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         until(|| held.totals.held_bytes() == 5 * 20 * KIB as u64).await;
         assert_eq!(held.in_flight(), 1, "the member waits for the rest");
-        assert!(client.message().await.expect("a response").body == content(MUCH), "{framing}");
+        assert!(client.message().await.expect("a response").body == letters(MUCH), "{framing}");
         held.holds_nothing().await;
     }
 }
@@ -452,7 +448,7 @@ async fn a_worker_that_holds_as_much_as_it_may_passes_messages_on() {
     let origin = checks().await;
     // Room for one to grow from 20 to 40 KiB on each of both workers, and for nothing else.
     let held = held_within(20 * KIB, &[&origin], |_| {}).await;
-    let body = content(100 * KIB);
+    let body = letters(100 * KIB);
     let mut client = held.site.connect().await;
     client.send("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 102400\r\n\r\n").await;
     client.send(&body[..body.len() - 1]).await;
@@ -488,7 +484,7 @@ async fn all_streams_of_a_connection_share_what_it_may_hold() {
     // They share windows of the connection too: all are read at once.
     let reads = responses.iter_mut().map(http2_client::read_body);
     for body in futures_util::future::join_all(reads).await {
-        assert!(body.unwrap() == content(count));
+        assert!(body.unwrap() == letters(count));
     }
     held.holds_nothing().await;
 }

@@ -328,6 +328,22 @@ impl Drop for Origin {
     }
 }
 
+/// So many bytes. Their period is a prime, so that a part in the wrong place shows.
+pub(crate) fn pattern(count: usize) -> Vec<u8> {
+    repeated(&Vec::from_iter(0..251), count)
+}
+
+/// So many letters.
+pub(crate) fn letters(count: usize) -> Vec<u8> {
+    repeated(&Vec::from_iter(b'a'..=b'z'), count)
+}
+
+fn repeated(period: &[u8], count: usize) -> Vec<u8> {
+    let mut bytes = period.repeat(count.div_ceil(period.len()));
+    bytes.truncate(count);
+    bytes
+}
+
 /// A response with that body.
 pub(crate) fn ok(body: &str) -> String {
     format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len())

@@ -82,7 +82,7 @@ async fn bodies_of_any_size_go_both_ways() {
     let site = Site::start(&[origin.address]).await;
     let mut client = Client::connect(&site).await;
     for size in [0, 1, 1_000, 16_383, 16_384, 16_385, 70_000, 1 << 20, 8 << 20] {
-        let body: Vec<u8> = (0..size).map(|n| (n % 251) as u8).collect();
+        let body = pattern(size);
         for (has_length, is_chunked) in [(true, false), (false, true)] {
             let mut request = request(Method::POST, "/");
             if has_length {

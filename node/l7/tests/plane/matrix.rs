@@ -58,10 +58,6 @@ fn reply(method: &str, target: &str, body: Vec<u8>, trailers: &[(String, String)
     }
 }
 
-fn pattern(bytes: usize) -> Vec<u8> {
-    (0..bytes).map(|i| (i / 7) as u8).collect()
-}
-
 fn is_bodiless(status: u16) -> bool {
     matches!(status, 204 | 304)
 }

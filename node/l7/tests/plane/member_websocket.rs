@@ -82,10 +82,6 @@ async fn upgraded(site: &Site) -> Io {
     client
 }
 
-fn content(count: usize) -> Vec<u8> {
-    (0..count).map(|at| b'a' + (at % 26) as u8).collect()
-}
-
 #[tokio::test]
 async fn a_websocket_over_http_1_becomes_a_stream_and_goes_both_ways() {
     let origin = chat().await;
@@ -95,7 +91,7 @@ async fn a_websocket_over_http_1_becomes_a_stream_and_goes_both_ways() {
         let mut client = upgraded(&site).await;
         assert_eq!(client.exactly(5).await, b"first");
         // More than any window.
-        let much = content(1_000_000);
+        let much = letters(1_000_000);
         let (mut read, mut write) = client.stream.split();
         let sent = much.clone();
         let mut back = vec![0; much.len()];
@@ -152,7 +148,7 @@ async fn a_websocket_over_http_2_becomes_a_stream_too() {
         assert!(!response.headers().contains_key(name), "{name}");
     }
     let mut body = response.into_body();
-    let much = Bytes::from(content(300_000));
+    let much = Bytes::from(letters(300_000));
     let (sent, came) =
         futures_util::future::join(send_all(&mut send, much.clone(), true), read_body(&mut body))
             .await;

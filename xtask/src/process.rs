@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -44,6 +45,17 @@ pub(crate) fn seconds(time: Duration) -> String {
     } else {
         format!("{} min {:02} s", total / 60, total % 60)
     }
+}
+
+/// Runs both at the same time.
+pub(crate) fn both<A, B: Send>(
+    first: impl FnOnce() -> A,
+    second: impl FnOnce() -> B + Send,
+) -> (A, B) {
+    thread::scope(|scope| {
+        let second = scope.spawn(second);
+        (first(), second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    })
 }
 
 /// Where `program` is on `PATH` (with the administrator's folders, which users often lack).
@@ -107,7 +119,7 @@ pub(crate) fn run_logged(command: &mut Command, log: &Path) -> Result<()> {
         .spawn()
         .with_context(|| format!("starting `{}`", quoted(command)))?;
     let (sender, receiver) = sync_channel(1);
-    let waiter = std::thread::spawn(move || sender.send(child.wait()));
+    let waiter = thread::spawn(move || sender.send(child.wait()));
     let status = loop {
         match receiver.recv_timeout(TICK) {
             Ok(status) => break status?,

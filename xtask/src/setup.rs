@@ -34,10 +34,11 @@ pub(crate) fn run(purpose: Purpose) -> Result<()> {
     let started = Instant::now();
     debian::install(purpose)?;
     if purpose >= Purpose::Test {
-        python::OIDC_PROVIDER.install()?;
-        python::SCHEMATHESIS.install()?;
-        python::ANSIBLE_LINT.install()?;
-        install_npm_packages()?;
+        let (first, second) = process::both(
+            || python::OIDC_PROVIDER.install().and_then(|()| python::ANSIBLE_LINT.install()),
+            || python::SCHEMATHESIS.install().and_then(|()| install_npm_packages()),
+        );
+        first.and(second)?;
         // Without what updates it by itself: that brings an HTTP client with TLS.
         install_cargo_tool(
             "cargo-nextest",

@@ -13,7 +13,7 @@ use crate::build::{self, Profile};
 use crate::console;
 use crate::demo;
 use crate::package::{self, Packing};
-use crate::process::{self, Step, seconds};
+use crate::process::{self, Step, both, seconds};
 use crate::setup::{self, Purpose, debian, python};
 use crate::workspace;
 
@@ -23,7 +23,8 @@ pub(crate) const HOST_PACKAGES: &[&str] = &["--workspace"];
 
 /// Tests that wait most of the time and need only the programs: they run while the others are compiled.
 const FAILOVER: &str = "binary_id(ballast-tests-failover::suites)";
-const ROLES_AND_SOAK: &str = "test(/^(ansible_roles|soak)::/)";
+const LONG: &str =
+    "(binary(suites) and test(/^(ansible_roles|churn|kill|linearizable|slow|soak|upgrade.*)::/))";
 
 struct Suite {
     name: &'static str,
@@ -59,26 +60,26 @@ fn all_suites() -> Result<Vec<Suite>> {
     let (built, installed) = both(build_suites_of_programs, || setup::run(Purpose::Test));
     installed.and(built)?;
     let listed = list_suites_of_programs()?;
-    let compiling = || -> Result<Suite> {
+    let compiling = || {
         // The console's program runs in browsers alone.
         let programs = build::program_flags(|package| package != "ballast-admin-ui")?;
-        compile(build::yielding_cargo("build").args(programs))?;
-        let mut doctests = build::yielding_cargo("test");
-        doctests.args(HOST_PACKAGES).arg("--doc");
-        suite("documentation", doctests)
+        compile(build::yielding_cargo("build").args(programs))
     };
     let failing_over = || suite("failover", listed_nextest(&listed, FAILOVER));
     let trying = || -> Result<[Option<Suite>; 3]> {
         let browser = browser_command().map(|browser| suite("browser", browser)).transpose()?;
-        let roles = suite("roles and soak", listed_nextest(&listed, ROLES_AND_SOAK))?;
-        Ok([browser, Some(roles), package_suite()])
+        let long = suite("long", listed_nextest(&listed, &format!("{LONG} - {FAILOVER}")))?;
+        Ok([browser, Some(long), package_suite()])
     };
-    let (doctests, (failover, tried)) = both(compiling, || both(failing_over, trying));
-    let mut suites: Vec<_> = tried?.into_iter().flatten().chain([failover?, doctests?]).collect();
-    let others = format!("--filterset=not ({FAILOVER} or {ROLES_AND_SOAK})");
-    let arguments = ["--lib", "--bins", "--tests", &others].map(str::to_owned);
-    suites.push(suite("unit and cluster", nextest_command(&arguments))?);
-    Ok(suites)
+    let (compiled, (failover, tried)) = both(compiling, || both(failing_over, trying));
+    compiled?;
+    let others = format!("--filterset=not ({FAILOVER} or {LONG})");
+    let others = nextest_command(&["--lib", "--bins", "--tests", &others].map(str::to_owned));
+    let mut doctests = build::cargo("test");
+    doctests.args(HOST_PACKAGES).args(["--doc", "--quiet"]);
+    let (others, doctests) =
+        both(|| suite("unit and cluster", others), || suite("documentation", doctests));
+    Ok(tried?.into_iter().flatten().chain([failover?, others?, doctests?]).collect())
 }
 
 /// The suites in `tests/` that start the programs.
@@ -109,14 +110,6 @@ fn compile(cargo: &mut Command) -> Result<()> {
     process::run(cargo.args(HOST_PACKAGES).args(["--lib", "--tests"]))?;
     step.done();
     Ok(())
-}
-
-/// Runs both at the same time.
-fn both<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce() -> B + Send) -> (A, B) {
-    thread::scope(|scope| {
-        let second = scope.spawn(second);
-        (first(), second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-    })
 }
 
 /// How many tests run at once, where somebody says so.

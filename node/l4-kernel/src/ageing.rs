@@ -2,7 +2,8 @@
 //!
 //! The flows are gone through in rounds, a few thousand at once, so that no core is held for long.
 //!
-//! Invariant: of the two directions of a flow neither ends before the other's time is up.
+//! Invariant: of the two directions of a flow neither ends before the other's time is up. A new flow is not taken for
+//! the one that had its key a moment ago.
 
 use std::io;
 
@@ -13,14 +14,16 @@ use ballast_l4_packet::layout::{
 
 use crate::flows::HEARD_GRACE_S;
 use crate::image::{Image, Seen};
-use crate::maps::Maps;
-use crate::maps::raw::{BATCH_COUNT, Cursor};
+use crate::maps::raw::{BATCH_COUNT, Cursor, NO_EXIST};
+use crate::maps::{Flows, Maps};
 use crate::tally::Tally;
 
 /// How long a flow is remembered of which one side has said that it ends, in s.
 const CLOSING_S: u32 = 120;
 /// How long one is that has ended, or whose member is being asked: packets of it may be on their way, in s.
 const CLOSED_S: u32 = 10;
+/// Flows of a batch that are past their time when the rounds are too slow.
+const BEHIND_COUNT: usize = BATCH_COUNT / 4;
 /// The protocols that have flows.
 const PROTOCOLS: [u8; 2] = [6, 17];
 
@@ -41,6 +44,8 @@ pub(crate) struct Round {
 pub(crate) struct Step {
     /// Whether it was the last one.
     pub(crate) is_last: bool,
+    /// Whether so many flows were past their time that they may come faster than they are removed.
+    pub(crate) is_behind: bool,
     /// Flows that ended, and that other nodes know.
     pub(crate) ended: Vec<FlowEvent>,
 }
@@ -61,35 +66,34 @@ impl Round {
     /// Looks at some more flows.
     pub(crate) fn step(&mut self, maps: &Maps, image: &Image, now_s: u32) -> io::Result<Step> {
         let Some(protocol) = PROTOCOLS.get(self.protocol).copied() else {
-            return Ok(Step { is_last: true, ended: Vec::new() });
+            return Ok(Step { is_last: true, ..Step::default() });
         };
         let flows = maps.flows(protocol);
         let (found, next) = flows.read(self.cursor, BATCH_COUNT)?;
         self.cursor = next;
         self.protocol += usize::from(next.is_none());
-        let mut step = Step { is_last: self.protocol == PROTOCOLS.len(), ended: Vec::new() };
-        let mut gone = Vec::new();
+        let mut step = Step { is_last: self.protocol == PROTOCOLS.len(), ..Step::default() };
+        let mut over_count = 0;
         for (key, flow) in found {
-            let is_over = image.is_doomed(flow.service) || {
-                let lasts_s = self.lasts_s(&flow);
-                let is_silent = |flow: &Flow| now_s.saturating_sub(flow.seen_s) > lasts_s;
-                is_silent(&flow)
-                    && other_direction(maps, protocol, &key, &flow)?.is_none_or(|it| is_silent(&it))
+            let is_over = |flow: &Flow| {
+                image.is_doomed(flow.service)
+                    || now_s.saturating_sub(flow.seen_s) > self.lasts_s(flow)
             };
-            if !is_over {
+            let removed = if is_over(&flow) { end(flows, &key, is_over)? } else { None };
+            let Some(removed) = removed else {
                 self.count(protocol, &key, &flow, image);
                 continue;
-            }
-            gone.push(key);
-            let is_known_elsewhere =
-                flow.flags & (flow_flags::TOLD | flow_flags::HEARD) == flow_flags::TOLD;
-            if is_known_elsewhere && flow.flags & flow_flags::TO_CLIENT == 0 {
+            };
+            over_count += 1;
+            let flags = flow_flags::TOLD | flow_flags::HEARD | flow_flags::TO_CLIENT;
+            let known_elsewhere =
+                removed.into_iter().filter(|(_, it)| it.flags & flags == flow_flags::TOLD);
+            step.ended.extend(known_elsewhere.map(|(key, flow)| {
                 let flow = Flow { state: flow_state::CLOSED, ..flow };
-                let protocol = u32::from(protocol);
-                step.ended.push(FlowEvent { kind: event::FLOW, protocol, key, flow });
-            }
+                FlowEvent { kind: event::FLOW, protocol: protocol.into(), key, flow }
+            }));
         }
-        flows.remove_all(&gone)?;
+        step.is_behind = over_count >= BEHIND_COUNT;
         Ok(step)
     }
 
@@ -123,19 +127,42 @@ fn lasts_s(flow: &Flow, service: &Service) -> u32 {
     lasts_s.saturating_add(if is_heard { HEARD_GRACE_S } else { 0 })
 }
 
+/// Removes a flow that was over when it was read, with its other direction. Returns what was removed; none where the
+/// flow goes on. Busy clients use a port again within the few ms that a batch takes.
+fn end(
+    flows: &Flows,
+    key: &FlowKey,
+    is_over: impl Fn(&Flow) -> bool,
+) -> io::Result<Option<Vec<(FlowKey, Flow)>>> {
+    let Some(flow) = flows.get(key)? else { return Ok(Some(Vec::new())) };
+    let other = other_direction(flows, key, &flow)?;
+    let both = [Some((*key, flow)), other];
+    if !both.iter().flatten().all(|(_, flow)| is_over(flow)) {
+        return Ok(None);
+    }
+    let mut removed = Vec::new();
+    for (key, _) in both.into_iter().flatten() {
+        match flows.take(&key)? {
+            // The kernel can't remove a flow on a condition. Where this fails, the program has entered it once more.
+            Some(flow) if !is_over(&flow) => drop(flows.set(&key, &flow, NO_EXIST)),
+            taken => removed.extend(taken.map(|flow| (key, flow))),
+        }
+    }
+    Ok(Some(removed))
+}
+
 /// The other direction of a flow of NAT: each notes only its own packets at once.
 fn other_direction(
-    maps: &Maps,
-    protocol: u8,
+    flows: &Flows,
     key: &FlowKey,
     flow: &Flow,
-) -> io::Result<Option<Flow>> {
+) -> io::Result<Option<(FlowKey, Flow)>> {
     if flow.flags & flow_flags::TRANSLATED == 0 {
         return Ok(None);
     }
     let (answer, expected) = reverse(key, flow);
-    let other = maps.flows(protocol).get(&answer)?;
-    Ok(other.filter(|other| other.becomes == expected.becomes))
+    let other = flows.get(&answer)?.filter(|other| other.becomes == expected.becomes);
+    Ok(other.map(|other| (answer, other)))
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ pub(crate) enum Command {
     Delete = 3,
     Pin = 6,
     Open = 7,
+    LookupAndDelete = 21,
     LookupBatch = 24,
     UpdateBatch = 26,
     DeleteBatch = 27,

@@ -105,10 +105,8 @@ impl Engine {
                 self.configuration = Some(configuration);
                 self.follow();
             }
-            if let State::Working(forwarding) = &mut self.state
-                && !neighbours.is_empty()
-            {
-                forwarding.seek_neighbours(&neighbours);
+            if let State::Working(forwarding) = &mut self.state {
+                forwarding.seek_neighbours(neighbours);
             }
             for question in questions {
                 if self.answer(question) {

@@ -85,13 +85,14 @@ impl Listeners {
             match value_of::<u32>(&told) {
                 Some(event::FLOW) => flows.extend(value_of::<FlowEvent>(&told)),
                 Some(event::NEIGHBOUR) => {
-                    let member = value_of::<NeighbourEvent>(&told).map(|told| told.member);
-                    member.into_iter().for_each(|member| self.inbox.seek_neighbour(member));
+                    if let Some(NeighbourEvent { interface, address, .. }) = value_of(&told) {
+                        self.inbox.seek_neighbour((interface, address.into()));
+                    }
                 }
                 Some(event::SAMPLE) => {
                     value_of::<SampleEvent>(&told).iter().for_each(|told| self.sample(told));
                 }
-                // Of a program that is newer than this process, and about to be replaced.
+                // Of a program of another version, which is about to be replaced.
                 _ => {}
             }
         }

@@ -304,11 +304,11 @@ impl Inner {
         if let Some(own) = own.filter(|own| own.becomes != flow.becomes) {
             self.remove(told.protocol, &told.key, &own);
         }
-        let has_room = self.table.insert(told.protocol, &told.key, &flow)
-            && (flow.flags & flow_flags::TRANSLATED == 0 || {
-                let (key, flow) = reverse(&told.key, &flow);
-                self.table.insert(told.protocol, &key, &flow)
-            });
+        // The member's direction comes first: the program begins a flow anew that lacks it.
+        let (answer, answering) = reverse(&told.key, &flow);
+        let has_room = (flow.flags & flow_flags::TRANSLATED == 0
+            || self.table.insert(told.protocol, &answer, &answering))
+            && self.table.insert(told.protocol, &told.key, &flow);
         if has_room { Adopted::Taken } else { Adopted::NoRoom }
     }
 

@@ -16,7 +16,7 @@ use ballast_model::packets::FiveTuple;
 use ballast_model::{Snapshot, Transport};
 use tokio::task::JoinHandle;
 
-use crate::ageing::Round;
+use crate::ageing::{Round, Step};
 use crate::attach::{self, Attachments, Places};
 use crate::image::changes::Changes;
 use crate::image::listeners::protocol;
@@ -30,6 +30,7 @@ use crate::program::Program;
 use crate::store::{FlowStore, monotonic_s};
 use crate::tally::Tally;
 use crate::watch::{Counters, Watch};
+use crate::ways::NextHop;
 
 mod loading;
 mod report;
@@ -46,7 +47,7 @@ const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const ATTACH_INTERVAL: Duration = Duration::from_secs(5);
 /// How long lists of networks stay as they are before they are reckoned anew.
 const BLOCK_INTERVAL: Duration = Duration::from_secs(1);
-/// A look may take a fiftieth of the time, a step of ageing a twentieth.
+/// A look may take a fiftieth of the time, a step of ageing a twentieth unless it is behind.
 const LOOK_SHARE: u32 = 50;
 const AGEING_SHARE: u32 = 20;
 /// ICMP errors and fragments that are looked at each second, on each CPU.
@@ -154,9 +155,10 @@ impl Forwarding {
         }
         if now >= self.due.ageing {
             let begun = Instant::now();
-            let is_last = self.age(order);
-            let rest = begun.elapsed() * AGEING_SHARE;
-            self.due.ageing = begun + if is_last { rest.max(ROUND_INTERVAL) } else { rest };
+            let step = self.age(order);
+            // A table that fills with ended flows makes the kernel forget silent ones that are open.
+            let rest = begun.elapsed() * if step.is_behind { 1 } else { AGEING_SHARE };
+            self.due.ageing = begun + if step.is_last { rest.max(ROUND_INTERVAL) } else { rest };
         }
         if now >= self.due.blocks {
             self.due.blocks = now + BLOCK_INTERVAL;
@@ -230,8 +232,9 @@ impl Forwarding {
         Ok((services, members))
     }
 
-    /// Looks at some more flows; whether that was the end of a round.
-    fn age(&mut self, order: Order<'_>) -> bool {
+    /// Looks at some more flows.
+    fn age(&mut self, order: Order<'_>) -> Step {
+        let failed = Step { is_last: true, ..Step::default() };
         let mut round = match self.round.take() {
             Some(round) => round,
             None => {
@@ -240,22 +243,22 @@ impl Forwarding {
                     Ok(round) => round,
                     Err(error) => {
                         tracing::warn!(%error, "flows can't be read");
-                        return true;
+                        return failed;
                     }
                 }
             }
         };
-        let step = match round.step(&self.maps, &self.image, monotonic_s()) {
+        let mut step = match round.step(&self.maps, &self.image, monotonic_s()) {
             Ok(step) => step,
             Err(error) => {
                 tracing::warn!(%error, "flows can't be read");
-                return true;
+                return failed;
             }
         };
-        order.store.tell(step.ended);
+        order.store.tell(std::mem::take(&mut step.ended));
         if !step.is_last {
             self.round = Some(round);
-            return false;
+            return step;
         }
         let changes = self.image.end_round(round.number, &round.seen);
         let has_other_names =
@@ -271,7 +274,7 @@ impl Forwarding {
         if let Ok((services, members)) = counted {
             self.tally.close(services, members);
         }
-        true
+        step
     }
 
     /// Attaches the program where it should be.
@@ -328,13 +331,9 @@ impl Forwarding {
         }
     }
 
-    /// Finds out the hardware addresses of members.
-    pub(crate) fn seek_neighbours(&mut self, places: &std::collections::BTreeSet<u32>) {
-        let pools = self.image.pools();
-        let members = pools.all().flat_map(|(uid, ..)| pools.members_of(uid));
-        let lacking = members.filter(|(_, place, _)| places.contains(place));
-        let addresses: Vec<IpAddr> = lacking.map(|(member, ..)| member.address.ip()).collect();
-        self.network.seek(addresses.into_iter());
+    /// Finds out the hardware addresses that the program has missed.
+    pub(crate) fn seek_neighbours(&mut self, hops: impl IntoIterator<Item = NextHop>) {
+        hops.into_iter().for_each(|hop| self.network.seek(hop));
     }
 
     /// Has packets of a virtual server copied, one of `of`; none: of nobody any more.

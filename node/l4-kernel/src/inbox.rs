@@ -1,6 +1,6 @@
 //! What the plane's thread is asked for.
 //!
-//! Invariant: it is bounded: of configurations only the last one waits, and of members that lack a hardware address each
+//! Invariant: it is bounded: of configurations only the last one waits, and of next hops that lack a hardware address each
 //! stands there once.
 
 use std::collections::BTreeSet;
@@ -13,9 +13,11 @@ use ballast_model::Snapshot;
 use ballast_model::packets::{FiveTuple, PacketSample, PacketVerdict};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::ways::NextHop;
+
 /// Questions that wait for the thread; whoever asks more gets no answer.
 const QUESTION_MAX_COUNT: usize = 1_024;
-/// Members that lack a hardware address.
+/// Next hops that lack a hardware address.
 const NEIGHBOUR_MAX_COUNT: usize = 4_096;
 /// Clients that workers have.
 const LOCAL_MAX_COUNT: usize = 1 << 20;
@@ -26,8 +28,8 @@ pub(crate) struct Orders {
     pub(crate) configuration: Option<(Arc<Snapshot>, PoolMap)>,
     /// Clients of UDP that workers have, and keep.
     pub(crate) local: Vec<FiveTuple>,
-    /// Places of members whose hardware address is not known.
-    pub(crate) neighbours: BTreeSet<u32>,
+    /// Next hops whose hardware address is not known.
+    pub(crate) neighbours: BTreeSet<NextHop>,
     pub(crate) questions: Vec<Question>,
     /// Nobody takes orders any more.
     is_closed: bool,
@@ -80,10 +82,10 @@ impl Inbox {
         orders.local.extend(clients.into_iter().take(room));
     }
 
-    /// Has the hardware address of a member's next hop found out.
-    pub(crate) fn seek_neighbour(&self, member: u32) {
+    /// Has the hardware address of a next hop found out.
+    pub(crate) fn seek_neighbour(&self, hop: NextHop) {
         let mut orders = self.lock();
-        if orders.neighbours.len() < NEIGHBOUR_MAX_COUNT && orders.neighbours.insert(member) {
+        if orders.neighbours.len() < NEIGHBOUR_MAX_COUNT && orders.neighbours.insert(hop) {
             self.has_more.notify_one();
         }
     }

@@ -2,14 +2,14 @@
 //!
 //! Invariant: the kernel is asked again only where it told of a change, or has refused an answer.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::net::IpAddr;
 
 use ballast_netlink::{Device, Link, Monitor, Netlink, RouteMonitor};
 
 use crate::rights;
-use crate::ways::{Reached, Ways};
+use crate::ways::{NextHop, Reached, Ways};
 
 /// How often hardware addresses are sought again where the kernel does not keep them fresh, in ms.
 const SEEK_INTERVAL_MS: u64 = 15_000;
@@ -28,8 +28,12 @@ pub(crate) struct Network {
     pub(crate) links: Vec<Link>,
     pub(crate) devices: Vec<Device>,
     pub(crate) ways: Ways,
-    /// Next hops whose hardware addresses are kept fresh, by interface.
-    kept: HashSet<(u32, IpAddr)>,
+    /// The routers on the way to everybody else: answers go there after a takeover, before a client has shown the way.
+    routers: Vec<NextHop>,
+    /// Next hops whose hardware addresses are kept fresh.
+    kept: HashSet<NextHop>,
+    /// Whether the kernel may have dropped some of them, as it does when a cable is pulled.
+    doubts_kept: bool,
     sought_ms: u64,
     is_stale: bool,
 }
@@ -46,7 +50,9 @@ impl Network {
             links: Vec::new(),
             devices: Vec::new(),
             ways: Ways::default(),
+            routers: Vec::new(),
             kept: HashSet::new(),
+            doubts_kept: false,
             sought_ms: 0,
             is_stale: true,
         })
@@ -72,6 +78,9 @@ impl Network {
         self.devices = self.netlink.devices()?;
         self.devices_monitor.note(&self.devices);
         self.links = self.netlink.links()?;
+        let routes = self.netlink.routes_to(&ELSEWHERE)?.into_iter().flatten();
+        self.routers = routes.filter_map(|route| Some((route.interface, route.gateway?))).collect();
+        self.doubts_kept = true;
         self.ways.keep(|address| members.contains(&address));
         let all: Vec<IpAddr> = members.iter().copied().collect();
         self.ask(&all)
@@ -106,40 +115,36 @@ impl Network {
 
     /// Has the kernel keep the hardware addresses of all next hops.
     pub(crate) fn keep_neighbours(&mut self, now_ms: u64) {
-        let wanted: HashSet<_> = self.ways.all().map(|way| (way.interface, way.next)).collect();
+        let ways = self.ways.all().map(|way| (way.interface, way.next));
+        let wanted: HashSet<_> = ways.chain(self.routers.iter().copied()).collect();
         let is_due = now_ms.saturating_sub(self.sought_ms) >= SEEK_INTERVAL_MS;
         let seeks_all = is_due && !rights::keeps_neighbours();
-        if wanted == self.kept && !seeks_all {
+        let doubts_kept = std::mem::take(&mut self.doubts_kept);
+        if wanted == self.kept && !seeks_all && !doubts_kept {
             return;
         }
-        self.sought_ms = now_ms;
-        // Entries that somebody has made for good would be taken for others.
-        let found = self.netlink.neighbours().unwrap_or_default();
-        let found = found.into_iter().filter(|neighbour| neighbour.is_permanent);
-        let permanent: HashSet<_> = found.map(|it| (it.interface, it.address)).collect();
-        let before = std::mem::replace(&mut self.kept, wanted);
-        let new = self.kept.iter().filter(|hop| seeks_all || !before.contains(*hop));
-        let gone = before.difference(&self.kept);
-        let changes = new.map(|hop| (hop, true)).chain(gone.map(|hop| (hop, false)));
-        for ((interface, address), for_good) in changes.filter(|(hop, _)| !permanent.contains(*hop))
-        {
-            if let Err(error) = self.netlink.seek_neighbour(*interface, *address, for_good) {
-                tracing::debug!(%address, %error, "the kernel does not seek a neighbour's hardware address");
-            }
+        if seeks_all {
+            self.sought_ms = now_ms;
         }
+        let found = self.netlink.neighbours().unwrap_or_default().into_iter();
+        let found: HashMap<_, _> = found.map(|it| ((it.interface, it.address), it)).collect();
+        let before = std::mem::replace(&mut self.kept, wanted);
+        let is_kept = |hop| before.contains(hop) && found.get(hop).is_some_and(|it| it.is_known);
+        let lacking = self.kept.iter().filter(|hop| seeks_all || !is_kept(hop));
+        // Entries that somebody has made for good would be taken for others.
+        let is_ours = |hop: &&NextHop| !found.get(*hop).is_some_and(|it| it.is_permanent);
+        let hops: Vec<_> =
+            lacking.chain(before.difference(&self.kept)).filter(is_ours).copied().collect();
+        hops.into_iter().for_each(|hop| self.seek(hop));
     }
 
-    /// Has the kernel seek the hardware addresses on the ways to members, now.
-    pub(crate) fn seek(&mut self, members: impl Iterator<Item = IpAddr>) {
-        let ways = members.filter_map(|address| match self.ways.to(address) {
-            Reached::By(way) => Some((way.interface, way.next)),
-            Reached::Never | Reached::Unknown => None,
-        });
-        let hops: HashSet<_> = ways.collect();
-        for (interface, address) in hops {
-            if let Err(error) = self.netlink.seek_neighbour(interface, address, true) {
-                tracing::debug!(%address, %error, "the kernel does not seek a neighbour's hardware address");
-            }
+    /// Has the kernel seek a hardware address now, and from now on if it is one of those that are kept.
+    pub(crate) fn seek(&mut self, hop: NextHop) {
+        let (interface, address) = hop;
+        if let Err(error) =
+            self.netlink.seek_neighbour(interface, address, self.kept.contains(&hop))
+        {
+            tracing::debug!(%address, %error, "the kernel does not seek a neighbour's hardware address");
         }
     }
 }

@@ -8,6 +8,9 @@ use ballast_netlink::{Link, Route};
 /// Largest packet where nothing else is known: that of Ethernet.
 const USUAL_MTU: u16 = 1_500;
 
+/// An interface, and who gets packets on its link.
+pub(crate) type NextHop = (u32, IpAddr);
+
 /// The way to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Way {

@@ -490,7 +490,7 @@ pub mod event {
     /// [`FlowEvent`](super::FlowEvent).
     pub const FLOW: u32 = 1;
     /// [`NeighbourEvent`](super::NeighbourEvent).
-    pub const NEIGHBOUR: u32 = 2;
+    pub const NEIGHBOUR: u32 = 4;
     /// [`SampleEvent`](super::SampleEvent).
     pub const SAMPLE: u32 = 3;
 }
@@ -509,14 +509,16 @@ pub struct FlowEvent {
     pub flow: Flow,
 }
 
-/// A member whose hardware address the kernel does not know.
+/// A next hop whose hardware address the kernel does not know.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NeighbourEvent {
     /// [`event::NEIGHBOUR`].
     pub kind: u32,
-    /// The member, in `MEMBERS`.
-    pub member: u32,
+    /// The device that it is behind.
+    pub interface: u32,
+    /// A member, a client, or a router on the way to one.
+    pub address: Address,
 }
 
 /// Most bytes of a packet in a sample.

@@ -70,7 +70,6 @@ pub struct Model {
     member_counts: RefCell<HashMap<u32, Element<MemberCounts>>>,
     drops: RefCell<HashMap<u32, Drops>>,
     told: RefCell<Vec<(u8, FlowKey, Flow)>>,
-    missing: RefCell<Vec<u32>>,
     samples: RefCell<Vec<(u32, Vec<u8>)>>,
     draft: RefCell<Draft>,
     budget: RefCell<Budget>,
@@ -113,6 +112,11 @@ impl Model {
         self.flows.borrow_mut().insert((protocol, key), element(flow));
     }
 
+    /// Forgets a flow, as a full table does.
+    pub fn forget(&self, protocol: u8, key: &FlowKey) {
+        self.flows.borrow_mut().remove(&(protocol, *key));
+    }
+
     /// What was counted of a virtual server.
     pub fn counts_of(&self, service: u32) -> Counts {
         self.counts.borrow().get(&service).map(|counts| *counts.borrow()).unwrap_or_default()
@@ -131,11 +135,6 @@ impl Model {
     /// The flows that the node was told of since the last call.
     pub fn take_told(&self) -> Vec<(u8, FlowKey, Flow)> {
         self.told.take()
-    }
-
-    /// The members whose hardware addresses were missing since the last call.
-    pub fn take_missing(&self) -> Vec<u32> {
-        self.missing.take()
     }
 
     /// The packets that were copied since the last call, and for which virtual server.
@@ -301,9 +300,7 @@ impl World for Model {
         self.routes.get(to).copied().unwrap_or(Route::None)
     }
 
-    fn tell_neighbour(&self, member: u32) {
-        self.missing.borrow_mut().push(member);
-    }
+    fn tell_neighbour(&self, _: bool) {}
 
     fn asks(&self) -> bool {
         true

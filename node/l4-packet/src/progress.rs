@@ -47,6 +47,8 @@ pub(crate) fn from_client<W: World>(
     // Another node told of it. This one carries it now, and tells the others from now on.
     let heard = flow.flags & flow_flags::HEARD;
     news.for_other |= u32::from(heard);
+    // A client that asks again may have lost the way of its answers.
+    news.for_other |= u32::from(packet.tcp_flags & tcp_flags::SYN);
     flow.flags = (flow.flags & !heard) | (heard / flow_flags::HEARD * flow_flags::TOLD);
     if packet.tcp_flags & (tcp_flags::FIN | tcp_flags::RST) != 0 {
         end(packet, flow, &mut news);
@@ -155,6 +157,11 @@ pub(crate) fn tell<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut F
         other.sequence_delta = flow.sequence_delta;
         other.time_delta = flow.time_delta;
         other.window_shift = flow.window_shift;
+    } else if flow.flags & (flow_flags::TRANSLATED | flow_flags::TO_CLIENT)
+        == flow_flags::TRANSLATED
+    {
+        // A full table has forgotten the member's direction, so no answer would come. The next packet begins anew.
+        flow.generation = !flow.generation;
     }
     let has_ended = flow.state == flow_state::CLOSED
         && packet.tcp_flags & (tcp_flags::FIN | tcp_flags::RST) != 0;

@@ -29,7 +29,7 @@ pub(crate) fn to_member(
             Route::Known { hop, is_on_link: is_next } if is_next || !is_on_link => known.hop = hop,
             Route::NoNeighbour => {
                 known.until_ns = now_ns + MISSING_NS;
-                world.tell_neighbour(at);
+                world.tell_neighbour(false);
             }
             _ => known.hop.interface = 0,
         }
@@ -51,7 +51,12 @@ pub(crate) fn to_client_of(world: &impl World, flow: &Flow) -> Result<Hop, Drop>
 pub(crate) fn to_client(world: &impl World, from: &Address, client: &Address) -> Result<Hop, Drop> {
     match world.route(from, client) {
         Route::Known { hop, .. } => Ok(hop),
-        _ => Err(Drop::NoRoute),
+        // A client that waits for an answer sends nothing that would show the way. The member sends again.
+        Route::NoNeighbour => {
+            world.tell_neighbour(true);
+            Err(Drop::NoRoute)
+        }
+        Route::None => Err(Drop::NoRoute),
     }
 }
 

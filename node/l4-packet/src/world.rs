@@ -110,8 +110,9 @@ pub trait World {
     fn link(&self, interface: u32) -> Option<&Link>;
     /// The kernel's way from one address to another.
     fn route(&self, from: &Address, to: &Address) -> Route;
-    /// Tells the node that a member's hardware address is missing.
-    fn tell_neighbour(&self, member: u32);
+    /// Tells the node of the next hop whose hardware address the last [`World::route`] has missed. On the way to a client
+    /// that happens at a limited rate, because each packet may ask.
+    fn tell_neighbour(&self, is_for_client: bool);
     /// Whether clients are asked if they are there. Who explains goes on as if they had answered.
     fn asks(&self) -> bool;
     /// Whether the kernel has a connection of its own for this packet of TCP.

@@ -111,6 +111,8 @@ pub static ROUTE: PerCpuArray<bpf_fib_lookup, 1> = PerCpuArray::new();
 #[btf_map]
 pub static BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
 #[btf_map]
+pub static SEEK_BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
+#[btf_map]
 pub static DRAFT: PerCpuArray<Draft, 1> = PerCpuArray::new();
 #[btf_map]
 pub static NOTE: PerCpuArray<Note, 1> = PerCpuArray::new();

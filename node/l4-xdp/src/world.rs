@@ -30,7 +30,8 @@ use crate::frame::KernelFrame;
 use crate::maps::{
     BLOCKS, BUDGET, CLOCK, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FRAGMENTS, HOPS, LINKS,
     LISTENERS, MEMBER_COUNTS, MEMBERS, NETWORKS, POOLS, PROVEN, RANGES, RATES, RECENT,
-    RECENT_COUNT, ROUTE, Reading, Recent, SERVICES, SETTINGS, SLOTS, SOURCES, TCP_FLOWS, UDP_FLOWS,
+    RECENT_COUNT, ROUTE, Reading, Recent, SEEK_BUDGET, SERVICES, SETTINGS, SLOTS, SOURCES,
+    TCP_FLOWS, UDP_FLOWS,
 };
 
 /// Sockets' families as the kernel's routes have them.
@@ -41,6 +42,8 @@ const LOOPBACK: u32 = 1;
 /// A socket that waits for connections has none itself, and one of which the kernel remembers no more than its end.
 const TCP_LISTEN: u32 = 10;
 const TCP_TIME_WAIT: u32 = 6;
+/// Missing next hops to clients that a CPU tells the node of each second.
+const SEEKS_PER_S: u32 = 1_000;
 /// The program's own network namespace.
 const HERE: u64 = u64::MAX;
 
@@ -70,6 +73,19 @@ fn own<'a, T, const N: usize, const F: usize>(
 ) -> Option<&'a mut T> {
     // SAFETY: elements of arrays stay where they are, and only this CPU writes this one.
     array.get_ptr_mut(at).map(|element| unsafe { &mut *element })
+}
+
+/// Who gets packets on a route that the kernel has found. A router for IPv4 may have an address of IPv6.
+#[inline(always)]
+fn next_hop(found: &bpf_fib_lookup) -> Address {
+    // SAFETY: the kernel has written an address of that family there.
+    unsafe {
+        if found.family == AF_INET {
+            Address::ipv4(found.__bindgen_anon_4.ipv4_dst)
+        } else {
+            Address(found.__bindgen_anon_4.ipv6_dst)
+        }
+    }
 }
 
 /// One comparison, where `==` makes several.
@@ -307,14 +323,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
             BPF_FIB_LKUP_RET_NO_NEIGH => return Route::NoNeighbour,
             _ => return Route::None,
         }
-        // SAFETY: the kernel has written the next one's address there, of the family that was asked for.
-        let next = unsafe {
-            if to.is_ipv4() {
-                Address::ipv4(asked.__bindgen_anon_4.ipv4_dst)
-            } else {
-                Address(asked.__bindgen_anon_4.ipv6_dst)
-            }
-        };
+        let next = next_hop(asked);
         let (interface, tags) = match self.link(asked.ifindex) {
             Some(link) => (link.interface, link.tags),
             None => (asked.ifindex, [KEPT_TAGS, 0]),
@@ -324,9 +333,16 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn tell_neighbour(&self, member: u32) {
-        if LIVE && let Some(mut record) = EVENTS.reserve_untyped::<NeighbourEvent>(0) {
-            record.write(NeighbourEvent { kind: event::NEIGHBOUR, member });
+    fn tell_neighbour(&self, is_for_client: bool) {
+        let has_budget =
+            || own(&SEEK_BUDGET, 0).is_some_and(|it| it.spend(self.now().ns, SEEKS_PER_S));
+        if LIVE
+            && (!is_for_client || has_budget())
+            && let Some(asked) = own(&ROUTE, 0)
+            && let Some(mut record) = EVENTS.reserve_untyped::<NeighbourEvent>(0)
+        {
+            let (interface, address) = (asked.ifindex, next_hop(asked));
+            record.write(NeighbourEvent { kind: event::NEIGHBOUR, interface, address });
             record.submit(0);
         }
     }

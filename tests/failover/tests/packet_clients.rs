@@ -6,7 +6,8 @@ use anyhow::{Context, Result, ensure};
 use ballast_client::{MemberAction, WriteOptions};
 use ballast_model::status::KernelDriver;
 use ballast_model::{Mode, PacketSettings, Protocol, VirtualServerSpec};
-use ballast_test_support::{ExchangeOptions, exchange};
+use ballast_test_support::{ExchangeOptions, Origin, Segment, exchange, wait_for};
+use ballast_tests_failover::LIMIT;
 use ballast_tests_failover::packets::{DIRECT, DIRECT_PORTS, GATEWAY, PacketWorld, SOURCE};
 
 const PORT: u16 = 8_500;
@@ -34,7 +35,26 @@ async fn nobody_is_lost_whom_others_lose() -> Result<()> {
     world.declare("streams", streams).await?;
     barely_in_fragments(&world).await?;
     kept_sockets(&world).await.context("sockets that outlive their member")?;
-    neighbours(&world).await
+    neighbours(&world).await?;
+    pulled_cable(&world).await.context("after the node's cable was pulled")
+}
+
+/// The kernel forgets hardware addresses with the carrier. The node finds them again before a client needs them.
+async fn pulled_cable(world: &PacketWorld) -> Result<()> {
+    let node = world.world.cluster.nodes[0].host();
+    let knows = async |count: usize| {
+        let known = node.ip_command("-4 neighbour show").await.unwrap_or_default();
+        let is_known = |member: &&Origin| {
+            let start = format!("{} dev eth0 lladdr", member.host().ip());
+            known.lines().any(|line| line.starts_with(&start) && line.contains("managed"))
+        };
+        world.world.origins.iter().filter(is_known).count() == count
+    };
+    node.link_down(Segment::Clients)?;
+    wait_for("the members to be forgotten", LIMIT, async || knows(0).await).await?;
+    node.link_up(Segment::Clients)?;
+    wait_for("the members to be known", LIMIT, async || knows(world.members.len()).await).await?;
+    world.world.wait_for_holder(world.world.address(GATEWAY), 0).await
 }
 
 async fn barely_in_fragments(world: &PacketWorld) -> Result<()> {

@@ -7,15 +7,23 @@ use ballast_model::status::{FlowPeerStatus, KernelDriver};
 use ballast_model::{
     Failback, Mode, NodeRole, PacketSettings, TrafficGroupSpec, VirtualServerSpec,
 };
-use ballast_test_support::{Load, wait_for};
-use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, go_on};
-use ballast_tests_failover::{LIMIT, VRID};
+use ballast_test_support::{Decapsulator, Load, Process, process, wait_for};
+use ballast_tests_failover::packets::{DIRECT, FREE, GATEWAY, PacketWorld, SOURCE, go_on};
+use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 
 const NODES: [(&str, NodeRole); 3] =
     [("node-1", NodeRole::Traffic), ("node-2", NodeRole::Traffic), ("witness", NodeRole::Witness)];
 
+const NAT_PORT: u16 = 8_300;
+/// Where the address of the tunnel's virtual server ends.
+const TUNNELLED: u8 = FREE;
+
 /// Clients of each way to the members.
 const CLIENT_COUNT: u16 = 40;
+
+/// Ports of the client that waits for its answer, below those of the others, and how long the member holds it back.
+const WAITING_PORTS: &str = "20000-20009";
+const WAITING_MS: u32 = 3_000;
 
 /// How the owner is lost.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +45,13 @@ async fn connections_outlive_the_owner_of_their_address_and_its_return() -> Resu
     let vip = world.world.address(GATEWAY);
     world.world.wait_for_holder(vip, 0).await?;
     world.declare_shop().await?;
+    let mut tunnel_ends = Vec::new();
+    for origin in &world.world.origins {
+        let gue_port = PacketSettings::DEFAULT.gue_port;
+        tunnel_ends.push(Decapsulator::start(origin.host(), gue_port).await?);
+        let address = format!("{}/32", world.world.address(TUNNELLED));
+        origin.host().ip_command(&format!("address add {address} dev lo")).await?;
+    }
     let mut loads = Vec::new();
     for (name, mode, spec) in servers(&world)? {
         let shop = SocketAddr::new(spec.addresses[0], spec.ports[0]);
@@ -47,6 +62,7 @@ async fn connections_outlive_the_owner_of_their_address_and_its_return() -> Resu
     for loss in [Loss::Process, Loss::Power] {
         all_go_on(&mut loads).await.context("before")?;
         world.world.wait_for_standby(1).await?;
+        let mut waiting = wait_silently(&world).await?;
         wait_until_told(&world).await?;
         match loss {
             Loss::Process => world.world.cluster.nodes[0].sigkill()?,
@@ -54,6 +70,8 @@ async fn connections_outlive_the_owner_of_their_address_and_its_return() -> Resu
         }
         world.world.wait_for_holder(vip, 1).await?;
         all_go_on(&mut loads).await.with_context(|| format!("{loss:?}: at the other node"))?;
+        let is_answered = waiting.wait(RETURN_LIMIT).await.is_ok_and(|status| status.success());
+        ensure!(is_answered, "{loss:?}: the client that waits got no answer");
         world.world.cluster.nodes[0].host().plug_in()?;
         world.world.bring_back(0).await?;
         // It takes its group back, as it is the preferred one.
@@ -71,10 +89,32 @@ fn servers(world: &PacketWorld) -> Result<Vec<(&'static str, Mode, VirtualServer
         VirtualServerSpec { packets: Some(packets), ..world.shop(Mode::Nat, GATEWAY, 8_301) };
     let member_port = world.world.origins[0].http().port();
     Ok(vec![
-        ("nat", Mode::Nat, world.shop(Mode::Nat, GATEWAY, 8_300)),
+        ("nat", Mode::Nat, world.shop(Mode::Nat, GATEWAY, NAT_PORT)),
         ("full-nat", Mode::Nat, full_nat),
         ("dr", Mode::Dr, world.shop(Mode::Dr, DIRECT, member_port)),
+        ("tunnel", Mode::Tunnel, world.shop(Mode::Tunnel, TUNNELLED, member_port)),
     ])
+}
+
+/// A client that has asked and says no more, as in a download or a long poll. The other node has never talked to it.
+async fn wait_silently(world: &PacketWorld) -> Result<Process> {
+    let client = world.client_of(Mode::Nat);
+    let shop = SocketAddr::from((world.world.address(GATEWAY), NAT_PORT));
+    let mut curl = client.command("curl");
+    curl.args(["--silent", "--fail", "--no-keepalive", "--local-port", WAITING_PORTS]);
+    curl.arg(format!("http://{shop}/?delay_ms={WAITING_MS}"));
+    let waiting = Process::start("curl", curl, &client.dir()?.join("waiting.log"))?;
+    wait_for("the member to have the request", LIMIT, async || {
+        let mut sockets = client.command("ss");
+        sockets.args(["--tcp", "--info", "state", "established", "sport < :32768"]);
+        let found = process::run(sockets, LIMIT).await;
+        let found = found.map(|it| String::from_utf8_lossy(&it.stdout).into_owned());
+        found.is_ok_and(|socket| socket.contains("bytes_sent") && !socket.contains("unacked"))
+    })
+    .await?;
+    let other = world.world.cluster.nodes[1].host();
+    other.ip_command(&format!("neighbour flush to {}", client.ip())).await?;
+    Ok(waiting)
 }
 
 async fn all_go_on(loads: &mut [(&'static str, Load)]) -> Result<()> {

@@ -1,3 +1,9 @@
+use std::cell::Cell;
+use std::os::fd::AsFd;
+
+use aya::maps::{HashMap, IterableMap, Map, MapData};
+use ballast_l4_packet::layout::Address;
+
 use super::*;
 
 fn lasting(state: u8, flags: u8) -> u32 {
@@ -17,4 +23,56 @@ fn a_flow_lasts_as_long_as_its_state_says() {
 fn what_another_node_tells_of_or_a_worker_has_lasts_longer() {
     assert_eq!(lasting(flow_state::OPEN, flow_flags::HEARD), 3_600 + HEARD_GRACE_S);
     assert_eq!(lasting(flow_state::OPENING, flow_flags::LOCAL), 3_600);
+}
+
+/// A table of the kernel's.
+fn table() -> Flows {
+    let map = HashMap::<MapData, FlowKey, Flow>::create(16, 0).expect("root and BPF");
+    let map = MapData::from_fd(map.map().fd().as_fd().try_clone_to_owned().unwrap()).unwrap();
+    Flows::new(Map::HashMap(map)).unwrap()
+}
+
+/// Enters both directions of a client's flow, and returns them.
+fn enter(flows: &Flows, seen_s: u32) -> [(FlowKey, Flow); 2] {
+    let key =
+        FlowKey { source: Address::ipv4(7), destination: Address::ipv4(10), ..FlowKey::default() };
+    let becomes = FlowKey { destination: Address::ipv4(21), ..key };
+    let flow = Flow { becomes, seen_s, flags: flow_flags::TRANSLATED, ..Flow::default() };
+    let both = [(key, flow), reverse(&key, &flow)];
+    flows.set_all(&both).unwrap();
+    both
+}
+
+#[test]
+fn both_directions_end_together_and_only_when_both_are_over() {
+    let flows = table();
+    let [(key, flow), (answer, answering)] = enter(&flows, 1);
+    flows.set(&answer, &Flow { seen_s: 2, ..answering }, 0).unwrap();
+    assert_eq!(end(&flows, &key, |flow| flow.seen_s < 2).unwrap(), None);
+    assert_eq!(flows.get(&key).unwrap(), Some(flow));
+    assert_eq!(end(&flows, &key, |_| true).unwrap().map(|removed| removed.len()), Some(2));
+    assert_eq!(end(&flows, &answer, |_| true).unwrap(), Some(Vec::new()));
+}
+
+#[test]
+fn a_client_that_uses_its_port_again_keeps_its_new_flow_at_whichever_moment_it_comes() {
+    let flows = table();
+    for (direction, moment) in
+        [0, 1].into_iter().flat_map(|it| (0..5).map(move |moment| (it, moment)))
+    {
+        let (key, _) = enter(&flows, 1)[direction];
+        let (look_count, new) = (Cell::new(0), Cell::new(None));
+        let is_over = |flow: &Flow| {
+            if look_count.replace(look_count.get() + 1) == moment {
+                new.set(Some(enter(&flows, 100)));
+            }
+            flow.seen_s < 100
+        };
+        // As a round does, with the copy that it has read.
+        assert!(is_over(&Flow::default()));
+        end(&flows, &key, is_over).unwrap();
+        for (key, flow) in new.get().expect("there are so many moments") {
+            assert_eq!(flows.get(&key).unwrap(), Some(flow), "{direction}, {moment}");
+        }
+    }
 }

@@ -82,9 +82,18 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
 
     /// The value of a key.
     pub(crate) fn get(&self, key: &K) -> io::Result<Option<V>> {
+        self.value(Command::Lookup, key)
+    }
+
+    /// Removes a key of a hash map; the value that it had at that moment.
+    pub(crate) fn take(&self, key: &K) -> io::Result<Option<V>> {
+        self.value(Command::LookupAndDelete, key)
+    }
+
+    fn value(&self, command: Command, key: &K) -> io::Result<Option<V>> {
         let mut value = std::mem::MaybeUninit::<V>::zeroed();
         let mut attributes = self.element(key, value.as_mut_ptr() as u64, 0);
-        match bpf::call(Command::Lookup, &mut attributes) {
+        match bpf::call(command, &mut attributes) {
             // SAFETY: the kernel has written all of it, as the sizes are those of the map; any bytes are a value.
             Ok(_) => Ok(Some(unsafe { value.assume_init() })),
             Err(error) if error.raw_os_error() == Some(libc::ENOENT) => Ok(None),

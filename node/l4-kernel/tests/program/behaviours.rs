@@ -175,3 +175,17 @@ fn other_nodes_are_told_of_flows_that_are_open() {
     assert_eq!(flow.state, flow_state::CLOSED);
     site.assert_same();
 }
+
+#[test]
+fn a_client_whose_answers_have_lost_their_way_is_answered_when_it_asks_again() {
+    let mut site = Site::new(mode::NAT, SERVER, "10.1.0.", &[]);
+    let question = Packet::tcp(CLIENT, SERVER, SYN);
+    send(&mut site, &question);
+    let member = site.behind(site.member_of(6, CLIENT, SERVER), 8080);
+    let answer = Packet::tcp(&member, CLIENT, SYN | ACK);
+    site.forget(&key(&member, CLIENT));
+    assert_eq!(send(&mut site, &answer), Outcome::Passed);
+    assert_eq!([(); 2].map(|()| send(&mut site, &question)), [Outcome::Returned; 2]);
+    assert_eq!(send(&mut site, &answer), Outcome::Returned);
+    site.assert_same();
+}

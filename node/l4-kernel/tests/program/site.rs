@@ -310,6 +310,14 @@ impl Site {
         map.iter().map(|entry| entry.expect("a flow")).collect()
     }
 
+    /// Has both forget a flow of TCP.
+    pub(crate) fn forget(&mut self, key: &FlowKey) {
+        self.model.forget(6, key);
+        let map = self.ebpf.as_mut().and_then(|ebpf| ebpf.map_mut(program::TCP_FLOWS));
+        let map = HashMap::<_, FlowKey, Flow>::try_from(map.expect("flows"));
+        map.expect("a map").remove(key).expect("it was there");
+    }
+
     /// What was counted of the virtual server.
     pub(crate) fn counts(&self) -> Counts {
         self.sum(program::COUNTS, SERVICE, |sum: &mut Counts, one| {

@@ -22,6 +22,17 @@ impl Lab {
 }
 
 impl Host {
+    /// Runs `ip` there with these words; what it prints.
+    ///
+    /// # Errors
+    /// When it fails.
+    pub async fn ip_command(&self, words: &str) -> Result<String> {
+        let mut ip = self.command("ip");
+        ip.args(words.split(' '));
+        let output = crate::process::run(ip, std::time::Duration::from_secs(20)).await?;
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
     /// Has its kernel compute checksums by itself. It leaves them to network cards otherwise, and a lab's cables have
     /// none: whoever looks at packets on their way, as XDP does, would find unfinished ones.
     ///

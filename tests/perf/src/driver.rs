@@ -17,9 +17,11 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::statistics::percentile;
 
+mod device;
 pub(crate) mod handshakes;
 mod idle;
 pub(crate) mod packets;
+pub(crate) mod replay;
 pub(crate) mod requests;
 mod tls;
 pub(crate) mod udp;
@@ -43,6 +45,8 @@ pub(crate) enum Drive {
     Udp(udp::Options),
     /// Packets through the program of a device; prints what each kind costs.
     Packets(packets::Options),
+    /// Whole connections through this host's kernel, from device to device; prints what they cost.
+    Replay(replay::Options),
 }
 
 /// Where to.
@@ -112,6 +116,7 @@ pub(crate) fn run(drive: &Drive) -> Result<()> {
             return Ok(());
         }
         Drive::Packets(options) => return say(&packets::run(options)?),
+        Drive::Replay(options) => return say(&replay::run(options)?),
     };
     say(&outcome)
 }

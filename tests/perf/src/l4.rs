@@ -21,6 +21,7 @@ use crate::report::{Bar, Report};
 use crate::statistics::median;
 
 mod bed;
+mod forwarding;
 
 use bed::{Bed, Subject};
 
@@ -57,7 +58,7 @@ const FLOOD_LOSS_LIMIT_PERCENT: f64 = 5.0;
 pub(crate) struct L4Options {
     #[command(flatten)]
     pub(crate) common: crate::Options,
-    /// Rows to measure, separated by commas; all without it: packets, connections, exchanges, flood.
+    /// Rows to measure, separated by commas; all without it: forwarding, packets, connections, exchanges, flood.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// The document whose section `l4` is replaced.
@@ -73,6 +74,10 @@ pub(crate) async fn run(options: &L4Options, rounds: u32) -> Result<Report> {
     let bed = Bed::start().await?;
     let wants = |row: &str| options.only.is_empty() || options.only.iter().any(|only| only == row);
     let mut report = Report::new("l4", rounds);
+    // First: the node has no flows of other rows to clear away yet.
+    if wants("forwarding") {
+        report.add_row(forwarding::run(&bed, rounds).await.context("forwarding")?);
+    }
     if wants("packets") {
         report.add_row(packets(&bed, rounds).await.context("packets")?);
     }
@@ -212,11 +217,14 @@ async fn flood(bed: &Bed, rounds: u32) -> Result<Report> {
 /// Good answers a second, in the length of a turn from now.
 async fn answered_per_s(load: &mut Load) -> Result<f64> {
     let before = load.snapshot().await?;
-    // Time passes: that is what is measured.
-    let turn = Duration::from_secs(u64::from(TURN_S));
-    let _passed = tokio::time::timeout(turn, std::future::pending::<()>()).await;
+    let_pass(Duration::from_secs(TURN_S.into())).await;
     let after = load.snapshot().await?;
     Ok((after.ok - before.ok) as f64 * 1e3 / (after.elapsed_ms - before.elapsed_ms) as f64)
+}
+
+/// Time passes: that is what is measured.
+async fn let_pass(time: Duration) {
+    let _passed = tokio::time::timeout(time, std::future::pending::<()>()).await;
 }
 
 /// What stands in the document.

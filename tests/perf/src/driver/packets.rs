@@ -4,22 +4,19 @@
 //! Invariant: a packet counts only if what became of it is what its kind is for. One that the program rewrites is
 //! given to it once a call, for the kernel does not restore it between runs.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use aya::programs::{Xdp, loaded_programs};
+use aya::programs::Xdp;
 use aya::{Ebpf, TestRun, TestRunOptions};
-use aya_obj::programs::XdpAttachType;
 use ballast_test_support::TcpPacket;
 use ballast_test_support::lab::pass_program;
 use ballast_test_support::tcp_packet::flags::{ACK, FIN, SYN};
 use clap::Args;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
+use super::device::Device;
 use crate::statistics::{median, percentile};
 
 /// Runs in one call of a packet that stays as it is: the clock is read once for all of them.
@@ -32,8 +29,6 @@ const SINGLE_CALL_COUNT: u32 = 1_000;
 const DROPPED: u32 = 1;
 const PASSED: u32 = 2;
 const SENT: [u32; 2] = [3, 4];
-
-const ETHERNET_IPV4: [u8; 2] = [0x08, 0x00];
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Options {
@@ -129,9 +124,7 @@ struct Runner<'a> {
     options: &'a Options,
     attached: Xdp,
     empty: Ebpf,
-    /// What the kernel hands to programs besides the packet.
-    device: u32,
-    addresses: [u8; 12],
+    device: Device,
     /// Clients so far.
     client_count: u32,
 }
@@ -157,24 +150,11 @@ pub(crate) fn run(options: &Options) -> Result<Costs> {
 
 impl<'a> Runner<'a> {
     fn new(options: &'a Options) -> Result<Self> {
-        let link = link(&options.interface)?;
-        let program = u32::try_from(link["xdp"]["prog"]["id"].as_u64().context("no program")?)?;
-        let mac = link["address"].as_str().context("no hardware address")?;
-        let mac: Result<Vec<u8>, _> =
-            mac.split(':').map(|byte| u8::from_str_radix(byte, 16)).collect();
-        let mut addresses = [2; 12];
-        addresses[..6].copy_from_slice(mac?.get(..6).context("a short hardware address")?);
+        let device = Device::named(&options.interface)?;
         let mut empty = Ebpf::load(&pass_program::object())?;
         let pass: &mut Xdp = empty.program_mut("pass").context("the empty program")?.try_into()?;
         pass.load()?;
-        Ok(Self {
-            options,
-            attached: attached(program)?,
-            empty,
-            device: u32::try_from(link["ifindex"].as_u64().context("no index")?)?,
-            addresses,
-            client_count: 0,
-        })
+        Ok(Self { options, attached: device.program()?, empty, device, client_count: 0 })
     }
 
     /// What one run costs, in ns.
@@ -183,10 +163,10 @@ impl<'a> Runner<'a> {
         if kind == Kind::FlowHit {
             // Each has a flow of its own, and what a flow's first packets change is done.
             let first = TcpPacket { flags: SYN, sequence: packet.sequence - 1, ..packet };
-            self.call(Kind::NewFlow, &self.frame(&first))?;
-            self.call(kind, &self.frame(&packet))?;
+            self.call(Kind::NewFlow, &self.device.frame(&first))?;
+            self.call(kind, &self.device.frame(&packet))?;
         }
-        self.call(kind, &self.frame(&packet))
+        self.call(kind, &self.device.frame(&packet))
     }
 
     fn packet(&mut self, kind: Kind) -> TcpPacket<'static> {
@@ -217,19 +197,13 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn frame(&self, packet: &TcpPacket<'_>) -> Vec<u8> {
-        [self.addresses.as_slice(), &ETHERNET_IPV4, &packet.to_bytes()].concat()
-    }
-
     fn call(&self, kind: Kind, frame: &[u8]) -> Result<f64> {
         let empty = self.empty.program("pass").context("the empty program")?;
         let program: &Xdp = match kind {
             Kind::EmptyOnce | Kind::Empty => empty.try_into()?,
             _ => &self.attached,
         };
-        // `struct xdp_md`: begin and end of the packet, of what stands before it, from which device and queue.
-        let length = u32::try_from(frame.len())?;
-        let context = [0, length, 0, self.device, 0, 0].map(u32::to_ne_bytes).concat();
+        let context = self.device.context(u32::try_from(frame.len())?);
         let result = program.test_run(TestRunOptions {
             data_in: Some(frame),
             ctx_in: Some(&context),
@@ -240,19 +214,4 @@ impl<'a> Runner<'a> {
         ensure!(kind.verdicts().contains(&verdict), "the program returned {verdict}");
         Ok(result.duration.as_nanos() as f64)
     }
-}
-
-/// The device, as `ip` describes it.
-fn link(interface: &str) -> Result<Value> {
-    let output = Command::new("ip").args(["-json", "link", "show", "dev", interface]).output()?;
-    let links: Vec<Value> = serde_json::from_slice(&output.stdout).context("`ip -json link`")?;
-    links.into_iter().next().with_context(|| format!("no device {interface}"))
-}
-
-/// The program with that number.
-fn attached(id: u32) -> Result<Xdp> {
-    // Others may end meanwhile.
-    let info = loaded_programs().flatten().find(|info| info.id() == id);
-    let info = info.context("the device's program is gone")?;
-    Ok(Xdp::from_program_info(info, Cow::Borrowed("attached"), XdpAttachType::Interface)?)
 }

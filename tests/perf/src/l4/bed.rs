@@ -11,13 +11,14 @@ use ballast_test_support::{Cluster, Host, Lab, NodeOptions, Process, process, wa
 use serde_json::json;
 
 use super::{LOAD_CPU, NODE_CPU};
+use crate::driver::replay::{self, DEVICE};
 use crate::l7::start_nginx;
 
 /// The subjects: nobody in between, the node, and the peers.
 pub(super) const DIRECT: &str = "direct";
 pub(super) const BALLAST: &str = "ballast";
-const NFTABLES: &str = "nftables";
-const HAPROXY: &str = "haproxy";
+pub(super) const NFTABLES: &str = "nftables";
+pub(super) const HAPROXY: &str = "haproxy";
 pub(super) const PEERS: [&str; 2] = [NFTABLES, HAPROXY];
 
 /// Where everybody listens.
@@ -49,6 +50,10 @@ pub(super) struct Bed {
     pub(super) subjects: Vec<Subject>,
     /// The host of the node.
     pub(super) node: Host,
+    /// That of nftables.
+    pub(super) nftables: Host,
+    /// That of HAProxy, and the process there that serves replayed connections.
+    pub(super) haproxy: (Host, Process),
     /// Where the flood goes, and where it comes from.
     pub(super) flooded: SocketAddrV4,
     pub(super) attacker: Host,
@@ -66,7 +71,13 @@ impl Bed {
         let nginx = start_nginx(&member, LOAD_CPU, answer, "").await?;
         let (cluster, pid) = ballast(&lab, &member).await?;
         let nftables = nftables(&lab, &member).await?;
-        let (haproxy, proxy) = haproxy(&lab, &member).await?;
+        let haproxy = host(&lab, HAPROXY, 42).await?;
+        add_replay_device(&haproxy).await?;
+        let ends = [&haproxy, &member].map(|host| SocketAddrV4::new(host.ip(), PORT));
+        let proxy = start_haproxy(&haproxy, LOAD_CPU, ends)?;
+        // It waits until the driver has written a batch, as it would for a card.
+        let batched = [LOAD_CPU, &["chrt", "--batch", "0"]].concat();
+        let replayed = start_haproxy(&haproxy, &batched, [replay::TARGET, replay::MEMBER])?;
         let node = cluster.nodes[0].host().clone();
         let mut subjects = Vec::new();
         for (name, ip, pid, last) in [
@@ -85,8 +96,17 @@ impl Bed {
         let flooded = SocketAddrV4::new(node.ip(), FLOODED_PORT);
         let attacker = lab.host("attacker", 35)?;
         let processes = [nginx, proxy];
-        let bed =
-            Self { subjects, node, flooded, attacker, cluster, _processes: processes, _lab: lab };
+        let bed = Self {
+            subjects,
+            node,
+            nftables,
+            haproxy: (haproxy, replayed),
+            flooded,
+            attacker,
+            cluster,
+            _processes: processes,
+            _lab: lab,
+        };
         for subject in &bed.subjects {
             answers(subject).await.context(subject.name)?;
         }
@@ -135,6 +155,23 @@ async fn run(host: &Host, program: &str, arguments: &[&str]) -> Result<()> {
     Ok(())
 }
 
+/// Gives a host the device for replayed connections, with their virtual server and member. Nothing else is sent by it.
+async fn add_replay_device(host: &Host) -> Result<()> {
+    let (target, member) = (replay::TARGET.ip(), replay::MEMBER.ip());
+    for line in [
+        format!("tuntap add {DEVICE} mode tap"),
+        format!("link set {DEVICE} addrgenmode none"),
+        format!("link set {DEVICE} up"),
+        format!("address add {target}/24 dev {DEVICE}"),
+        format!("neighbour add {member} lladdr 02:02:02:02:02:02 nud permanent dev {DEVICE}"),
+        format!("route add {}/24 via {member}", replay::CLIENTS),
+    ] {
+        host.ip_command(&line).await?;
+    }
+    // Programs send past the queue of a device. So does the network stack here.
+    run(host, "tc", &["qdisc", "replace", "dev", DEVICE, "root", "noqueue"]).await
+}
+
 /// One node, whose kernel forwards to the member; and the number of its process.
 async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
     let options = NodeOptions {
@@ -144,6 +181,7 @@ async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
     };
     let cluster = Cluster::form(lab, &[(BALLAST, options)], |_| ()).await?;
     let node = cluster.nodes[0].host().ip();
+    add_replay_device(cluster.nodes[0].host()).await?;
     let server = |name: &str, port: u16, packets: serde_json::Value| {
         json!({"name": name, "spec": {
             "mode": "nat", "protocol": "tcp", "addresses": [node], "ports": [port],
@@ -152,7 +190,9 @@ async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
     let declaration = json!({
         "regions": [{"name": "denied", "spec": {"cidrs": [DENIED]}}],
         "pools": [{"name": "member", "spec": {
-            "members": [{"name": "member", "address": member.ip(), "port": PORT}]}}],
+            "members": [{"name": "member", "address": member.ip(), "port": PORT}]}},
+            {"name": "replayed", "spec": {"members": [
+                {"name": "member", "address": replay::MEMBER.ip(), "port": replay::MEMBER.port()}]}}],
         "virtual_servers": [
             // The peers ask for none either; and single packets begin thousands of connections that nobody goes on
             // with.
@@ -160,6 +200,9 @@ async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
             server("guarded", GUARDED_PORT,
                 json!({"syn_cookies": "never", "deny_regions": ["denied"]})),
             server("flooded", FLOODED_PORT, json!({"syn_cookies": "auto"})),
+            {"name": "replayed", "spec": {
+                "mode": "nat", "protocol": "tcp", "addresses": [replay::TARGET.ip()],
+                "ports": [replay::TARGET.port()], "pool": "replayed", "packets": {"syn_cookies": "never"}}},
         ],
     });
     cluster.apply(&declaration).await?;
@@ -168,7 +211,7 @@ async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
         let status = cluster.client().node_status().await;
         last = status.ok().and_then(|status| status.kernel);
         let servers = last.iter().flat_map(|kernel| &kernel.virtual_servers);
-        servers.filter(|server| server.served_by == ServedBy::Kernel).count() == 3
+        servers.filter(|server| server.served_by == ServedBy::Kernel).count() == 4
     });
     waited.await.with_context(|| format!("{last:?}"))?;
     let pid = cluster.nodes[0].pid().context("the node runs")?;
@@ -181,12 +224,21 @@ async fn nftables(lab: &Lab, member: &Host) -> Result<Host> {
     // Clients and member are on one network: nobody is to be told of a shorter way.
     let (all, own) = ("net.ipv4.conf.all.send_redirects=0", "net.ipv4.conf.eth0.send_redirects=0");
     run(&host, "sysctl", &["-q", "-w", "net.ipv4.ip_forward=1", all, own]).await?;
+    add_replay_device(&host).await?;
+    // A network card would have checked the sums.
+    let redirects = format!("net.ipv4.conf.{DEVICE}.send_redirects=0");
+    run(&host, "sysctl", &["-q", "-w", &redirects, "net.netfilter.nf_conntrack_checksum=0"])
+        .await?;
     let rules = format!(
         "add table ip balancer\n\
          add chain ip balancer prerouting {{ type nat hook prerouting priority dstnat; }}\n\
-         add rule ip balancer prerouting ip daddr {} tcp dport {PORT} dnat to {}:{PORT}\n",
+         add rule ip balancer prerouting ip daddr {} tcp dport {PORT} dnat to {}:{PORT}\n\
+         add rule ip balancer prerouting ip daddr {} tcp dport {} dnat to {}\n",
         host.ip(),
-        member.ip()
+        member.ip(),
+        replay::TARGET.ip(),
+        replay::TARGET.port(),
+        replay::MEMBER
     );
     let file = host.dir()?.join("rules.nft");
     std::fs::write(&file, rules)?;
@@ -196,21 +248,22 @@ async fn nftables(lab: &Lab, member: &Host) -> Result<Host> {
 }
 
 /// HAProxy in front of the member, in mode tcp with one thread.
-async fn haproxy(lab: &Lab, member: &Host) -> Result<(Host, Process)> {
-    let host = host(lab, HAPROXY, 42).await?;
+fn start_haproxy(
+    host: &Host,
+    wrapper: &[&str],
+    [own, member]: [SocketAddrV4; 2],
+) -> Result<Process> {
     let text = format!(
         "global\n  nbthread 1\n  maxconn 8192\ndefaults\n  mode tcp\n  timeout connect 5s\n  \
-         timeout client 60s\n  timeout server 60s\nlisten tcp\n  bind {}:{PORT}\n  \
-         server member {}:{PORT}\n",
-        host.ip(),
-        member.ip()
+         timeout client 60s\n  timeout server 60s\nlisten tcp\n  bind {own}\n  \
+         server member {member}\n"
     );
-    let config = host.dir()?.join("haproxy.cfg");
+    let config = host.dir()?.join(format!("haproxy-{}.cfg", own.ip()));
     std::fs::write(&config, text)?;
-    let mut command = host.command_with(LOAD_CPU, "haproxy");
+    let mut command = host.command_with(wrapper, "haproxy");
     command.arg("-db").arg("-f").arg(&config);
-    let process = Process::start("haproxy", command, &host.dir()?.join("haproxy.log"));
-    Ok((host, process.context("haproxy (Debian package haproxy)")?))
+    let process = Process::start("haproxy", command, &config.with_extension("log"));
+    process.context("haproxy (Debian package haproxy)")
 }
 
 /// Waits until a client gets an answer from the member.

@@ -40,6 +40,11 @@ struct Section {
 
 /// The object, as a file would hold it.
 pub fn object() -> Vec<u8> {
+    object_of(&INSTRUCTIONS)
+}
+
+/// The same with other instructions under the name `pass`.
+pub fn object_of(instructions: &[u8]) -> Vec<u8> {
     let plain = |name, kind, flags, content: &[u8]| Section {
         name,
         kind,
@@ -49,12 +54,12 @@ pub fn object() -> Vec<u8> {
         entry_bytes: 0,
     };
     let sections = [
-        plain(SECTION, PROGRAM_BITS, ALLOCATED | EXECUTABLE, &INSTRUCTIONS),
+        plain(SECTION, PROGRAM_BITS, ALLOCATED | EXECUTABLE, instructions),
         plain("license", PROGRAM_BITS, ALLOCATED | WRITABLE, LICENCE),
         Section {
             names_and_first_global: (4, 1),
             entry_bytes: SYMBOL_BYTES,
-            ..plain(".symtab", SYMBOLS, 0, &symbols())
+            ..plain(".symtab", SYMBOLS, 0, &symbols(instructions.len()))
         },
         plain(".strtab", STRINGS, 0, NAMES),
     ];
@@ -98,13 +103,13 @@ fn header(sections_at: usize) -> Vec<u8> {
 }
 
 /// None, and the program at the beginning of the first section.
-fn symbols() -> Vec<u8> {
+fn symbols(program_bytes: usize) -> Vec<u8> {
     let mut symbols = vec![0; SYMBOL_BYTES as usize];
     symbols.extend(place_of("pass").to_le_bytes());
     symbols.extend([GLOBAL_FUNCTION, 0]);
     symbols.extend(1_u16.to_le_bytes());
     symbols.extend(0_u64.to_le_bytes());
-    symbols.extend((INSTRUCTIONS.len() as u64).to_le_bytes());
+    symbols.extend((program_bytes as u64).to_le_bytes());
     symbols
 }
 

@@ -1,0 +1,88 @@
+//! What a connection costs a balancer alone, from its network card to its network card.
+//!
+//! Invariant: all CPU time of a balancer's process counts. For ballastd that includes clearing ended flows away; what the
+//! kernel clears away later for the peers is not seen.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use ballast_test_support::{Host, process, programs};
+
+use super::bed::{BALLAST, Bed, HAPROXY, NFTABLES};
+use super::{HAPROXY_LIMIT, LOAD_CPU, NFTABLES_LIMIT, SLACK, let_pass};
+use crate::driver::replay::{CONNECTION_COUNT, Costs};
+use crate::procfs::Usage;
+use crate::report::{Bar, Report};
+use crate::statistics::median;
+
+/// Replays in a round: each is short, and the machine may be slower or faster in it.
+const REPLAYS_PER_ROUND: u32 = 2;
+/// For so long the node is watched while it has nothing to do.
+const IDLE: Duration = Duration::from_secs(6);
+/// After so long it has removed the flows of connections that ended.
+const CLEARED: Duration = Duration::from_secs(15);
+
+/// The same connections through everybody, in turns.
+pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
+    let node = bed.subject(BALLAST)?.pid.context("the node runs")?;
+    let proxy = bed.haproxy.1.id();
+    let subjects = [(BALLAST, &bed.node), (NFTABLES, &bed.nftables), (HAPROXY, &bed.haproxy.0)];
+    // The node has loaded all of its program then.
+    let_pass(IDLE).await;
+    let before_ns = cpu_ns(node)?;
+    let_pass(IDLE).await;
+    let (began, began_ns) = (Instant::now(), cpu_ns(node)?);
+    let idle_ns_per_s = (began_ns - before_ns) / IDLE.as_secs_f64();
+
+    let turn_count = 1 + rounds * REPLAYS_PER_ROUND;
+    let mut costs: [Vec<Costs>; 3] = Default::default();
+    for turn in 0..turn_count {
+        // Another subject is first in each turn.
+        for at in (0..subjects.len()).map(|place| (turn as usize + place) % subjects.len()) {
+            let (name, host) = subjects[at];
+            let before_ns = cpu_ns(proxy)?;
+            let mut cost = replay(host, turn, name == BALLAST).await.context(name)?;
+            if name == HAPROXY {
+                cost.connection_ns += (cpu_ns(proxy)? - before_ns) / f64::from(CONNECTION_COUNT);
+            }
+            // What only the first ones cost is nobody's.
+            costs[at].extend((turn > 0).then_some(cost));
+        }
+    }
+    let_pass(CLEARED).await;
+    let node_ns = cpu_ns(node)? - began_ns - idle_ns_per_s * began.elapsed().as_secs_f64();
+    let node_ns = node_ns.max(0.0) / f64::from(turn_count * u32::from(CONNECTION_COUNT));
+    costs[0].iter_mut().for_each(|cost| cost.connection_ns += node_ns);
+
+    let mut report = Report::new("forwarding", rounds);
+    for ((name, _), costs) in subjects.iter().zip(&costs) {
+        let of = |metric: fn(&Costs) -> f64| median(&costs.iter().map(metric).collect::<Vec<_>>());
+        let metrics = report.subjects.entry((*name).to_owned()).or_default();
+        metrics.insert("connection_ns".to_owned(), of(|cost| cost.connection_ns));
+        // A proxy's process is not watched step by step.
+        metrics.extend((*name != HAPROXY).then(|| ("packet_ns".to_owned(), of(|it| it.packet_ns))));
+        metrics.extend((*name == BALLAST).then(|| ("of_it_ballastd_ns".to_owned(), node_ns)));
+    }
+    for (at, limit) in [(1, NFTABLES_LIMIT), (2, HAPROXY_LIMIT)] {
+        let pairs = costs[0].iter().zip(&costs[at]);
+        let ratios: Vec<_> =
+            pairs.map(|(ours, its)| ours.connection_ns / its.connection_ns).collect();
+        let (peer, ratio) = (subjects[at].0, median(&ratios));
+        report.ratios.insert(format!("connection_vs_{peer}"), ratio);
+        let name = format!("CPU time for a new connection vs {peer}");
+        report.bars.push(Bar::at_most(&name, ratio, limit));
+    }
+    Ok(report)
+}
+
+async fn replay(host: &Host, turn: u32, has_program: bool) -> Result<Costs> {
+    let mut command = host.command_with(LOAD_CPU, programs::find("ballast-perf")?);
+    command.args(["drive", "replay"]).arg(format!("--turn={turn}"));
+    command.args(has_program.then_some("--program-of=eth0"));
+    let output = process::run(command, SLACK).await?;
+    serde_json::from_slice(&output.stdout).context("the driver's costs")
+}
+
+fn cpu_ns(pid: u32) -> Result<f64> {
+    Ok(Usage::of(pid)?.cpu_us * 1e3)
+}

@@ -8,14 +8,14 @@
 use std::io;
 
 use ballast_l4_packet::flow::reverse;
-use ballast_l4_packet::layout::{
-    Flow, FlowEvent, FlowKey, SERVICE_MAX_COUNT, Service, event, flow_flags, flow_state,
-};
+use ballast_l4_packet::layout::{Flow, FlowEvent, FlowKey, Service, event, flow_flags, flow_state};
+use ballast_l4_packet::packet::protocol::{TCP, UDP};
 
 use crate::flows::HEARD_GRACE_S;
 use crate::image::{Image, Seen};
-use crate::maps::raw::{BATCH_COUNT, Cursor, NO_EXIST};
-use crate::maps::{Flows, Maps};
+use crate::maps::Maps;
+use crate::maps::flows::{Flows, Pass};
+use crate::maps::raw::BATCH_COUNT;
 use crate::tally::Tally;
 
 /// How long a flow is remembered of which one side has said that it ends, in s.
@@ -24,16 +24,14 @@ const CLOSING_S: u32 = 120;
 const CLOSED_S: u32 = 10;
 /// Flows of a batch that are past their time when the rounds are too slow.
 const BEHIND_COUNT: usize = BATCH_COUNT / 4;
-/// The protocols that have flows.
-const PROTOCOLS: [u8; 2] = [6, 17];
 
 /// A round through all flows.
 #[derive(Debug)]
 pub(crate) struct Round {
     pub(crate) number: u64,
-    /// Which of [`PROTOCOLS`], and where in its flows.
-    protocol: usize,
-    cursor: Option<Cursor>,
+    /// Through the flows of TCP, then those of UDP.
+    pass: Pass,
+    /// The first virtual servers, as they were when it began.
     services: Vec<Service>,
     pub(crate) seen: Seen,
     pub(crate) tally: Tally,
@@ -52,12 +50,11 @@ pub(crate) struct Step {
 
 impl Round {
     /// Begins a round.
-    pub(crate) fn begin(number: u64, maps: &Maps) -> io::Result<Self> {
+    pub(crate) fn begin(number: u64, maps: &Maps, image: &Image) -> io::Result<Self> {
         Ok(Self {
             number,
-            protocol: 0,
-            cursor: None,
-            services: maps.services.read_array(SERVICE_MAX_COUNT)?,
+            pass: Pass::new(TCP),
+            services: maps.services.read_array(image.service_end())?,
             seen: Seen::default(),
             tally: Tally::default(),
         })
@@ -65,21 +62,20 @@ impl Round {
 
     /// Looks at some more flows.
     pub(crate) fn step(&mut self, maps: &Maps, image: &Image, now_s: u32) -> io::Result<Step> {
-        let Some(protocol) = PROTOCOLS.get(self.protocol).copied() else {
-            return Ok(Step { is_last: true, ..Step::default() });
-        };
-        let flows = maps.flows(protocol);
-        let (found, next) = flows.read(self.cursor, BATCH_COUNT)?;
-        self.cursor = next;
-        self.protocol += usize::from(next.is_none());
-        let mut step = Step { is_last: self.protocol == PROTOCOLS.len(), ..Step::default() };
+        let protocol = self.pass.protocol;
+        let (found, are_last) = self.pass.step(&maps.flows)?;
+        if are_last {
+            self.pass = Pass::new(UDP);
+        }
+        let mut step = Step { is_last: are_last && protocol == UDP, ..Step::default() };
         let mut over_count = 0;
         for (key, flow) in found {
             let is_over = |flow: &Flow| {
                 image.is_doomed(flow.service)
-                    || now_s.saturating_sub(flow.seen_s) > self.lasts_s(flow)
+                    || now_s.saturating_sub(flow.seen_s) > self.lasts_s(maps, flow)
             };
-            let removed = if is_over(&flow) { end(flows, &key, is_over)? } else { None };
+            let removed =
+                if is_over(&flow) { end(&maps.flows, protocol, &key, is_over)? } else { None };
             let Some(removed) = removed else {
                 self.count(protocol, &key, &flow, image);
                 continue;
@@ -98,9 +94,10 @@ impl Round {
     }
 
     /// Longest silence of a flow, in s.
-    fn lasts_s(&self, flow: &Flow) -> u32 {
-        let service = self.services.get(flow.service as usize).copied().unwrap_or_default();
-        lasts_s(flow, &service)
+    fn lasts_s(&self, maps: &Maps, flow: &Flow) -> u32 {
+        let known = self.services.get(flow.service as usize).copied();
+        let service = known.or_else(|| maps.services.get(&flow.service).ok().flatten());
+        lasts_s(flow, &service.unwrap_or_default())
     }
 
     fn count(&mut self, protocol: u8, key: &FlowKey, flow: &Flow, image: &Image) {
@@ -131,20 +128,21 @@ fn lasts_s(flow: &Flow, service: &Service) -> u32 {
 /// flow goes on. Busy clients use a port again within the few ms that a batch takes.
 fn end(
     flows: &Flows,
+    protocol: u8,
     key: &FlowKey,
     is_over: impl Fn(&Flow) -> bool,
 ) -> io::Result<Option<Vec<(FlowKey, Flow)>>> {
-    let Some(flow) = flows.get(key)? else { return Ok(Some(Vec::new())) };
-    let other = other_direction(flows, key, &flow)?;
+    let Some(flow) = flows.get(protocol, key)? else { return Ok(Some(Vec::new())) };
+    let other = other_direction(flows, protocol, key, &flow)?;
     let both = [Some((*key, flow)), other];
     if !both.iter().flatten().all(|(_, flow)| is_over(flow)) {
         return Ok(None);
     }
     let mut removed = Vec::new();
     for (key, _) in both.into_iter().flatten() {
-        match flows.take(&key)? {
-            // The kernel can't remove a flow on a condition. Where this fails, the program has entered it once more.
-            Some(flow) if !is_over(&flow) => drop(flows.set(&key, &flow, NO_EXIST)),
+        match flows.take(protocol, &key)? {
+            // No flow can be removed on a condition. Where this fails, the program has entered it once more.
+            Some(flow) if !is_over(&flow) => _ = flows.enter(protocol, &key, &flow, true),
             taken => removed.extend(taken.map(|flow| (key, flow))),
         }
     }
@@ -154,6 +152,7 @@ fn end(
 /// The other direction of a flow of NAT: each notes only its own packets at once.
 fn other_direction(
     flows: &Flows,
+    protocol: u8,
     key: &FlowKey,
     flow: &Flow,
 ) -> io::Result<Option<(FlowKey, Flow)>> {
@@ -161,7 +160,7 @@ fn other_direction(
         return Ok(None);
     }
     let (answer, expected) = reverse(key, flow);
-    let other = flows.get(&answer)?.filter(|other| other.becomes == expected.becomes);
+    let other = flows.get(protocol, &answer)?.filter(|other| other.becomes == expected.becomes);
     Ok(other.map(|other| (answer, other)))
 }
 

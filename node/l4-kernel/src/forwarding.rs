@@ -227,8 +227,11 @@ impl Forwarding {
     ) -> std::io::Result<(Vec<ballast_l4_packet::layout::Counts>, Vec<MemberCounts>)> {
         let services = self.maps.counts(self.image.service_end())?;
         let has_limits = self.image.has_limits();
-        let members =
-            if has_limits { self.maps.member_counts(self.image.member_end())? } else { Vec::new() };
+        let members = if has_limits {
+            self.maps.member_counts(self.image.member_ranges())?
+        } else {
+            Vec::new()
+        };
         Ok((services, members))
     }
 
@@ -239,7 +242,7 @@ impl Forwarding {
             Some(round) => round,
             None => {
                 self.round_number += 1;
-                match Round::begin(self.round_number, &self.maps) {
+                match Round::begin(self.round_number, &self.maps, &self.image) {
                     Ok(round) => round,
                     Err(error) => {
                         tracing::warn!(%error, "flows can't be read");
@@ -270,7 +273,7 @@ impl Forwarding {
         self.tally = round.tally;
         let counted = self.maps.counts(self.image.service_end());
         let counted =
-            counted.and_then(|it| Ok((it, self.maps.member_counts(self.image.member_end())?)));
+            counted.and_then(|it| Ok((it, self.maps.member_counts(self.image.member_ranges())?)));
         if let Ok((services, members)) = counted {
             self.tally.close(services, members);
         }
@@ -325,9 +328,11 @@ impl Forwarding {
             };
             Some((key(client), flow))
         });
-        let flows: Vec<_> = flows.collect();
-        if let Err(error) = self.maps.flows(protocol(Transport::Udp)).set_all(&flows) {
-            tracing::warn!(%error, "sessions of workers move to other members");
+        let udp = protocol(Transport::Udp);
+        let count =
+            flows.filter(|(key, flow)| !self.maps.flows.enter(udp, key, flow, false)).count();
+        if count > 0 {
+            tracing::warn!(count, "sessions of workers move to other members");
         }
     }
 

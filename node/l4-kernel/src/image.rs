@@ -217,11 +217,15 @@ impl Image {
         self.served.values().map(|served| served.place + 1).max().unwrap_or(0)
     }
 
-    /// One more than the highest place of a member.
-    pub(crate) fn member_end(&self) -> u32 {
+    /// In each half of `MEMBERS`, the places up to the highest one of a member.
+    pub(crate) fn member_ranges(&self) -> [std::ops::Range<u32>; 2] {
+        let mut ranges = [0, 1].map(members::MemberPlaces::first_of).map(|first| first..first);
         let uids = self.pools.all().map(|(uid, ..)| uid);
-        let places = uids.flat_map(|uid| self.pools.members_of(uid).map(|(_, place, _)| place + 1));
-        places.max().unwrap_or(0)
+        for (_, place, _) in uids.flat_map(|uid| self.pools.members_of(uid)) {
+            let half = usize::from(place >= ranges[1].start);
+            ranges[half].end = ranges[half].end.max(place + 1);
+        }
+        ranges
     }
 
     /// Whether connections are limited, of a virtual server or a member.

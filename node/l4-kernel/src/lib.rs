@@ -49,6 +49,7 @@ use tokio::sync::{mpsc, oneshot, watch as channel};
 
 use engine::{Engine, WaysOut};
 use inbox::{Inbox, Question};
+pub use maps::flows::Flows;
 pub use options::{Driver, Interfaces, KernelOptions};
 pub use store::FlowStore;
 

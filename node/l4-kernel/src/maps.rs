@@ -4,24 +4,28 @@
 
 use std::collections::HashSet;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 
 use aya::Ebpf;
 use aya::maps::lpm_trie::Key;
 use aya::maps::{Array, Map, MapData, MapInfo};
 use ballast_l4_packet::layout::{
-    Block, Counts, DROP_COUNT, Drops, Explained, Flow, FlowKey, Link, ListenerKey,
-    MEMBER_MAX_COUNT, Member, MemberCounts, NetworkData, POOL_MAX_COUNT, Pool, RangeData,
-    SERVICE_MAX_COUNT, Service, Settings, SlotChunk, SourceAddress, program,
+    Block, Counts, DROP_COUNT, Drops, Explained, Link, ListenerKey, MEMBER_MAX_COUNT, Member,
+    MemberCounts, NetworkData, POOL_MAX_COUNT, Pool, RangeData, SERVICE_MAX_COUNT, Service,
+    Settings, SlotChunk, SourceAddress, program,
 };
+use ballast_l4_packet::table::Slot;
 
 use crate::image::Before;
 use crate::image::changes::{Changes, Prefix};
 use crate::image::listeners::Entry;
 use crate::image::pools::Found;
 
+pub(crate) mod flows;
 pub(crate) mod raw;
 
+use flows::Flows;
 use raw::{BATCH_COUNT, RawMap};
 
 /// The maps that one process takes over from another, where they are pinned. The array of the program's parts is none of
@@ -39,8 +43,10 @@ pub(crate) const MAP_NAMES: &[&str] = &[
     program::BLOCKS,
     program::LINKS,
     program::HOPS,
-    program::TCP_FLOWS,
-    program::UDP_FLOWS,
+    program::FLOW_BUCKETS,
+    program::FLOW_SLOTS,
+    program::TCP_OVERFLOW,
+    program::UDP_OVERFLOW,
     program::FRAGMENTS,
     program::RATES,
     program::PROVEN,
@@ -50,9 +56,6 @@ pub(crate) const MAP_NAMES: &[&str] = &[
     program::EVENTS,
     program::EXPLAINED,
 ];
-
-/// Known flows of one protocol.
-pub(crate) type Flows = RawMap<FlowKey, Flow>;
 
 /// The maps.
 #[derive(Debug)]
@@ -68,8 +71,7 @@ pub(crate) struct Maps {
     networks: RawMap<Key<NetworkData>, u32>,
     blocks: RawMap<u32, Block>,
     links: RawMap<u32, Link>,
-    pub(crate) tcp_flows: Flows,
-    pub(crate) udp_flows: Flows,
+    pub(crate) flows: Flows,
     counts: RawMap<u32, Counts>,
     member_counts: RawMap<u32, MemberCounts>,
     drops: RawMap<u32, Drops>,
@@ -89,6 +91,7 @@ struct NameMaps {
 impl Maps {
     /// Takes the maps of a program that was loaded.
     pub(crate) fn open(parts: &mut Ebpf) -> io::Result<Self> {
+        let flows = Flows::of(parts)?;
         let mut take = |name: &str| {
             let missing = || io::Error::other(format!("the program has no map {name}"));
             parts.take_map(name).ok_or_else(missing)
@@ -105,8 +108,7 @@ impl Maps {
             networks: RawMap::new(take(program::NETWORKS)?)?,
             blocks: RawMap::new(take(program::BLOCKS)?)?,
             links: RawMap::new(take(program::LINKS)?)?,
-            tcp_flows: RawMap::new(take(program::TCP_FLOWS)?)?,
-            udp_flows: RawMap::new(take(program::UDP_FLOWS)?)?,
+            flows,
             counts: RawMap::new(take(program::COUNTS)?)?,
             member_counts: RawMap::new(take(program::MEMBER_COUNTS)?)?,
             drops: RawMap::new(take(program::DROPS)?)?,
@@ -227,7 +229,7 @@ impl Maps {
 
     /// What was counted of the first virtual servers.
     pub(crate) fn counts(&self, count: u32) -> io::Result<Vec<Counts>> {
-        self.counts.read_by_cpu(count, self.cpu_count, |sum, one| {
+        self.counts.read_by_cpu(0..count, self.cpu_count, |sum, one| {
             sum.packets_in += one.packets_in;
             sum.bytes_in += one.bytes_in;
             sum.packets_out += one.packets_out;
@@ -241,19 +243,25 @@ impl Maps {
 
     /// What was dropped of the first virtual servers, by reason.
     pub(crate) fn drops(&self, count: u32) -> io::Result<Vec<Drops>> {
-        self.drops.read_by_cpu(count, self.cpu_count, |sum, one| {
+        self.drops.read_by_cpu(0..count, self.cpu_count, |sum, one| {
             sum.0.iter_mut().zip(one.0).for_each(|(sum, one)| *sum += one);
         })
     }
 
-    /// What was counted of the first members.
-    pub(crate) fn member_counts(&self, count: u32) -> io::Result<Vec<MemberCounts>> {
-        self.member_counts.read_by_cpu(count, self.cpu_count, |sum, one| {
-            sum.packets_in += one.packets_in;
-            sum.bytes_in += one.bytes_in;
-            sum.flows += one.flows;
-            sum.ended += one.ended;
-        })
+    /// What was counted of members, by place. Only the places in these rising ranges are read: the kernel copies each for
+    /// every CPU.
+    pub(crate) fn member_counts(&self, ranges: [Range<u32>; 2]) -> io::Result<Vec<MemberCounts>> {
+        let mut all = Vec::new();
+        for range in ranges.into_iter().filter(|range| !range.is_empty()) {
+            all.resize(range.start as usize, MemberCounts::default());
+            all.extend(self.member_counts.read_by_cpu(range, self.cpu_count, |sum, one| {
+                sum.packets_in += one.packets_in;
+                sum.bytes_in += one.bytes_in;
+                sum.flows += one.flows;
+                sum.ended += one.ended;
+            })?);
+        }
+        Ok(all)
     }
 
     /// Has the next question be told from those before.
@@ -264,17 +272,12 @@ impl Maps {
 
     /// What was decided about the last question, on whichever CPU that was.
     pub(crate) fn explained(&self) -> io::Result<Option<Explained>> {
-        let found = self.explained.read_by_cpu(1, self.cpu_count, |sum, one| {
+        let found = self.explained.read_by_cpu(0..1, self.cpu_count, |sum, one| {
             if sum.verdict == u32::MAX {
                 *sum = *one;
             }
         })?;
         Ok(found.into_iter().find(|explained| explained.verdict != u32::MAX))
-    }
-
-    /// The flows of a protocol, by its number.
-    pub(crate) fn flows(&self, protocol: u8) -> &Flows {
-        if protocol == 6 { &self.tcp_flows } else { &self.udp_flows }
     }
 }
 
@@ -291,7 +294,7 @@ pub(crate) fn fit(pins: &Path) -> bool {
         (program::POOLS, sizes::<u32, Pool>()),
         (program::MEMBERS, sizes::<u32, Member>()),
         (program::LINKS, sizes::<u32, Link>()),
-        (program::TCP_FLOWS, sizes::<FlowKey, Flow>()),
+        (program::FLOW_SLOTS, sizes::<u32, Slot>()),
         (program::COUNTS, sizes::<u32, Counts>()),
         (program::DROPS, sizes::<u32, Drops>()),
         (program::EXPLAINED, sizes::<u32, Explained>()),

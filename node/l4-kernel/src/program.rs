@@ -16,14 +16,15 @@ use aya::maps::{MapData, ProgramArray, RingBuf};
 use aya::programs::{ProgramError, ProgramFd, Xdp};
 use aya::{Ebpf, EbpfLoader, TestRun, TestRunOptions};
 use ballast_l4_packet::layout::program::{
-    COOKIE_TAILS, ENTRY, EVENTS, EXPLAIN, TAIL_PROGRAMS, TAILS, TCP_FLOWS, UDP_FLOWS,
+    COOKIE_TAILS, ENTRY, EVENTS, EXPLAIN, TAIL_PROGRAMS, TAILS,
 };
 
+use crate::maps::flows::Flows;
 use crate::maps::{MAP_NAMES, Maps};
 use crate::signals;
 
 /// Made from `node/l4-xdp` by `cargo xtask fix`.
-static OBJECT: &[u8] = aya::include_bytes_aligned!("../program/ballast.bpf.o");
+pub(crate) static OBJECT: &[u8] = aya::include_bytes_aligned!("../program/ballast.bpf.o");
 
 /// Before the time at which an array of parts was pinned.
 const TAILS_PREFIX: &str = "tails_";
@@ -63,9 +64,7 @@ impl Program {
     pub(crate) fn load(flow_max_count: u32, pins: Option<&Path>) -> Result<Loaded, String> {
         let mut loader = EbpfLoader::new();
         loader.btf(None);
-        for flows in [TCP_FLOWS, UDP_FLOWS] {
-            loader.map_max_entries(flows, flow_max_count);
-        }
+        Flows::size(&mut loader, flow_max_count);
         if let Some(pins) = pins {
             for name in MAP_NAMES {
                 loader.map_pin_path(name, pins.join(name));

@@ -133,8 +133,7 @@ impl FlowTable for FlowStore {
     ) -> Option<FlowCursor> {
         let maps = self.maps()?;
         let protocol = *PROTOCOLS.get(usize::from(from.map))?;
-        let cursor = (from.place != 0).then_some([from.place, 0, 0, 0, 0, 0, 0, 0]);
-        let (found, next) = maps.flows(protocol).read(cursor, max_count).ok()?;
+        let (found, next) = maps.flows.read(protocol, from.place, max_count).ok()?;
         let from_clients =
             found.into_iter().filter(|(_, flow)| flow.flags & flow_flags::TO_CLIENT == 0);
         let protocol = u32::from(protocol);
@@ -145,23 +144,23 @@ impl FlowTable for FlowStore {
             flow,
         }));
         match next {
-            Some(next) => Some(FlowCursor { map: from.map, place: next[0] }),
+            Some(place) => Some(FlowCursor { map: from.map, place }),
             None => Some(FlowCursor { map: from.map + 1, place: 0 })
                 .filter(|next| usize::from(next.map) < PROTOCOLS.len()),
         }
     }
 
     fn find(&self, protocol: u8, key: &FlowKey) -> Option<Flow> {
-        self.maps()?.flows(protocol).get(key).ok()?
+        self.maps()?.flows.get(protocol, key).ok()?
     }
 
     fn insert(&self, protocol: u8, key: &FlowKey, flow: &Flow) -> bool {
         let flow = self.at_home(key, flow);
-        self.maps().is_some_and(|maps| maps.flows(protocol).set(key, &flow, 0).is_ok())
+        self.maps().is_some_and(|maps| maps.flows.enter(protocol, key, &flow, false))
     }
 
     fn remove(&self, protocol: u8, key: &FlowKey) {
-        let removed = self.maps().map(|maps| maps.flows(protocol).remove(key));
+        let removed = self.maps().map(|maps| maps.flows.take(protocol, key));
         if let Some(Err(error)) = removed {
             tracing::debug!(%error, "a flow that ended elsewhere stays until it is silent for long");
         }

@@ -18,3 +18,5 @@ mod namespace;
 mod packets;
 #[path = "program/site.rs"]
 mod site;
+#[path = "program/table.rs"]
+mod table;

@@ -40,37 +40,28 @@ pub(crate) fn claim<W: World>(
         (port_at, port_count) = (u32::from(source.port_at), u32::from(source.port_count));
     }
     (draft.answer, draft.answering) = reverse(key, &draft.flow);
-    if !has_own_source && (is_one_way || is_free(world, protocol, draft)) {
-        return Ok(());
-    }
-    let mut chance = world.random();
+    // Without a source of the node's own, the client keeps its port unless another client has that at this member.
+    let (mut needs_port, mut is_new) = (has_own_source, true);
     for _ in 0..TRY_MAX_COUNT {
-        let port = ((port_at + share(chance, port_count)) as u16).to_be();
-        (draft.flow.becomes.source_port, draft.answer.destination_port) = (port, port);
-        if is_one_way || world.remember(protocol, &draft.answer, &draft.answering, true) {
+        if needs_port {
+            let port = ((port_at + share(world.random(), port_count)) as u16).to_be();
+            (draft.flow.becomes.source_port, draft.answer.destination_port) = (port, port);
+        }
+        if is_one_way || world.remember(protocol, &draft.answer, &draft.answering, is_new) {
             return Ok(());
         }
-        chance = chance.wrapping_mul(0x915f_77f5).wrapping_add(1);
+        is_new = needs_port || !is_new || !comes_again(world, protocol, draft);
+        needs_port = is_new;
     }
     Err(Drop::NoPort)
 }
 
-/// Enters the member's direction with the client's own port, unless another client has that there.
+/// Whether it is the same client that has the member's direction already.
 #[inline(always)]
-fn is_free<W: World>(world: &W, protocol: u8, draft: &Draft) -> bool {
-    let Draft { answer, answering, .. } = draft;
-    if world.remember(protocol, answer, answering, true) {
-        return true;
-    }
-    // The client comes again with the port that it had.
-    let is_own = world.flow(protocol, answer).is_some_and(|known| {
-        known.flags & flow_flags::TO_CLIENT != 0
-            && known.becomes.destination.is(&answering.becomes.destination)
-            && known.becomes.destination_port == answering.becomes.destination_port
-            && known.becomes.source.is(&answering.becomes.source)
-            && known.becomes.source_port == answering.becomes.source_port
-    });
-    is_own && world.remember(protocol, answer, answering, false)
+fn comes_again<W: World>(world: &W, protocol: u8, draft: &Draft) -> bool {
+    world.flow(protocol, &draft.answer).is_some_and(|known| {
+        known.flags & flow_flags::TO_CLIENT != 0 && known.becomes.is(&draft.answering.becomes)
+    })
 }
 
 /// A place below `count`, by chance.

@@ -5,6 +5,17 @@
 use crate::layout::{Flow, FlowKey, flow_flags};
 
 impl FlowKey {
+    /// Whether both are the same: one comparison, where `==` makes many.
+    #[inline(always)]
+    pub const fn is(&self, other: &Self) -> bool {
+        let ports = (self.source_port ^ other.source_port)
+            | (self.destination_port ^ other.destination_port);
+        self.source.difference(&other.source)
+            | self.destination.difference(&other.destination)
+            | ports as u32
+            == 0
+    }
+
     /// The same as the answer's packets have it.
     #[inline(always)]
     #[must_use]

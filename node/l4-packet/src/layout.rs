@@ -17,7 +17,7 @@ pub use address::Address;
 pub use settings::Settings;
 
 /// The version of everything below.
-pub const VERSION: u32 = 1;
+pub const VERSION: u32 = 2;
 
 /// Most virtual servers.
 pub const SERVICE_MAX_COUNT: u32 = 16_384;
@@ -276,7 +276,7 @@ pub struct KnownHop {
     pub hop: Hop,
 }
 
-/// Key of `TCP_FLOWS` and `UDP_FLOWS`: what a packet says of itself.
+/// Key of the flow table: what a packet says of itself.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct FlowKey {
@@ -322,7 +322,7 @@ pub mod flow_flags {
     pub const ENDED: u8 = 1 << 6;
 }
 
-/// Value of `TCP_FLOWS` and `UDP_FLOWS`. NAT has one for each direction.
+/// Value of the flow table. NAT has one for each direction.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Flow {

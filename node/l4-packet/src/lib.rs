@@ -37,6 +37,7 @@ mod receive;
 mod relay;
 mod segment;
 mod spliced;
+pub mod table;
 mod too_big;
 mod translate;
 pub mod verdict;

@@ -22,17 +22,11 @@ pub fn part<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     if !packet.has(marks::FIRST_PART | marks::LATER_PART) {
         return whole(carry(frame, world, &mut packet));
     }
-    let key = FragmentKey {
-        source: packet.key.source,
-        destination: packet.key.destination,
-        id: packet.id,
-        protocol: packet.protocol.into(),
-    };
     if !packet.has(marks::LATER_PART) {
         if packet.read_ports(frame).is_none() {
             return Verdict::PASS;
         }
-    } else if let Some(ports) = world.fragment(&key) {
+    } else if let Some(ports) = world.fragment(&key_of(&packet)) {
         if ports == LEFT_TO_KERNEL {
             return Verdict::PASS;
         }
@@ -54,9 +48,20 @@ pub fn part<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
         let (source_port, destination_port) = (packet.key.source_port, packet.key.destination_port);
         let is_left = verdict.fate == Fate::Pass;
         let ports = FragmentPorts { source_port, destination_port };
-        world.remember_fragment(&key, if is_left { &LEFT_TO_KERNEL } else { &ports });
+        world.remember_fragment(&key_of(&packet), if is_left { &LEFT_TO_KERNEL } else { &ports });
     }
     whole(verdict)
+}
+
+/// Which packet it is a part of. Whoever needs that makes it anew: the stack has no room to keep it.
+#[inline(always)]
+fn key_of(packet: &Packet) -> FragmentKey {
+    FragmentKey {
+        source: packet.key.source,
+        destination: packet.key.destination,
+        id: packet.id,
+        protocol: packet.protocol.into(),
+    }
 }
 
 /// The verdict, where bytes that could not be added up here either are missing: the packet is shorter than it says.

@@ -42,6 +42,8 @@ pub fn spliced<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
         from_client(frame, &scene, &packet, &numbers, &mut flow)
     } else if packet.tcp_flags & both == both {
         join(frame, &scene, &packet, &numbers, &mut flow)
+    } else if flow.state == flow_state::ASKING && packet.tcp_flags & tcp_flags::RST == 0 {
+        reset_earlier(frame, &packet, &numbers)
     } else {
         from_member(frame, &scene, &packet, &numbers, &mut flow)
     };
@@ -95,6 +97,27 @@ fn from_member<W: World>(
         .replace_u16(numbers.window.to_be(), window.to_be());
     progress::from_member(scene, packet, flow);
     to_client(frame, scene, packet, flow, change)
+}
+
+/// The member still has an earlier connection with these ports, and answers for that one. A client would reset it
+/// (RFC 9293 §3.10.7.3), so the node does. The client's next probe asks the member again.
+#[inline(always)]
+fn reset_earlier(
+    frame: &mut impl Frame,
+    packet: &Packet,
+    numbers: &Numbers,
+) -> Result<Verdict, Verdict> {
+    let reset = Segment {
+        key: packet.key.answer(),
+        sequence: numbers.acknowledgement,
+        acknowledgement: 0,
+        flags: tcp_flags::RST,
+        window: 0,
+        options: Options::new(frame, &SynOptions::default()),
+    };
+    let hop = way::back(frame, packet).ok_or(Drop::Malformed)?;
+    reset.write(frame, packet, &hop).ok_or(Drop::NoRoom)?;
+    Ok(Verdict::send(hop.interface))
 }
 
 /// Changes the numbers in the options. Returns what that changes for the checksum.

@@ -6,6 +6,7 @@
 #![no_main]
 #![feature(asm_experimental_arch)]
 
+mod flows;
 mod frame;
 mod maps;
 mod world;

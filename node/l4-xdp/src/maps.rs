@@ -2,7 +2,7 @@
 //!
 //! Invariant: sizes are those of large sites; the node makes smaller ones where it needs less.
 
-use aya_ebpf::bindings::bpf_fib_lookup;
+use aya_ebpf::bindings::{BPF_F_MMAPABLE, bpf_fib_lookup};
 use aya_ebpf::btf_maps::{Array, HashMap, LpmTrie, LruHashMap, PerCpuArray, ProgramArray, RingBuf};
 use aya_ebpf::macros::btf_map;
 use ballast_l4_packet::flow::Draft;
@@ -14,10 +14,13 @@ use ballast_l4_packet::layout::{
     Settings, SlotChunk, SourceAddress, program::tail,
 };
 use ballast_l4_packet::rate::Budget;
+use ballast_l4_packet::table::Slot;
 use ballast_l4_packet::world::Time;
 
-/// Flows of each protocol.
-const FLOW_MAX_COUNT: usize = 1_048_576;
+/// Elements of the flow table's maps, whose sizes the node always sets.
+const SIZED_BY_NODE: usize = 1;
+/// The node reads and writes such an array in its own memory.
+const SHARED: usize = BPF_F_MMAPABLE as usize;
 /// Sources with limits, and clients that have shown that they are there.
 const SOURCE_SEEN_MAX_COUNT: usize = 262_144;
 /// Packets of which parts are on their way.
@@ -77,9 +80,13 @@ pub static LINKS: HashMap<u32, Link, { LINK_MAX_COUNT as usize }> = HashMap::new
 #[btf_map]
 pub static HOPS: PerCpuArray<KnownHop, { MEMBER_MAX_COUNT as usize }> = PerCpuArray::new();
 #[btf_map]
-pub static TCP_FLOWS: LruHashMap<FlowKey, Flow, FLOW_MAX_COUNT> = LruHashMap::new();
+pub static FLOW_BUCKETS: Array<u64, SIZED_BY_NODE, SHARED> = Array::new();
 #[btf_map]
-pub static UDP_FLOWS: LruHashMap<FlowKey, Flow, FLOW_MAX_COUNT> = LruHashMap::new();
+pub static FLOW_SLOTS: Array<Slot, SIZED_BY_NODE, SHARED> = Array::new();
+#[btf_map]
+pub static TCP_OVERFLOW: LruHashMap<FlowKey, Flow, SIZED_BY_NODE> = LruHashMap::new();
+#[btf_map]
+pub static UDP_OVERFLOW: LruHashMap<FlowKey, Flow, SIZED_BY_NODE> = LruHashMap::new();
 #[btf_map]
 pub static FRAGMENTS: LruHashMap<FragmentKey, FragmentPorts, FRAGMENT_MAX_COUNT> =
     LruHashMap::new();

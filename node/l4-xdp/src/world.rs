@@ -6,8 +6,8 @@
 use core::ptr;
 
 use aya_ebpf::bindings::{
-    BPF_ANY, BPF_FIB_LKUP_RET_NO_NEIGH, BPF_FIB_LKUP_RET_SUCCESS, BPF_NOEXIST, BPF_RB_NO_WAKEUP,
-    bpf_fib_lookup, bpf_sock_tuple, xdp_md,
+    BPF_ANY, BPF_FIB_LKUP_RET_NO_NEIGH, BPF_FIB_LKUP_RET_SUCCESS, BPF_RB_NO_WAKEUP, bpf_fib_lookup,
+    bpf_sock_tuple, xdp_md,
 };
 use aya_ebpf::btf_maps::{Array, PerCpuArray};
 use aya_ebpf::helpers::{
@@ -23,15 +23,14 @@ use ballast_l4_packet::layout::{
     RangeData, Rate, RateKey, SAMPLE_MAX_BYTES, SLOTS_PER_CHUNK, SampleEvent, Service, Settings,
     SourceAddress, event,
 };
-use ballast_l4_packet::packet::protocol;
 use ballast_l4_packet::world::{Route, Time, World};
 
+use crate::flows;
 use crate::frame::KernelFrame;
 use crate::maps::{
     BLOCKS, BUDGET, CLOCK, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FRAGMENTS, HOPS, LINKS,
     LISTENERS, MEMBER_COUNTS, MEMBERS, NETWORKS, POOLS, PROVEN, RANGES, RATES, RECENT,
     RECENT_COUNT, ROUTE, Reading, Recent, SEEK_BUDGET, SERVICES, SETTINGS, SLOTS, SOURCES,
-    TCP_FLOWS, UDP_FLOWS,
 };
 
 /// Sockets' families as the kernel's routes have them.
@@ -196,14 +195,8 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn flow(&self, protocol: u8, key: &FlowKey) -> Option<&mut Flow> {
-        let found = if protocol == protocol::TCP {
-            TCP_FLOWS.get_ptr_mut(key)
-        } else {
-            UDP_FLOWS.get_ptr_mut(key)
-        };
-        // SAFETY: an element that is taken away is not given to another flow before the program ends; who finds it changed has
-        // found a flow of just now.
-        let flow = found.map(|flow| unsafe { &mut *flow })?;
+        // SAFETY: the memory of a flow that is taken away stays that of flows; who finds it changed has found a flow of just now.
+        let flow = flows::find(protocol, key).map(|flow| unsafe { &mut *flow })?;
         if !LIVE && let Some(explained) = own(&EXPLAINED, 0) {
             explained.has_flow = 1;
         }
@@ -217,15 +210,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn remember(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
-        if !LIVE {
-            return true;
-        }
-        let flags = u64::from(if is_new { BPF_NOEXIST } else { BPF_ANY });
-        if protocol == protocol::TCP {
-            TCP_FLOWS.insert(key, flow, flags).is_ok()
-        } else {
-            UDP_FLOWS.insert(key, flow, flags).is_ok()
-        }
+        !LIVE || flows::enter(protocol, key, flow, is_new)
     }
 
     #[inline(always)]

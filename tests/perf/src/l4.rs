@@ -1,7 +1,7 @@
 //! Layer 4 in the kernel: what a packet costs by itself, what connections cost beside nftables and HAProxy, and what is
 //! left of a client's connections under a flood.
 //!
-//! Everything runs in a lab of namespaces. Clients, member and balancers share CPU 1, so that whatever a connection
+//! Everything runs in a lab of namespaces. Real clients, member and balancers share CPU 1, so that whatever a connection
 //! costs, in whoever's name the kernel does it, is that CPU's time. Of it what the same connection costs without
 //! anybody in between is taken off. ballastd itself has CPU 0; what it does there is added.
 

@@ -1,10 +1,9 @@
 use std::cell::Cell;
-use std::os::fd::AsFd;
 
-use aya::maps::{HashMap, IterableMap, Map, MapData};
 use ballast_l4_packet::layout::Address;
 
 use super::*;
+use crate::maps::flows::tests::table;
 
 fn lasting(state: u8, flags: u8) -> u32 {
     let service = Service { idle_s: 3_600, unanswered_s: 30, ..Service::default() };
@@ -25,13 +24,6 @@ fn what_another_node_tells_of_or_a_worker_has_lasts_longer() {
     assert_eq!(lasting(flow_state::OPENING, flow_flags::LOCAL), 3_600);
 }
 
-/// A table of the kernel's.
-fn table() -> Flows {
-    let map = HashMap::<MapData, FlowKey, Flow>::create(16, 0).expect("root and BPF");
-    let map = MapData::from_fd(map.map().fd().as_fd().try_clone_to_owned().unwrap()).unwrap();
-    Flows::new(Map::HashMap(map)).unwrap()
-}
-
 /// Enters both directions of a client's flow, and returns them.
 fn enter(flows: &Flows, seen_s: u32) -> [(FlowKey, Flow); 2] {
     let key =
@@ -39,24 +31,24 @@ fn enter(flows: &Flows, seen_s: u32) -> [(FlowKey, Flow); 2] {
     let becomes = FlowKey { destination: Address::ipv4(21), ..key };
     let flow = Flow { becomes, seen_s, flags: flow_flags::TRANSLATED, ..Flow::default() };
     let both = [(key, flow), reverse(&key, &flow)];
-    flows.set_all(&both).unwrap();
+    assert!(both.iter().all(|(key, flow)| flows.enter(TCP, key, flow, false)));
     both
 }
 
 #[test]
 fn both_directions_end_together_and_only_when_both_are_over() {
-    let flows = table();
+    let flows = table(64);
     let [(key, flow), (answer, answering)] = enter(&flows, 1);
-    flows.set(&answer, &Flow { seen_s: 2, ..answering }, 0).unwrap();
-    assert_eq!(end(&flows, &key, |flow| flow.seen_s < 2).unwrap(), None);
-    assert_eq!(flows.get(&key).unwrap(), Some(flow));
-    assert_eq!(end(&flows, &key, |_| true).unwrap().map(|removed| removed.len()), Some(2));
-    assert_eq!(end(&flows, &answer, |_| true).unwrap(), Some(Vec::new()));
+    assert!(flows.enter(TCP, &answer, &Flow { seen_s: 2, ..answering }, false));
+    assert_eq!(end(&flows, TCP, &key, |flow| flow.seen_s < 2).unwrap(), None);
+    assert_eq!(flows.get(TCP, &key).unwrap(), Some(flow));
+    assert_eq!(end(&flows, TCP, &key, |_| true).unwrap().map(|removed| removed.len()), Some(2));
+    assert_eq!(end(&flows, TCP, &answer, |_| true).unwrap(), Some(Vec::new()));
 }
 
 #[test]
 fn a_client_that_uses_its_port_again_keeps_its_new_flow_at_whichever_moment_it_comes() {
-    let flows = table();
+    let flows = table(64);
     for (direction, moment) in
         [0, 1].into_iter().flat_map(|it| (0..5).map(move |moment| (it, moment)))
     {
@@ -70,9 +62,9 @@ fn a_client_that_uses_its_port_again_keeps_its_new_flow_at_whichever_moment_it_c
         };
         // As a round does, with the copy that it has read.
         assert!(is_over(&Flow::default()));
-        end(&flows, &key, is_over).unwrap();
+        end(&flows, TCP, &key, is_over).unwrap();
         for (key, flow) in new.get().expect("there are so many moments") {
-            assert_eq!(flows.get(&key).unwrap(), Some(flow), "{direction}, {moment}");
+            assert_eq!(flows.get(TCP, &key).unwrap(), Some(flow), "{direction}, {moment}");
         }
     }
 }

@@ -58,8 +58,8 @@ pub trait FlowTable: Send + Sync + 'static {
 /// How far [`FlowTable::read`] has got.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FlowCursor {
-    /// Which map: 0 for `TCP_FLOWS`, 1 for `UDP_FLOWS`.
+    /// Which flows: 0 for those of TCP, 1 for those of UDP.
     pub map: u8,
-    /// Where in it, as the kernel counts (`BPF_MAP_LOOKUP_BATCH`).
+    /// Where among them, as the flow table counts.
     pub place: u32,
 }

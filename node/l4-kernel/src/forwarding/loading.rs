@@ -9,16 +9,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use aya::maps::{Map, MapData};
-use ballast_l4_packet::layout::program::{TCP_FLOWS, UDP_FLOWS};
+use ballast_l4_packet::packet::protocol::{TCP, UDP};
 use tokio::runtime::Handle;
 
 use super::{BUDGET_PER_S, Due, Forwarding, Order};
 use crate::attach::Attachments;
 use crate::events::{self, Listeners};
 use crate::image::Image;
-use crate::maps::raw::{BATCH_COUNT, NO_EXIST, RawMap};
-use crate::maps::{Flows, fit};
+use crate::maps::fit;
+use crate::maps::flows::{self, Flows};
 use crate::network::Network;
 use crate::pins::{self, NoPins, Pins};
 use crate::program::{Loaded, Program};
@@ -44,8 +43,8 @@ impl From<String> for Refusal {
     }
 }
 
-/// Flows of maps that had another size: by protocol.
-pub(super) type SetAside = Vec<(u8, Flows)>;
+/// The flow table of the process before, where it had another size.
+pub(super) type SetAside = Option<Flows>;
 
 impl Forwarding {
     /// Loads the program, or takes over what is pinned. Nothing is forwarded before [`follow`](Self::follow).
@@ -110,9 +109,7 @@ impl Forwarding {
     /// Takes over what another process has attached. Its program goes on there, with these maps, until this one is whole.
     fn take_over(&mut self) {
         let Some(pins) = &self.pins else { return };
-        self.set_aside
-            .iter()
-            .for_each(|(protocol, old)| carry(old, self.maps.flows(*protocol), false));
+        self.set_aside.iter().for_each(|old| carry(old, &self.maps.flows, false));
         self.attachments.take_over(pins, &self.network.links);
         self.has_predecessor = self.attachments.is_any();
     }
@@ -131,9 +128,7 @@ impl Forwarding {
         let Some(pins) = &self.pins else { return Ok(()) };
         self.attachments.renew(self.program.entry(), pins);
         // Those that began meanwhile.
-        std::mem::take(&mut self.set_aside)
-            .iter()
-            .for_each(|(protocol, old)| carry(old, self.maps.flows(*protocol), true));
+        self.set_aside.take().iter().for_each(|old| carry(old, &self.maps.flows, true));
         pins.remove_maps(false);
         self.program.drop_others(&pins.maps());
         Ok(())
@@ -210,7 +205,7 @@ fn open_pins(directory: Option<&Path>) -> Result<(Option<Pins>, Vec<String>), Re
 /// Loads the program with the maps that are pinned; where those don't fit, with new ones.
 fn load(flow_max_count: u32, pins: Option<&Pins>) -> Result<(Loaded, SetAside), String> {
     let Some(pins) = pins else {
-        return Program::load(flow_max_count, None).map(|loaded| (loaded, SetAside::new()));
+        return Program::load(flow_max_count, None).map(|loaded| (loaded, None));
     };
     let maps = pins.maps();
     if !fit(&maps) {
@@ -221,36 +216,24 @@ fn load(flow_max_count: u32, pins: Option<&Pins>) -> Result<(Loaded, SetAside), 
         let made = fs::create_dir_all(&maps);
         made.map_err(|error| format!("{}: {error}", maps.display()))?;
     }
-    let set_aside = [(6, TCP_FLOWS), (17, UDP_FLOWS)].into_iter().filter_map(|(protocol, name)| {
-        let path = maps.join(name);
-        let map = RawMap::new(Map::LruHashMap(MapData::from_pin(&path).ok()?)).ok()?;
-        let has_other_size = map.max_count() != flow_max_count;
-        (has_other_size && fs::remove_file(&path).is_ok()).then_some((protocol, map))
-    });
-    let set_aside: SetAside = set_aside.collect();
+    let mut set_aside = Flows::pinned(&maps).ok();
+    if set_aside.take_if(|old| old.max_count() == flow_max_count).is_none() {
+        // What a process left that was killed among these maps goes too.
+        flows::MAP_NAMES.iter().for_each(|name| drop(fs::remove_file(maps.join(name))));
+    }
     Program::load(flow_max_count, Some(&maps)).map(|loaded| (loaded, set_aside))
 }
 
-/// Copies flows into a map of another size; only those that are `missing` there.
+/// Copies flows into a table of another size; with `missing`, only those that it does not have.
 fn carry(old: &Flows, new: &Flows, missing: bool) {
-    let mut from = None;
-    loop {
-        let Ok((found, next)) = old.read(from, BATCH_COUNT) else { return };
-        let written = match missing {
-            false => new.set_all(&found),
-            true => {
-                // Those that are there already are refused, which is what is wanted.
-                found.iter().for_each(|(key, flow)| drop(new.set(key, flow, NO_EXIST)));
-                Ok(())
+    for protocol in [TCP, UDP] {
+        let copied = old.for_each(protocol, |key, flow| {
+            if !missing || new.get(protocol, &key).is_ok_and(|known| known.is_none()) {
+                new.enter(protocol, &key, &flow, false);
             }
-        };
-        if let Err(error) = written {
-            tracing::warn!(%error, "not all connections fit into the smaller table");
-            return;
-        }
-        match next {
-            Some(next) => from = Some(next),
-            None => return,
+        });
+        if let Err(error) = copied {
+            tracing::warn!(%error, "connections of the process before can't be read");
         }
     }
 }

@@ -28,7 +28,7 @@ impl Forwarding {
     pub(crate) fn status(&mut self, snapshot: &Snapshot) -> KernelStatus {
         let services = self.maps.counts(self.image.service_end()).unwrap_or_default();
         let drops = self.maps.drops(self.image.service_end()).unwrap_or_default();
-        let members = self.maps.member_counts(self.image.member_end()).unwrap_or_default();
+        let members = self.maps.member_counts(self.image.member_ranges()).unwrap_or_default();
         self.note_shortages(&drops);
         let mut virtual_servers = BTreeMap::new();
         let mut listed_count = 0;
@@ -64,8 +64,7 @@ impl Forwarding {
             virtual_servers,
             tables: self.tables(),
             flow_count: self.tally.flow_count,
-            flow_max_count: u64::from(self.maps.tcp_flows.max_count())
-                + u64::from(self.maps.udp_flows.max_count()),
+            flow_max_count: 2 * u64::from(self.maps.flows.max_count()),
             flow_peers: Vec::new(),
         }
     }

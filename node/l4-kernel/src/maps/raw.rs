@@ -7,6 +7,7 @@
 use std::fmt;
 use std::io;
 use std::marker::PhantomData;
+use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 
 use aya::Pod;
@@ -245,10 +246,10 @@ impl<V: Pod> RawMap<u32, V> {
         Ok(all)
     }
 
-    /// The first `count` elements of an array that has one for each of `cpu_count` CPUs, added up.
+    /// Some elements of an array that has one for each of `cpu_count` CPUs, added up.
     pub(crate) fn read_by_cpu(
         &self,
-        count: u32,
+        places: Range<u32>,
         cpu_count: usize,
         add: impl Fn(&mut V, &V),
     ) -> io::Result<Vec<V>> {
@@ -263,10 +264,10 @@ impl<V: Pod> RawMap<u32, V> {
                 sum
             })
         };
-        let mut all = Vec::with_capacity(count as usize);
-        let mut from = None;
-        while all.len() < count as usize {
-            let wanted = (count as usize - all.len()).min(BATCH_COUNT);
+        let mut all = Vec::with_capacity(places.len());
+        let mut from = places.start.checked_sub(1).map(|last| [last, 0, 0, 0, 0, 0, 0, 0]);
+        while all.len() < places.len() {
+            let wanted = (places.len() - all.len()).min(BATCH_COUNT);
             let (found, next) = self.read_values(from, wanted, stride * cpu_count, sum)?;
             all.extend(found.into_iter().filter_map(|(_, value)| value));
             match next {

@@ -116,7 +116,14 @@ fn members_hear_of_clients_who_sent_their_cookie_back() {
         assert_eq!((request.flags, request.sequence), (SYN, 100));
         assert_eq!((request.option(3), request.option(4)), (Some(&[8][..]), Some(&[][..])));
         assert_eq!(request.times().0, 1001);
-        // It was lost: the client asks whether it may send, and the member is asked again.
+        // The member has an earlier connection with these ports in TIME-WAIT.
+        let earlier = segment(&behind, client, ACK, [70_000, 9_000], None);
+        let (_, frame) = site.send(&earlier.by(member_link(member), NODE_LINK).frame());
+        assert_eq!(frame[..6], member_link(member));
+        crate::packets::assert_sums(&frame[14..]);
+        let reset = Segment::read(&frame);
+        assert_eq!((reset.flags, reset.sequence), (RST, 9_000));
+        // The client asks whether it may send, and the member is asked again.
         let probe = segment(client, server, ACK, [100, cookie + 1], Some([1300, offer.times().0]));
         let (_, frame) = site.send(&probe.frame());
         assert_eq!(Segment::read(&frame).sequence, 100);

@@ -3,13 +3,14 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
 
 use aya::maps::lpm_trie::Key;
 use aya::maps::{Array, HashMap, LpmTrie, PerCpuArray, PerCpuValues, ProgramArray};
 use aya::programs::{ProgramError, Xdp};
 use aya::{Ebpf, EbpfLoader, Pod, TestRun, TestRunOptions};
+use ballast_l4_kernel::Flows;
 use ballast_l4_packet::layout::{
     Address, Block, Counts, DROP_COUNT, Drop, Drops, Flow, FlowKey, FragmentKey, FragmentPorts,
     Hop, KnownHop, Link, ListenerKey, Member, MemberCounts, NetworkData, Pool, Proof, RangeData,
@@ -32,6 +33,9 @@ pub(crate) const CLIENT_LINK: HardwareAddress = [2, 0, 0, 0, 0, 1];
 /// The virtual server of every site.
 pub(crate) const SERVICE: u32 = 1;
 
+/// So few that tests with more clients have flows in the overflow too.
+const SLOT_COUNT: u32 = 14;
+
 /// What became of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
@@ -43,8 +47,11 @@ pub(crate) enum Outcome {
     Redirected,
 }
 
+/// The parts of a program, the program, and its flows.
+type Loaded = (Vec<String>, Ebpf, Arc<Flows>);
+
 /// Programs that were loaded for sites that are gone: the kernel takes a second or two to look at them all.
-static LOADED: Mutex<Vec<(Vec<String>, Ebpf)>> = Mutex::new(Vec::new());
+static LOADED: Mutex<Vec<Loaded>> = Mutex::new(Vec::new());
 /// `listeners_epoch` of the last site.
 static EPOCH: AtomicU32 = AtomicU32::new(1);
 
@@ -53,6 +60,7 @@ pub(crate) struct Site {
     parts: Vec<String>,
     namespace: Namespace,
     ebpf: Option<Ebpf>,
+    pub(crate) table: Arc<Flows>,
     pub(crate) model: Model,
     pub(crate) device: u32,
 }
@@ -146,8 +154,8 @@ impl Site {
             model.routes.insert(address(&text), Route::Known { hop, is_on_link: true });
         }
         let parts: Vec<_> = parts.iter().map(|name| (*name).to_owned()).collect();
-        let ebpf = Some(loaded(&parts));
-        let mut site = Self { parts, namespace, ebpf, model, device };
+        let (ebpf, table) = loaded(&parts);
+        let mut site = Self { parts, namespace, ebpf: Some(ebpf), table, model, device };
         site.write();
         site
     }
@@ -304,18 +312,13 @@ impl Site {
 
     /// The flows that the kernel knows.
     pub(crate) fn flows(&self, protocol: u8) -> Vec<(FlowKey, Flow)> {
-        let name = if protocol == 6 { program::TCP_FLOWS } else { program::UDP_FLOWS };
-        let map = self.ebpf().map(name).expect("flows");
-        let map: HashMap<_, FlowKey, Flow> = HashMap::try_from(map).expect("a map");
-        map.iter().map(|entry| entry.expect("a flow")).collect()
+        flows(&self.table, protocol)
     }
 
     /// Has both forget a flow of TCP.
     pub(crate) fn forget(&mut self, key: &FlowKey) {
         self.model.forget(6, key);
-        let map = self.ebpf.as_mut().and_then(|ebpf| ebpf.map_mut(program::TCP_FLOWS));
-        let map = HashMap::<_, FlowKey, Flow>::try_from(map.expect("flows"));
-        map.expect("a map").remove(key).expect("it was there");
+        assert!(self.table.take(6, key).expect("a table").is_some());
     }
 
     /// What was counted of the virtual server.
@@ -397,24 +400,29 @@ impl std::ops::Drop for Site {
         let ebpf = self.ebpf.take().expect("it is there until now");
         if !std::thread::panicking() {
             let parts = std::mem::take(&mut self.parts);
-            LOADED.lock().expect("nobody panics here").push((parts, ebpf));
+            LOADED.lock().expect("nobody panics here").push((parts, ebpf, Arc::clone(&self.table)));
         }
     }
 }
 
 /// The program with these parts and empty maps: that of a site that is gone, or a new one.
-fn loaded(parts: &[String]) -> Ebpf {
+fn loaded(parts: &[String]) -> (Ebpf, Arc<Flows>) {
     let mut found = LOADED.lock().expect("nobody panics here");
-    if let Some(at) = found.iter().position(|(known, _)| known == parts) {
-        let (_, mut ebpf) = found.swap_remove(at);
+    if let Some(at) = found.iter().position(|(known, ..)| known == parts) {
+        let (_, mut ebpf, table) = found.swap_remove(at);
         drop(found);
         empty(&mut ebpf);
-        return ebpf;
+        for protocol in [6, 17] {
+            for (key, _) in flows(&table, protocol) {
+                table.take(protocol, &key).expect("it was there");
+            }
+        }
+        return (ebpf, table);
     }
     drop(found);
-    let mut ebpf = EbpfLoader::new()
-        .map_max_entries(program::TCP_FLOWS, 4_096)
-        .map_max_entries(program::UDP_FLOWS, 4_096)
+    let mut loader = EbpfLoader::new();
+    Flows::size(&mut loader, SLOT_COUNT);
+    let mut ebpf = loader
         .load(OBJECT)
         .expect("the object of `cargo xtask fix`; loading it takes root and BPF");
     load(&mut ebpf, program::ENTRY);
@@ -428,15 +436,20 @@ fn loaded(parts: &[String]) -> Ebpf {
             tails.set(*place, &part, 0).expect("a place");
         }
     }
-    ebpf
+    let table = Flows::of(&mut ebpf).expect("a flow table");
+    (ebpf, Arc::new(table))
+}
+
+fn flows(table: &Flows, protocol: u8) -> Vec<(FlowKey, Flow)> {
+    let mut flows = Vec::new();
+    table.for_each(protocol, |key, flow| flows.push((key, flow))).expect("flows");
+    flows
 }
 
 /// Forgets all that a site before has left in the maps.
 fn empty(ebpf: &mut Ebpf) {
     remove_all::<ListenerKey, u32>(ebpf, program::LISTENERS);
     remove_all::<u32, Link>(ebpf, program::LINKS);
-    remove_all::<FlowKey, Flow>(ebpf, program::TCP_FLOWS);
-    remove_all::<FlowKey, Flow>(ebpf, program::UDP_FLOWS);
     remove_all::<FragmentKey, FragmentPorts>(ebpf, program::FRAGMENTS);
     remove_all::<RateKey, Rate>(ebpf, program::RATES);
     remove_all::<Address, Proof>(ebpf, program::PROVEN);

@@ -26,8 +26,14 @@ impl Address {
     /// Whether both are the same: one comparison, where `==` may make four.
     #[inline(always)]
     pub const fn is(&self, other: &Self) -> bool {
+        self.difference(other) == 0
+    }
+
+    /// 0 where both are the same.
+    #[inline(always)]
+    pub(crate) const fn difference(&self, other: &Self) -> u32 {
         let ([a, b, c, d], [e, f, g, h]) = (self.0, other.0);
-        (a ^ e) | (b ^ f) | (c ^ g) | (d ^ h) == 0
+        (a ^ e) | (b ^ f) | (c ^ g) | (d ^ h)
     }
 
     /// Its 16 bytes.

@@ -8,6 +8,7 @@ use super::{
     KnownHop, Link, ListenerKey, Member, MemberCounts, NeighbourEvent, NetworkData, Pool, Proof,
     RangeData, Rate, RateKey, SampleEvent, Service, Settings, SlotChunk, SourceAddress,
 };
+use crate::table::Slot;
 
 macro_rules! pods {
     ($($name:ident)*) => {
@@ -20,6 +21,6 @@ macro_rules! pods {
 
 pods! {
     Address Block Counts Drops Explained Flow FlowEvent FlowKey FragmentKey FragmentPorts KnownHop Link ListenerKey Member
-    MemberCounts NeighbourEvent NetworkData Pool Proof RangeData Rate RateKey SampleEvent Service Settings SlotChunk
-    SourceAddress
+    MemberCounts NeighbourEvent NetworkData Pool Proof RangeData Rate RateKey SampleEvent Service Settings Slot
+    SlotChunk SourceAddress
 }

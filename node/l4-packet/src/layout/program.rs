@@ -68,10 +68,14 @@ pub const BLOCKS: &str = "BLOCKS";
 pub const LINKS: &str = "LINKS";
 /// Array by CPU of [`KnownHop`](super::KnownHop), by place in [`MEMBERS`].
 pub const HOPS: &str = "HOPS";
-/// LRU hash map from [`FlowKey`](super::FlowKey) to [`Flow`](super::Flow).
-pub const TCP_FLOWS: &str = "TCP_FLOWS";
+/// Array of the flow table's [`Shape`](crate::table::Shape) and [`Bucket`](crate::table::Bucket)s.
+pub const FLOW_BUCKETS: &str = "FLOW_BUCKETS";
+/// Array of its [`Slot`](crate::table::Slot)s.
+pub const FLOW_SLOTS: &str = "FLOW_SLOTS";
+/// LRU hash map from [`FlowKey`](super::FlowKey) to [`Flow`](super::Flow), for flows of TCP that have no slot.
+pub const TCP_OVERFLOW: &str = "TCP_OVERFLOW";
 /// The same for UDP.
-pub const UDP_FLOWS: &str = "UDP_FLOWS";
+pub const UDP_OVERFLOW: &str = "UDP_OVERFLOW";
 /// LRU hash map from [`FragmentKey`](super::FragmentKey) to [`FragmentPorts`](super::FragmentPorts).
 pub const FRAGMENTS: &str = "FRAGMENTS";
 /// LRU hash map from [`RateKey`](super::RateKey) to [`Rate`](super::Rate).

@@ -18,6 +18,7 @@ fn types_have_no_padding() {
     assert_eq!(size_of::<KnownHop>(), 8 + size_of::<Hop>());
     assert_eq!(size_of::<FlowKey>(), 2 * 16 + 2 * 2);
     assert_eq!(size_of::<Flow>(), size_of::<FlowKey>() + size_of::<Hop>() + 7 * 4 + 4);
+    assert_eq!(size_of::<crate::table::Slot>(), 128);
     assert_eq!(size_of::<FragmentKey>(), 2 * 16 + 2 * 4);
     assert_eq!(size_of::<Settings>(), 2 * 8 + 6 * 4 + 2 * 512 * 8);
     assert_eq!(size_of::<FlowEvent>(), 2 * 4 + size_of::<FlowKey>() + size_of::<Flow>());

@@ -1,0 +1,122 @@
+//! The flow table in the kernel's maps.
+//!
+//! Invariant: buckets are changed by atomic instructions alone, because other CPUs and the node change them too.
+
+use core::arch::asm;
+use core::ptr;
+
+use aya_ebpf::bindings::{BPF_ANY, BPF_NOEXIST};
+use ballast_l4_packet::layout::{Flow, FlowKey};
+use ballast_l4_packet::packet::protocol;
+use ballast_l4_packet::table::{self, Bucket, Memory, SHAPE_AT, Shape};
+
+use crate::maps::{FLOW_BUCKETS, FLOW_SLOTS, TCP_OVERFLOW, UDP_OVERFLOW};
+
+/// Where a flow is.
+#[inline(always)]
+pub fn find(protocol: u8, key: &FlowKey) -> Option<*mut Flow> {
+    let shape = Shape(Maps.bucket(SHAPE_AT).0);
+    let place = shape.place(protocol, unknown(key));
+    let bucket = Maps.bucket(place.bucket);
+    let way = bucket.candidate(place);
+    if !way.is_empty() {
+        let slot = FLOW_SLOTS.get_ptr_mut(shape.slot(place.bucket, way))?;
+        // SAFETY: elements of arrays stay where they are.
+        unsafe {
+            if (*slot).key.is(unknown(key)) {
+                return Some(&raw mut (*slot).flow);
+            }
+        }
+    }
+    if bucket.overflows() { in_overflow(protocol, key) } else { None }
+}
+
+/// As [`table::enter`].
+#[inline(always)]
+pub fn enter(protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
+    let (key, flow) = (unknown(key), unknown(flow));
+    table::enter(&Maps, Shape(Maps.bucket(SHAPE_AT).0), protocol, key, flow, is_new)
+}
+
+/// The same reference, whose value the compiler has to read anew. It would keep copies on the stack, which has no room.
+#[inline(always)]
+fn unknown<T>(value: &T) -> &T {
+    let mut place = ptr::from_ref(value);
+    // SAFETY: no instruction stands there.
+    unsafe {
+        asm!("/* {0} */", inout(reg) place, options(nostack, readonly));
+        &*place
+    }
+}
+
+#[inline(always)]
+fn in_overflow(protocol: u8, key: &FlowKey) -> Option<*mut Flow> {
+    if protocol == protocol::TCP {
+        TCP_OVERFLOW.get_ptr_mut(key)
+    } else {
+        UDP_OVERFLOW.get_ptr_mut(key)
+    }
+}
+
+struct Maps;
+
+impl Memory for Maps {
+    #[inline(always)]
+    fn bucket(&self, at: u32) -> Bucket {
+        // SAFETY: elements of arrays stay where they are.
+        Bucket(FLOW_BUCKETS.get_ptr(at).map_or(0, |word| unsafe { ptr::read_volatile(word) }))
+    }
+
+    #[inline(always)]
+    fn exchange(&self, at: u32, old: Bucket, new: Bucket) -> bool {
+        let Some(word) = FLOW_BUCKETS.get_ptr_mut(at) else { return false };
+        let mut found = old.0;
+        // SAFETY: it changes that element alone. Rust has no such operations for this target.
+        unsafe {
+            asm!("r0 = cmpxchg_64({word} + 0, r0, {new})",
+                word = in(reg) word, new = in(reg) new.0, inout("r0") found, options(nostack));
+        }
+        found == old.0
+    }
+
+    #[inline(always)]
+    fn set_bits(&self, at: u32, bits: u64) {
+        let Some(word) = FLOW_BUCKETS.get_ptr_mut(at) else { return };
+        // SAFETY: as in `exchange`. Only instructions that fetch keep the order of writes on every CPU.
+        unsafe {
+            asm!("{bits} = atomic_fetch_or((u64 *)({word} + 0), {bits})",
+                word = in(reg) word, bits = inout(reg) bits => _, options(nostack));
+        }
+    }
+
+    #[inline(always)]
+    fn has_key(&self, slot: u32, key: &FlowKey) -> bool {
+        FLOW_SLOTS.get(slot).is_some_and(|slot| slot.key.is(unknown(key)))
+    }
+
+    #[inline(always)]
+    fn fill(&self, slot: u32, key: &FlowKey, flow: &Flow) {
+        if let Some(slot) = FLOW_SLOTS.get_ptr_mut(slot) {
+            // SAFETY: elements of arrays stay where they are, and any bytes are a value.
+            unsafe {
+                (*slot).key = *unknown(key);
+                (*slot).flow = *flow;
+            }
+        }
+    }
+
+    #[inline(always)]
+    fn overflow_has(&self, protocol: u8, key: &FlowKey) -> bool {
+        in_overflow(protocol, key).is_some()
+    }
+
+    #[inline(always)]
+    fn overflow(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
+        let flags = u64::from(if is_new { BPF_NOEXIST } else { BPF_ANY });
+        if protocol == protocol::TCP {
+            TCP_OVERFLOW.insert(key, flow, flags).is_ok()
+        } else {
+            UDP_OVERFLOW.insert(key, flow, flags).is_ok()
+        }
+    }
+}

@@ -17,7 +17,7 @@ use crate::statistics::median;
 
 /// Replays in a round: each is short, and the machine may be slower or faster in it.
 const REPLAYS_PER_ROUND: u32 = 2;
-/// For so long the node is watched while it has nothing to do.
+/// For so long the node is watched while it has nothing to do, before and afterwards.
 const IDLE: Duration = Duration::from_secs(6);
 /// After so long it has removed the flows of connections that ended.
 const CLEARED: Duration = Duration::from_secs(15);
@@ -32,7 +32,7 @@ pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
     let before_ns = cpu_ns(node)?;
     let_pass(IDLE).await;
     let (began, began_ns) = (Instant::now(), cpu_ns(node)?);
-    let idle_ns_per_s = (began_ns - before_ns) / IDLE.as_secs_f64();
+    let idle_ns = began_ns - before_ns;
 
     let turn_count = 1 + rounds * REPLAYS_PER_ROUND;
     let mut costs: [Vec<Costs>; 3] = Default::default();
@@ -48,10 +48,15 @@ pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
             // What only the first ones cost is nobody's.
             costs[at].extend((turn > 0).then_some(cost));
         }
+        // More flows for the node, so that its work on them stands out from what it does anyway.
+        replay(&bed.node, turn_count + turn, true).await.context(BALLAST)?;
     }
     let_pass(CLEARED).await;
-    let node_ns = cpu_ns(node)? - began_ns - idle_ns_per_s * began.elapsed().as_secs_f64();
-    let node_ns = node_ns.max(0.0) / f64::from(turn_count * u32::from(CONNECTION_COUNT));
+    let (took, ended_ns) = (began.elapsed(), cpu_ns(node)?);
+    let_pass(IDLE).await;
+    let idle_ns = idle_ns.midpoint(cpu_ns(node)? - ended_ns);
+    let node_ns = ended_ns - began_ns - idle_ns * took.div_duration_f64(IDLE);
+    let node_ns = node_ns.max(0.0) / f64::from(2 * turn_count * u32::from(CONNECTION_COUNT));
     costs[0].iter_mut().for_each(|cost| cost.connection_ns += node_ns);
 
     let mut report = Report::new("forwarding", rounds);

@@ -32,10 +32,10 @@ impl<T: Pod> SharedArray<T> {
         // The kernel would leave gaps between the elements.
         const { assert!(size_of::<T>().is_multiple_of(8)) };
         let count = map.max_count();
-        let (bytes, rights) = (count as usize * size_of::<T>(), ProtFlags::READ | ProtFlags::WRITE);
+        let (anywhere, bytes) = (ptr::null_mut(), count as usize * size_of::<T>());
+        let rights = ProtFlags::READ | ProtFlags::WRITE;
         // SAFETY: a new mapping changes no memory that is in use.
-        let start =
-            unsafe { mmap(ptr::null_mut(), bytes, rights, MapFlags::SHARED, map.as_fd(), 0) };
+        let start = unsafe { mmap(anywhere, bytes, rights, MapFlags::SHARED, map.as_fd(), 0) };
         let start = NonNull::new(start?.cast()).ok_or(io::ErrorKind::OutOfMemory)?;
         Ok(Self { start, count, _map: map })
     }

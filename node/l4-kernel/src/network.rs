@@ -138,7 +138,7 @@ impl Network {
         hops.into_iter().for_each(|hop| self.seek(hop));
     }
 
-    /// Has the kernel seek a hardware address now, and from now on if it is one of those that are kept.
+    /// Has the kernel seek a hardware address. It keeps the address fresh if the hop is in `kept`.
     pub(crate) fn seek(&mut self, hop: NextHop) {
         let (interface, address) = hop;
         if let Err(error) =

@@ -1,7 +1,7 @@
 //! The eBPF program, with maps that may be another process's.
 //!
-//! The kernel takes seconds to look at all parts. They come in the order in which they are needed: the entry, which decides
-//! about ordinary packets; parts for fragments and errors; at last those for cookies.
+//! The kernel takes seconds to look at all parts. They come in the order in which they are needed: the entry and the long way,
+//! which decide about ordinary packets; parts for fragments and errors; at last those for cookies.
 
 use std::error::Error;
 use std::fs;
@@ -16,7 +16,7 @@ use aya::maps::{MapData, ProgramArray, RingBuf};
 use aya::programs::{ProgramError, ProgramFd, Xdp};
 use aya::{Ebpf, EbpfLoader, TestRun, TestRunOptions};
 use ballast_l4_packet::layout::program::{
-    COOKIE_TAILS, ENTRY, EVENTS, EXPLAIN, TAIL_PROGRAMS, TAILS,
+    COOKIE_TAILS, ENTRY, EVENTS, EXPLAIN, RECEIVE, TAIL_PROGRAMS, TAILS, tail,
 };
 
 use crate::maps::flows::Flows;
@@ -59,7 +59,7 @@ struct Parts {
 pub(crate) type Loaded = (Program, Maps, RingBuf<MapData>);
 
 impl Program {
-    /// Loads the entry, and goes on with the other parts by itself. Maps that are pinned in `pins` are taken as they
+    /// Loads the first two parts, and goes on with the other parts by itself. Maps that are pinned in `pins` are taken as they
     /// are; others are made, and pinned there.
     pub(crate) fn load(flow_max_count: u32, pins: Option<&Path>) -> Result<Loaded, String> {
         let mut loader = EbpfLoader::new();
@@ -79,7 +79,8 @@ impl Program {
         if let Some(pins) = pins {
             tails.pin(pins.join(&tails_name)).map_err(|error| why(&error))?;
         }
-        let tails = ProgramArray::try_from(tails).map_err(|error| why(&error))?;
+        let mut tails = ProgramArray::try_from(tails).map_err(|error| why(&error))?;
+        enter(&mut parts, &mut tails, tail::RECEIVE, RECEIVE)?;
         let events = parts.take_map(EVENTS).ok_or("the program tells no events")?;
         let events = RingBuf::try_from(events).map_err(|error| why(&error))?;
         let maps = Maps::open(&mut parts).map_err(|error| error.to_string())?;
@@ -169,12 +170,10 @@ impl Parts {
         Ok(())
     }
 
-    /// Loads a part, and has the entry go on in it.
     fn enter(&self, place: u32, name: &str) -> Result<(), String> {
         let mut parts = self.lock()?;
         let (parts, tails) = &mut *parts;
-        let part = loaded(parts, name)?.fd().map_err(|error| why(&error))?;
-        tails.set(place, part, 0).map_err(|error| why(&error))
+        enter(parts, tails, place, name)
     }
 
     /// What is loaded, unless nobody needs it any more.
@@ -184,6 +183,17 @@ impl Parts {
         }
         Ok(self.loaded.lock().unwrap_or_else(PoisonError::into_inner))
     }
+}
+
+/// Loads a part, and has others go on in it.
+fn enter(
+    parts: &mut Ebpf,
+    tails: &mut ProgramArray<MapData>,
+    place: u32,
+    name: &str,
+) -> Result<(), String> {
+    let part = loaded(parts, name)?.fd().map_err(|error| why(&error))?;
+    tails.set(place, part, 0).map_err(|error| why(&error))
 }
 
 /// A part, which is loaded unless it is.

@@ -16,6 +16,8 @@ mod modes;
 mod namespace;
 #[path = "program/packets.rs"]
 mod packets;
+#[path = "program/shortcut.rs"]
+mod shortcut;
 #[path = "program/site.rs"]
 mod site;
 #[path = "program/table.rs"]

@@ -109,11 +109,17 @@ fn remember<W: World>(
     if !scene.world.remember(packet.protocol, &key, &draft.flow, false) {
         return Err(Drop::NoRoom.into());
     }
-    if let Some(mut counts) = scene.world.counts(draft.flow.service) {
-        counts.flows += 1;
-    }
-    if let Some(mut counts) = scene.world.member_counts(draft.flow.member) {
-        counts.flows += 1;
-    }
+    count_new(scene.world, draft.flow.service, draft.flow.member);
     Ok(())
+}
+
+/// Counts a new flow.
+#[inline(always)]
+pub(crate) fn count_new(world: &impl World, service: u32, member: u32) {
+    if let Some(mut counts) = world.counts(service) {
+        counts.flows += 1;
+    }
+    if let Some(mut counts) = world.member_counts(member) {
+        counts.flows += 1;
+    }
 }

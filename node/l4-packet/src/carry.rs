@@ -16,11 +16,11 @@ use crate::rate;
 use crate::translate::{age, translate};
 use crate::verdict::{Fate, Verdict};
 use crate::way;
-use crate::world::World;
+use crate::world::{Time, World};
 use crate::wrap::{self, Wrapping};
 
 /// The largest packet that every link of today takes: smaller ones are not compared with the client's.
-const PLAIN_MTU: usize = 1_500;
+pub(crate) const PLAIN_MTU: usize = 1_500;
 /// For how long a silent connection of which one side is seen is taken for one that goes on, in s: a SYN may begin a new one
 /// then.
 const SILENT_S: u32 = 60;
@@ -37,7 +37,12 @@ impl<'a, W: World> Scene<'a, W> {
     /// That of this moment.
     #[inline(always)]
     pub(crate) fn new(world: &'a W, settings: &'a Settings) -> Self {
-        let now = world.now();
+        Self::at(world, settings, world.now())
+    }
+
+    /// The same where the time is known.
+    #[inline(always)]
+    pub(crate) const fn at(world: &'a W, settings: &'a Settings, now: Time) -> Self {
         Self { world, settings, now_ns: now.ns, now_s: now.s as u32 }
     }
 
@@ -64,6 +69,15 @@ pub(crate) struct Served<'a> {
     pub(crate) leaves: u32,
 }
 
+impl ListenerKey {
+    /// Where a packet goes to.
+    #[inline(always)]
+    pub(crate) const fn of(packet: &Packet) -> Self {
+        let (address, port) = (packet.key.destination, packet.key.destination_port);
+        Self { address, port, protocol: packet.protocol, zero: 0 }
+    }
+}
+
 /// Who has the address and port that a packet goes to.
 #[inline(always)]
 pub(crate) fn served<'a, W: World>(
@@ -71,13 +85,7 @@ pub(crate) fn served<'a, W: World>(
     settings: &Settings,
     packet: &Packet,
 ) -> Option<Served<'a>> {
-    let key = ListenerKey {
-        address: packet.key.destination,
-        port: packet.key.destination_port,
-        protocol: packet.protocol,
-        zero: 0,
-    };
-    let found = world.listener(&key, settings.listeners_epoch);
+    let found = world.listener(&ListenerKey::of(packet), settings.listeners_epoch);
     let at = found & !LISTENER_LEAVES;
     if at == 0 {
         return None;
@@ -123,7 +131,7 @@ pub(crate) fn carry<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Pack
 
 /// Whether a packet may be from a member of NAT to a client.
 #[inline(always)]
-fn is_answer(settings: &Settings, packet: &Packet) -> bool {
+pub(crate) fn is_answer(settings: &Settings, packet: &Packet) -> bool {
     settings.may_answer(&packet.key.source) || settings.may_answer(&packet.key.destination)
 }
 
@@ -150,11 +158,11 @@ fn from_client<W: World>(
     served: Served<'_>,
 ) -> Result<Verdict, Verdict> {
     let service = served.service;
-    if !guard::lets_in(world, service, &packet.key.source) {
-        return Err(Drop::Denied.into());
-    }
     if packet.has(marks::MALFORMED) {
         return Err(Drop::Malformed.into());
+    }
+    if !guard::lets_in(world, service, &packet.key.source) {
+        return Err(Drop::Denied.into());
     }
     let scene = &Scene::new(world, settings);
     // The kernel is shown a copy, which has to be in memory: so the packet itself can be in registers.
@@ -196,8 +204,7 @@ fn from_client<W: World>(
 #[inline(always)]
 pub(crate) fn is_good<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &Flow) -> bool {
     let Some(member) = scene.world.member(flow.member) else { return false };
-    let needed = member_flags::SERVES | if packet.is_tcp() { 0 } else { member_flags::IS_UP };
-    if flow.generation != member.generation || member.flags & needed != needed {
+    if !serves(member, packet, flow) {
         return false;
     }
     // A SYN for a connection that is open goes to its member, who knows whether it is an old one or made up (RFC 5961 §4).
@@ -208,9 +215,16 @@ pub(crate) fn is_good<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &Fl
                 || scene.now_s().wrapping_sub(flow.seen_s) < SILENT_S)
 }
 
+/// Whether a member is the one that a flow has, and takes its packets.
+#[inline(always)]
+pub(crate) const fn serves(member: &Member, packet: &Packet, flow: &Flow) -> bool {
+    let needed = member_flags::SERVES | if packet.is_tcp() { 0 } else { member_flags::IS_UP };
+    flow.generation == member.generation && member.flags & needed == needed
+}
+
 /// Whether a packet may answer a cookie: clients come again by the port of a connection that has just ended.
 #[inline(always)]
-fn may_begin_anew(packet: &Packet, service: &Service, flow: &Flow) -> bool {
+pub(crate) fn may_begin_anew(packet: &Packet, service: &Service, flow: &Flow) -> bool {
     flow.state == flow_state::CLOSED
         && service.flags & service_flags::COOKIES != 0
         && service.mode == mode::NAT
@@ -270,7 +284,12 @@ pub(crate) fn to_member<W: World>(
 
 /// Whether the packet fits on the way to its member, with `outer_bytes` around it.
 #[inline(always)]
-fn fits(member: &Member, packet: &Packet, outer_bytes: usize, service: u32) -> Result<(), Verdict> {
+pub(crate) fn fits(
+    member: &Member,
+    packet: &Packet,
+    outer_bytes: usize,
+    service: u32,
+) -> Result<(), Verdict> {
     let mtu = usize::from(member.mtu);
     if packet.length + outer_bytes > mtu && mtu != 0 {
         return Err(Verdict::too_big(mtu.saturating_sub(outer_bytes) as u32, service));
@@ -331,9 +350,15 @@ pub(crate) fn to_client<W: World>(
     }
     translate(frame, packet, &flow.becomes, change).ok_or(Drop::Malformed)?;
     way::write(frame, packet, &hop, 0, packet.ether_type()).ok_or(Drop::NoRoom)?;
-    if let Some(mut counts) = scene.world.counts(flow.service) {
+    count_out(scene.world, flow.service, packet);
+    Ok(Verdict::send(hop.interface))
+}
+
+/// Counts a packet that went to a client.
+#[inline(always)]
+pub(crate) fn count_out(world: &impl World, service: u32, packet: &Packet) {
+    if let Some(mut counts) = world.counts(service) {
         counts.packets_out += 1;
         counts.bytes_out += packet.length as u64;
     }
-    Ok(Verdict::send(hop.interface))
 }

@@ -92,12 +92,9 @@ impl Sum {
     /// The sum in 16 bits.
     #[inline(always)]
     pub const fn fold(self) -> u16 {
-        // Each line leaves a smaller carry: below 2^33, then 2^18, then at most 0x1_0000, whose carry the last one
-        // adds.
-        let sum = (self.0 & 0xffff_ffff) + (self.0 >> 32);
-        let sum = (sum & 0xffff) + (sum >> 16);
-        let sum = (sum & 0xffff) + (sum >> 16);
-        (sum + (sum >> 16)) as u16
+        // The product adds up the sum's words with their carries in its highest one. That holds below 2^48: for the words
+        // of 256 KiB.
+        (self.0.wrapping_mul(0x0001_0001_0001_0001) >> 48) as u16
     }
 
     /// The checksum of IPv4 headers, TCP, ICMP and ICMPv6.

@@ -15,10 +15,23 @@ pub(crate) fn choose(
     key: &FlowKey,
 ) -> Option<u32> {
     let pool = world.pool(pool_of(world, service, &key.source))?;
+    let chance = if service.flags & service_flags::ONE_WAY != 0 { world.random() } else { 0 };
+    choose_in(world, settings, service, pool, key, chance)
+}
+
+/// The same in a pool. `chance` is 0 where all packets of a flow have the same member.
+#[inline(always)]
+pub(crate) fn choose_in(
+    world: &impl World,
+    settings: &Settings,
+    service: &Service,
+    pool: &Pool,
+    key: &FlowKey,
+    chance: u32,
+) -> Option<u32> {
     if pool.slot_count == 0 {
         return None;
     }
-    let chance = if service.flags & service_flags::ONE_WAY != 0 { world.random() } else { 0 };
     let slot = slot(pool, hash(settings.cookie_key[0], service, key) ^ chance);
     Some(pool.member_at + u32::from(world.slot(pool, slot)?))
 }

@@ -4,7 +4,7 @@
 //! where somebody has it.
 
 use crate::flow::{Draft, reverse};
-use crate::layout::{Drop, FlowKey, Member, Service, flow_flags, service_flags};
+use crate::layout::{Drop, FlowKey, Member, Service, SourceAddress, flow_flags, service_flags};
 use crate::world::World;
 
 /// How many ports are tried.
@@ -23,19 +23,11 @@ pub(crate) fn claim<W: World>(
     draft: &mut Draft,
 ) -> Result<(), Drop> {
     let is_one_way = service.flags & service_flags::ONE_WAY != 0;
-    // All ones where the port stays. A choice between two places in memory would keep the packet out of registers.
-    let keeps_port = (((service.flags / service_flags::KEEP_PORT) & 1) as u16).wrapping_neg();
-    draft.flow.becomes = FlowKey {
-        source: key.source,
-        destination: member.address,
-        source_port: key.source_port,
-        destination_port: key.destination_port & keeps_port | member.port & !keeps_port,
-    };
+    draft.flow.becomes = towards(key, service, member);
     let (mut port_at, mut port_count) = (FIRST_CLIENT_PORT, 65_536 - FIRST_CLIENT_PORT);
     let has_own_source = service.flags & service_flags::OWN_SOURCE != 0;
     if has_own_source {
-        let which = share(world.random(), service.source_count);
-        let source = world.source(service.source_at + which).ok_or(Drop::NoPort)?;
+        let source = own_source(world, service).ok_or(Drop::NoPort)?;
         draft.flow.becomes.source = source.address;
         (port_at, port_count) = (u32::from(source.port_at), u32::from(source.port_count));
     }
@@ -44,7 +36,7 @@ pub(crate) fn claim<W: World>(
     let (mut needs_port, mut is_new) = (has_own_source, true);
     for _ in 0..TRY_MAX_COUNT {
         if needs_port {
-            let port = ((port_at + share(world.random(), port_count)) as u16).to_be();
+            let port = port(world, port_at, port_count);
             (draft.flow.becomes.source_port, draft.answer.destination_port) = (port, port);
         }
         if is_one_way || world.remember(protocol, &draft.answer, &draft.answering, is_new) {
@@ -54,6 +46,34 @@ pub(crate) fn claim<W: World>(
         needs_port = is_new;
     }
     Err(Drop::NoPort)
+}
+
+/// What a client's packets become that keep their source.
+#[inline(always)]
+pub(crate) fn towards(key: &FlowKey, service: &Service, member: &Member) -> FlowKey {
+    // All ones where the port stays. A choice between two places in memory would keep the packet out of registers.
+    let keeps_port = (((service.flags / service_flags::KEEP_PORT) & 1) as u16).wrapping_neg();
+    FlowKey {
+        source: key.source,
+        destination: member.address,
+        source_port: key.source_port,
+        destination_port: key.destination_port & keeps_port | member.port & !keeps_port,
+    }
+}
+
+/// One of the addresses of full NAT, by chance.
+#[inline(always)]
+pub(crate) fn own_source<'a>(
+    world: &'a impl World,
+    service: &Service,
+) -> Option<&'a SourceAddress> {
+    world.source(service.source_at + share(world.random(), service.source_count))
+}
+
+/// One of `count` ports, by chance, as in packets.
+#[inline(always)]
+pub(crate) fn port(world: &impl World, first: u32, count: u32) -> u16 {
+    ((first + share(world.random(), count)) as u16).to_be()
 }
 
 /// Whether it is the same client that has the member's direction already.

@@ -16,6 +16,15 @@ impl FlowKey {
             == 0
     }
 
+    /// The same by many comparisons, which are shorter where the compiler knows some of the numbers.
+    #[inline(always)]
+    pub const fn equals(&self, other: &Self) -> bool {
+        self.source_port == other.source_port
+            && self.destination_port == other.destination_port
+            && self.source.equals(&other.source)
+            && self.destination.equals(&other.destination)
+    }
+
     /// The same as the answer's packets have it.
     #[inline(always)]
     #[must_use]

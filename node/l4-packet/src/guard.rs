@@ -12,11 +12,26 @@ pub(crate) fn lets_in(world: &impl World, service: &Service, source: &Address) -
         return true;
     }
     let block = if source.is_ipv4() { world.block(source.0[3]) } else { block::MIXED };
-    let has = |list| match block {
-        block::NOWHERE => false,
+    is_let_in(service, |list| match block {
         block::MIXED => world.network(&NetworkData { list, address: *source }).is_some(),
         only => u32::from(only) == list,
-    };
+    })
+}
+
+/// The same, where the source's block alone says so.
+#[inline(always)]
+pub(crate) fn lets_in_by_block(
+    world: &impl World,
+    service: &Service,
+    source: &Address,
+) -> Option<bool> {
+    let block = if source.is_ipv4() { world.block(source.0[3]) } else { block::MIXED };
+    (block != block::MIXED).then(|| is_let_in(service, |list| u32::from(block) == list))
+}
+
+/// `has` says whether the source stands in a list. No list has the number of [`block::NOWHERE`].
+#[inline(always)]
+fn is_let_in(service: &Service, has: impl Fn(u32) -> bool) -> bool {
     (service.deny_list == 0 || !has(service.deny_list))
         && (service.allow_list == 0 || has(service.allow_list))
 }

@@ -17,7 +17,7 @@ pub use address::Address;
 pub use settings::Settings;
 
 /// The version of everything below.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
 
 /// Most virtual servers.
 pub const SERVICE_MAX_COUNT: u32 = 16_384;

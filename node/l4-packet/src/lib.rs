@@ -36,6 +36,7 @@ pub mod rate;
 mod receive;
 mod relay;
 mod segment;
+pub mod shortcut;
 mod spliced;
 pub mod table;
 mod too_big;

@@ -112,6 +112,38 @@ pub struct Packet {
 }
 
 impl Packet {
+    /// What a header of IPv4 says that follows Ethernet's at once, has no options, and is no fragment's.
+    #[inline(always)]
+    pub(crate) fn plain_ipv4(header: &[u8; IPV4_BYTES]) -> Self {
+        let mut packet = Self {
+            network_at: LINK_BYTES,
+            transport_at: LINK_BYTES + IPV4_BYTES,
+            length: u16::from_be(half::<2, _>(header)).into(),
+            hops_left: header[8],
+            protocol: header[9],
+            marks: marks::IPV4,
+            ..Self::default()
+        };
+        packet.key.source = Address::ipv4(word::<12, _>(header));
+        packet.key.destination = Address::ipv4(word::<16, _>(header));
+        packet
+    }
+
+    /// What a header of IPv6 says that follows Ethernet's at once.
+    #[inline(always)]
+    pub(crate) fn plain_ipv6(header: &[u8; IPV6_BYTES]) -> Self {
+        let mut packet = Self {
+            network_at: LINK_BYTES,
+            transport_at: LINK_BYTES + IPV6_BYTES,
+            length: IPV6_BYTES + usize::from(u16::from_be(half::<4, _>(header))),
+            protocol: header[6],
+            hops_left: header[7],
+            ..Self::default()
+        };
+        packet.set_ipv6_addresses(header);
+        packet
+    }
+
     /// Reads the headers of Ethernet and IP into an empty one.
     #[inline(always)]
     pub fn read(&mut self, frame: &mut impl Frame) -> Option<()> {
@@ -176,7 +208,7 @@ impl Packet {
 
     /// Reads the addresses from a header of IPv6.
     #[inline(always)]
-    pub(crate) fn set_ipv6_addresses(&mut self, header: &[u8; IPV6_BYTES]) {
+    fn set_ipv6_addresses(&mut self, header: &[u8; IPV6_BYTES]) {
         self.key.source = Address([
             word::<8, _>(header),
             word::<12, _>(header),
@@ -218,7 +250,17 @@ impl Packet {
     /// Reads the ports, and the flags of TCP. Nothing where it is another protocol, or cut off.
     #[inline(always)]
     pub fn read_ports(&mut self, frame: &mut impl Frame) -> Option<()> {
-        let content = self.transport_bytes();
+        self.read_transport(frame)?;
+        frame.forget_checks();
+        self.marks = frame.veiled(self.marks);
+        self.protocol = frame.veiled(self.protocol.into()) as u8;
+        self.tcp_flags = frame.veiled(self.tcp_flags.into()) as u8;
+        Some(())
+    }
+
+    /// The same, where the verifier may know what kind of packet it is.
+    #[inline(always)]
+    pub(crate) fn read_transport(&mut self, frame: &impl Frame) -> Option<()> {
         let is_sound = match self.protocol {
             protocol::TCP => {
                 let header = frame.bytes::<TCP_BYTES>(self.transport_at)?;
@@ -228,12 +270,13 @@ impl Packet {
                 let header_bytes = usize::from(header[12] >> 4) * 4;
                 SOUND_FLAGS >> (header[13] & FLAGS_THAT_EXCLUDE) & 1 != 0
                     && header_bytes >= TCP_BYTES
-                    && header_bytes <= content
+                    && self.transport_at + header_bytes <= self.network_at + self.length
             }
             protocol::UDP => {
                 let header = frame.bytes::<UDP_BYTES>(self.transport_at)?;
                 self.set_ports(header);
                 let length = usize::from(u16::from_be(half::<4, _>(header)));
+                let content = self.transport_bytes();
                 if half::<6, _>(header) != 0 && length == content {
                     self.marks |= marks::IS_SUMMED;
                 }
@@ -245,10 +288,6 @@ impl Packet {
         if !is_sound || self.network_at + self.length > frame.length() {
             self.marks |= marks::MALFORMED;
         }
-        frame.forget_checks();
-        self.marks = frame.veiled(self.marks);
-        self.protocol = frame.veiled(self.protocol.into()) as u8;
-        self.tcp_flags = frame.veiled(self.tcp_flags.into()) as u8;
         Some(())
     }
 
@@ -289,6 +328,12 @@ impl Packet {
     #[inline(always)]
     pub const fn is_syn(&self) -> bool {
         self.tcp_flags & (tcp_flags::SYN | tcp_flags::ACK) == tcp_flags::SYN
+    }
+
+    /// Whether its sender ends or resets a connection of TCP.
+    #[inline(always)]
+    pub const fn is_last(&self) -> bool {
+        self.tcp_flags & (tcp_flags::FIN | tcp_flags::RST) != 0
     }
 
     /// Whether it is of TCP.

@@ -4,6 +4,7 @@
 
 use crate::carry::Scene;
 use crate::choice::choose;
+use crate::frame::Frame;
 use crate::layout::{Flow, Service, flow_flags, flow_state};
 use crate::packet::{Packet, tcp_flags};
 use crate::way;
@@ -25,7 +26,7 @@ pub(crate) struct News {
 /// Notes a packet from a client, whose flow is known.
 #[inline(always)]
 pub(crate) fn from_client<W: World>(
-    frame: &W::Frame,
+    frame: &impl Frame,
     scene: &Scene<'_, W>,
     packet: &Packet,
     service: &Service,
@@ -50,12 +51,30 @@ pub(crate) fn from_client<W: World>(
     // A client that asks again may have lost the way of its answers.
     news.for_other |= u32::from(packet.tcp_flags & tcp_flags::SYN);
     flow.flags = (flow.flags & !heard) | (heard / flow_flags::HEARD * flow_flags::TOLD);
-    if packet.tcp_flags & (tcp_flags::FIN | tcp_flags::RST) != 0 {
+    if packet.is_last() {
         end(packet, flow, &mut news);
     } else if packet.is_tcp() && !packet.is_syn() && is_to_open(flow) {
         open(scene, flow, &mut news);
     }
     tell(scene, packet, flow, news);
+}
+
+/// The same for a packet that is no SYN, where nothing changes but the time; false otherwise, and nothing is noted.
+#[inline(always)]
+pub(crate) fn quietly_from_client(
+    frame: &impl Frame,
+    packet: &Packet,
+    service: &Service,
+    flow: &mut Flow,
+    now_s: u32,
+) -> bool {
+    let is_same_way =
+        || way::back(frame, packet).is_some_and(|back| back.difference(&flow.back) == 0);
+    !(packet.is_last() || packet.is_tcp() && flow.state != flow_state::OPEN && is_to_open(flow))
+        && flow.epoch == service.epoch
+        && flow.flags & flow_flags::HEARD == 0
+        && (flow.flags & flow_flags::TRANSLATED == 0 || is_same_way())
+        && see_quietly(flow, now_s)
 }
 
 /// Compares the member with the one that the table gives now. Where that is another, other nodes would not find this one.
@@ -84,12 +103,35 @@ pub(crate) fn from_member<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow:
     // Members send their answer again for long to a client that is not there: it is not remembered for longer by that.
     let is_unheard = packet.is_tcp() && flow.state == flow_state::OPENING;
     let mut news = if is_unheard { News::default() } else { see(scene, flow) };
-    if packet.tcp_flags & (tcp_flags::FIN | tcp_flags::RST) != 0 {
+    if packet.is_last() {
         end(packet, flow, &mut news);
     } else if !packet.is_tcp() && flow.state == flow_state::OPENING {
         open(scene, flow, &mut news);
     }
     tell(scene, packet, flow, news);
+}
+
+/// The same where nothing changes but the time; false otherwise, and nothing is noted.
+#[inline(always)]
+pub(crate) fn quietly_from_member(packet: &Packet, flow: &mut Flow, now_s: u32) -> bool {
+    !packet.is_last()
+        && if flow.state == flow_state::OPENING {
+            packet.is_tcp()
+        } else {
+            see_quietly(flow, now_s)
+        }
+}
+
+/// Notes when the last packet came, unless the other direction has to hear of it. So the flow is written once a second.
+#[inline(always)]
+fn see_quietly(flow: &mut Flow, now_s: u32) -> bool {
+    if flow.seen_s != now_s {
+        if (flow.seen_s ^ now_s) >> TOUCH_SHIFT != 0 {
+            return false;
+        }
+        flow.seen_s = now_s;
+    }
+    true
 }
 
 /// Notes when the last packet came. Now and then the other direction hears of it, which may be silent for long.
@@ -163,8 +205,7 @@ pub(crate) fn tell<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut F
         // A full table has forgotten the member's direction, so no answer would come. The next packet begins anew.
         flow.generation = !flow.generation;
     }
-    let has_ended = flow.state == flow_state::CLOSED
-        && packet.tcp_flags & (tcp_flags::FIN | tcp_flags::RST) != 0;
+    let has_ended = flow.state == flow_state::CLOSED && packet.is_last();
     if has_ended && let Some(mut counts) = scene.world.member_counts(flow.member) {
         counts.ended += 1;
     }

@@ -3,11 +3,10 @@
 //! Invariant: a frame that can't be a virtual server's costs no look-up. Nearly all packets are plain: no VLAN tags, no options,
 //! no fragments. For them all places are known when the program is compiled; the others are read by [`part`](crate::part).
 
-use crate::bytes::{half, word};
+use crate::bytes::half;
 use crate::carry::carry;
 use crate::frame::Frame;
-use crate::layout::Address;
-use crate::packet::{IPV4_BYTES, IPV6_BYTES, LINK_BYTES, Packet, ether_type, marks, protocol};
+use crate::packet::{IPV4_BYTES, IPV6_BYTES, LINK_BYTES, Packet, ether_type, protocol};
 use crate::verdict::{Fate, Verdict};
 use crate::world::World;
 
@@ -29,32 +28,14 @@ fn receive_ipv4<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     if header[0] != 0x45 || half::<6, _>(header) & 0x3fff_u16.to_be() != 0 {
         return Verdict::of(Fate::Part);
     }
-    let mut packet = Packet {
-        network_at: LINK_BYTES,
-        transport_at: LINK_BYTES + IPV4_BYTES,
-        length: u16::from_be(half::<2, _>(header)).into(),
-        hops_left: header[8],
-        protocol: header[9],
-        marks: marks::IPV4,
-        ..Packet::default()
-    };
-    packet.key.source = Address::ipv4(word::<12, _>(header));
-    packet.key.destination = Address::ipv4(word::<16, _>(header));
+    let mut packet = Packet::plain_ipv4(header);
     carry(frame, world, &mut packet)
 }
 
 #[inline(always)]
 fn receive_ipv6<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(header) = frame.bytes::<IPV6_BYTES>(LINK_BYTES) else { return Verdict::PASS };
-    let mut packet = Packet {
-        network_at: LINK_BYTES,
-        transport_at: LINK_BYTES + IPV6_BYTES,
-        length: IPV6_BYTES + usize::from(u16::from_be(half::<4, _>(header))),
-        protocol: header[6],
-        hops_left: header[7],
-        ..Packet::default()
-    };
-    packet.set_ipv6_addresses(header);
+    let mut packet = Packet::plain_ipv6(header);
     if !matches!(packet.protocol, protocol::TCP | protocol::UDP | protocol::ICMPV6) {
         return Verdict::of(Fate::Part);
     }

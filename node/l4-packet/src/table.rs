@@ -16,7 +16,7 @@ pub const WAY_COUNT: u32 = 7;
 pub const SHAPE_AT: u32 = 0;
 
 /// Element of `FLOW_SLOTS`: two lines of the CPU's cache.
-#[repr(C)]
+#[repr(C, align(8))]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Slot {
     /// What the flow's packets say of themselves.
@@ -91,6 +91,14 @@ pub struct Place {
     tags: u64,
 }
 
+impl Place {
+    /// Its tag, as it stands in the bucket while it has this way.
+    #[inline(always)]
+    pub(crate) const fn tag_in(self, way: Ways) -> u64 {
+        self.tags & way.tag_bits()
+    }
+}
+
 /// The lowest bit in the byte of each way.
 const EACH_WAY: u64 = 0x0001_0101_0101_0101;
 /// The bits of a way's byte: its tag, or 0 while it is free, and whether its slot is ready.
@@ -125,6 +133,21 @@ impl Bucket {
         self.tagged(0).first()
     }
 
+    /// That way, where nobody can have or be entering a flow of this place.
+    #[inline(always)]
+    pub(crate) const fn room_for(self, place: Place) -> Option<Ways> {
+        if self.overflows() || !self.tagged(place.tags).is_empty() || self.free().is_empty() {
+            return None;
+        }
+        Some(self.free())
+    }
+
+    /// The same with a free way taken for a flow, which is not ready yet.
+    #[inline(always)]
+    pub(crate) const fn with(self, place: Place, way: Ways) -> Self {
+        Self(self.0 | place.tag_in(way))
+    }
+
     /// Whether the overflow may have flows of it.
     #[inline(always)]
     pub const fn overflows(self) -> bool {
@@ -153,6 +176,12 @@ impl Ways {
     #[inline(always)]
     pub const fn is_empty(self) -> bool {
         self.0 == 0
+    }
+
+    /// The bit of a bucket that says that a single way is ready.
+    #[inline(always)]
+    pub(crate) const fn ready_bit(self) -> u64 {
+        self.0
     }
 
     /// Each by itself.
@@ -216,8 +245,7 @@ pub fn enter(
     let way = 'way: {
         if same.is_empty() {
             if !(free.is_empty() || bucket.overflows() && memory.overflow_has(protocol, key)) {
-                let taken = Bucket(bucket.0 | place.tags & free.tag_bits());
-                if memory.exchange(place.bucket, bucket, taken) {
+                if memory.exchange(place.bucket, bucket, bucket.with(place, free)) {
                     break 'way free;
                 }
                 if is_new {

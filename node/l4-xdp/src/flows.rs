@@ -3,11 +3,13 @@
 //! Invariant: buckets are changed by atomic instructions alone, because other CPUs and the node change them too.
 
 use core::arch::asm;
+use core::cell::UnsafeCell;
 use core::ptr;
 
 use aya_ebpf::bindings::{BPF_ANY, BPF_NOEXIST};
 use ballast_l4_packet::layout::{Flow, FlowKey};
 use ballast_l4_packet::packet::protocol;
+use ballast_l4_packet::shortcut::Word;
 use ballast_l4_packet::table::{self, Bucket, Memory, SHAPE_AT, Shape};
 
 use crate::maps::{FLOW_BUCKETS, FLOW_SLOTS, TCP_OVERFLOW, UDP_OVERFLOW};
@@ -15,7 +17,7 @@ use crate::maps::{FLOW_BUCKETS, FLOW_SLOTS, TCP_OVERFLOW, UDP_OVERFLOW};
 /// Where a flow is.
 #[inline(always)]
 pub fn find(protocol: u8, key: &FlowKey) -> Option<*mut Flow> {
-    let shape = Shape(Maps.bucket(SHAPE_AT).0);
+    let shape = shape();
     let place = shape.place(protocol, unknown(key));
     let bucket = Maps.bucket(place.bucket);
     let way = bucket.candidate(place);
@@ -35,7 +37,7 @@ pub fn find(protocol: u8, key: &FlowKey) -> Option<*mut Flow> {
 #[inline(always)]
 pub fn enter(protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
     let (key, flow) = (unknown(key), unknown(flow));
-    table::enter(&Maps, Shape(Maps.bucket(SHAPE_AT).0), protocol, key, flow, is_new)
+    table::enter(&Maps, shape(), protocol, key, flow, is_new)
 }
 
 /// The same reference, whose value the compiler has to read anew. It would keep copies on the stack, which has no room.
@@ -58,31 +60,68 @@ fn in_overflow(protocol: u8, key: &FlowKey) -> Option<*mut Flow> {
     }
 }
 
-struct Maps;
+/// An element of `FLOW_BUCKETS`.
+#[repr(transparent)]
+pub struct SharedWord(UnsafeCell<u64>);
 
-impl Memory for Maps {
+/// A bucket.
+#[inline(always)]
+pub fn word<'a>(at: u32) -> Option<&'a SharedWord> {
+    // SAFETY: elements of arrays stay where they are.
+    FLOW_BUCKETS.get_ptr_mut(at).map(|word| unsafe { &*word.cast() })
+}
+
+/// The shape of the table.
+#[inline(always)]
+pub fn shape() -> Shape {
+    Shape(Maps.bucket(SHAPE_AT).0)
+}
+
+impl Word for SharedWord {
     #[inline(always)]
-    fn bucket(&self, at: u32) -> Bucket {
-        // SAFETY: elements of arrays stay where they are.
-        Bucket(FLOW_BUCKETS.get_ptr(at).map_or(0, |word| unsafe { ptr::read_volatile(word) }))
+    fn get(&self) -> Bucket {
+        // SAFETY: the word is behind a reference.
+        Bucket(unsafe { ptr::read_volatile(self.0.get()) })
     }
 
     #[inline(always)]
-    fn exchange(&self, at: u32, old: Bucket, new: Bucket) -> bool {
-        let Some(word) = FLOW_BUCKETS.get_ptr_mut(at) else { return false };
+    fn exchange(&self, old: Bucket, new: Bucket) -> bool {
         let mut found = old.0;
-        // SAFETY: it changes that element alone. Rust has no such operations for this target.
+        // SAFETY: it changes that word alone. Rust has no such operations for this target.
         unsafe {
             asm!("r0 = cmpxchg_64({word} + 0, r0, {new})",
-                word = in(reg) word, new = in(reg) new.0, inout("r0") found, options(nostack));
+                word = in(reg) self.0.get(), new = in(reg) new.0, inout("r0") found, options(nostack));
         }
         found == old.0
     }
 
     #[inline(always)]
+    fn add(&self, number: u64) {
+        // SAFETY: as in `exchange`. Only instructions that fetch keep the order of writes on every CPU.
+        unsafe {
+            asm!("{number} = atomic_fetch_add((u64 *)({word} + 0), {number})",
+                word = in(reg) self.0.get(), number = inout(reg) number => _, options(nostack));
+        }
+    }
+}
+
+struct Maps;
+
+impl Memory for Maps {
+    #[inline(always)]
+    fn bucket(&self, at: u32) -> Bucket {
+        word(at).map_or(Bucket(0), Word::get)
+    }
+
+    #[inline(always)]
+    fn exchange(&self, at: u32, old: Bucket, new: Bucket) -> bool {
+        word(at).is_some_and(|word| word.exchange(old, new))
+    }
+
+    #[inline(always)]
     fn set_bits(&self, at: u32, bits: u64) {
         let Some(word) = FLOW_BUCKETS.get_ptr_mut(at) else { return };
-        // SAFETY: as in `exchange`. Only instructions that fetch keep the order of writes on every CPU.
+        // SAFETY: as in `Word::add`.
         unsafe {
             asm!("{bits} = atomic_fetch_or((u64 *)({word} + 0), {bits})",
                 word = in(reg) word, bits = inout(reg) bits => _, options(nostack));

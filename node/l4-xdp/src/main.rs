@@ -9,6 +9,7 @@
 mod flows;
 mod frame;
 mod maps;
+mod memo;
 mod world;
 
 use aya_ebpf::bindings::xdp_action::{XDP_DROP, XDP_PASS, XDP_TX};
@@ -16,6 +17,7 @@ use aya_ebpf::bindings::xdp_md;
 use aya_ebpf::helpers::bpf_redirect;
 use aya_ebpf::programs::XdpContext;
 use ballast_l4_packet::layout::{Drop, program::tail, verdict};
+use ballast_l4_packet::shortcut::shortcut;
 use ballast_l4_packet::verdict::{Fate, Verdict};
 use ballast_l4_packet::world::World;
 
@@ -38,8 +40,22 @@ macro_rules! programs {
     };
 }
 
+/// The entry: the short way. What that leaves takes the long one.
+#[unsafe(no_mangle)]
+#[unsafe(link_section = "xdp")]
+extern "C" fn ballast(context: *mut xdp_md) -> u32 {
+    let world = Kernel::<true, false>::new(context);
+    let verdict = shortcut(&mut KernelFrame::new(context), &world);
+    // SAFETY: it is a variable of this function. The compiler would fetch it from the stack after each look-up.
+    let context = unsafe { (&raw const context).read_volatile() };
+    match verdict {
+        Some(verdict) => act::<true>(context, verdict),
+        None => go_on::<{ tail::RECEIVE }>(context),
+    }
+}
+
 programs! {
-    ballast(true, false) = ballast_l4_packet::receive;
+    ballast_receive(true, false) = ballast_l4_packet::receive;
     ballast_fragment(true, true) = ballast_l4_packet::part;
     ballast_error(true, true) = ballast_l4_packet::error;
     ballast_relay(true, true) = ballast_l4_packet::relay;
@@ -79,10 +95,7 @@ fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
                 // SAFETY: only this CPU writes its element.
                 unsafe { *note = Note { mtu: verdict.detail, service: verdict.service } };
             }
-            // SAFETY: nothing is left behind that would have to be dropped.
-            unsafe { TAILS.tail_call(&XdpContext::new(context), place_of(next)) };
-            // It comes back where the node has not entered that part of the program.
-            (verdict::PASSED, XDP_PASS)
+            return go_on_by(context, next);
         }
         // Who asks wants to know whose packet it is, which the entry has found out.
         Fate::TooBig => (verdict::DROPPED, XDP_DROP),
@@ -100,18 +113,30 @@ fn act<const LIVE: bool>(context: *mut xdp_md, verdict: Verdict) -> u32 {
     action
 }
 
-/// Where the part of the program stands that decides.
+/// Goes on in the part of the program that decides.
 #[inline(always)]
-const fn place_of(next: Fate) -> u32 {
+fn go_on_by(context: *mut xdp_md, next: Fate) -> u32 {
     match next {
-        Fate::Part => tail::FRAGMENT,
-        Fate::Error => tail::ERROR,
-        Fate::TooBig => tail::TOO_BIG,
-        Fate::Relay => tail::RELAY,
-        Fate::Question => tail::QUESTION,
-        Fate::Answer => tail::ANSWER,
-        _ => tail::SPLICED,
+        Fate::Part => go_on::<{ tail::FRAGMENT }>(context),
+        Fate::Error => go_on::<{ tail::ERROR }>(context),
+        Fate::TooBig => go_on::<{ tail::TOO_BIG }>(context),
+        Fate::Relay => go_on::<{ tail::RELAY }>(context),
+        Fate::Question => go_on::<{ tail::QUESTION }>(context),
+        Fate::Answer => go_on::<{ tail::ANSWER }>(context),
+        _ => go_on::<{ tail::SPLICED }>(context),
     }
+}
+
+/// Goes on in a part of the program. It comes back where the node has not entered that part.
+#[inline(always)]
+fn go_on<const PLACE: u32>(context: *mut xdp_md) -> u32 {
+    // SAFETY: nothing is left behind that would have to be dropped, and no instruction stands in the second line. It keeps
+    // the compiler from joining the calls: the kernel makes a direct jump only of a call that has one place.
+    unsafe {
+        TAILS.tail_call(&XdpContext::new(context), PLACE);
+        core::arch::asm!("/* {0} */", const PLACE, options(nostack));
+    }
+    XDP_PASS
 }
 
 /// The kernel lends routes and sockets to programs under this licence alone.

@@ -15,7 +15,8 @@ use ballast_l4_packet::layout::{
 };
 use ballast_l4_packet::rate::Budget;
 use ballast_l4_packet::table::Slot;
-use ballast_l4_packet::world::Time;
+
+use crate::memo::CpuMemo;
 
 /// Elements of the flow table's maps, whose sizes the node always sets.
 const SIZED_BY_NODE: usize = 1;
@@ -27,25 +28,6 @@ const SOURCE_SEEN_MAX_COUNT: usize = 262_144;
 const FRAGMENT_MAX_COUNT: usize = 16_384;
 /// Bytes of the ring buffer.
 const EVENT_BYTES: usize = 4 << 20;
-/// Addresses with ports that a CPU remembers the virtual server of: a power of two.
-pub const RECENT_COUNT: usize = 256;
-
-/// Whose an address and port were when this CPU last looked.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct Recent {
-    pub key: ListenerKey,
-    pub epoch: u32,
-    pub found: u32,
-}
-
-/// The time as this CPU read it last, and the kernel's tick at that moment.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct Reading {
-    pub tick: u64,
-    pub time: Time,
-}
 
 /// What one part of the program tells the next one.
 #[repr(C)]
@@ -110,9 +92,7 @@ pub static TAILS: ProgramArray<{ tail::COUNT as usize }> = ProgramArray::new();
 
 /// For the program alone.
 #[btf_map]
-pub static RECENT: PerCpuArray<Recent, RECENT_COUNT> = PerCpuArray::new();
-#[btf_map]
-pub static CLOCK: PerCpuArray<Reading, 1> = PerCpuArray::new();
+pub static MEMO: PerCpuArray<CpuMemo, 1> = PerCpuArray::new();
 #[btf_map]
 pub static ROUTE: PerCpuArray<bpf_fib_lookup, 1> = PerCpuArray::new();
 #[btf_map]

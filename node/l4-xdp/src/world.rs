@@ -11,8 +11,8 @@ use aya_ebpf::bindings::{
 };
 use aya_ebpf::btf_maps::{Array, PerCpuArray};
 use aya_ebpf::helpers::{
-    bpf_fib_lookup as fib_lookup, bpf_get_prandom_u32, bpf_jiffies64, bpf_ktime_get_coarse_ns,
-    bpf_sk_release, bpf_skc_lookup_tcp, bpf_xdp_load_bytes,
+    bpf_fib_lookup as fib_lookup, bpf_get_prandom_u32, bpf_sk_release, bpf_skc_lookup_tcp,
+    bpf_xdp_load_bytes,
 };
 use aya_ebpf::maps::lpm_trie::Key;
 use ballast_l4_packet::flow::Draft;
@@ -23,15 +23,18 @@ use ballast_l4_packet::layout::{
     RangeData, Rate, RateKey, SAMPLE_MAX_BYTES, SLOTS_PER_CHUNK, SampleEvent, Service, Settings,
     SourceAddress, event,
 };
+use ballast_l4_packet::shortcut::{Memo, Shortcuts};
+use ballast_l4_packet::table::Slot;
 use ballast_l4_packet::world::{Route, Time, World};
 
-use crate::flows;
+use crate::flows::{self, SharedWord};
 use crate::frame::KernelFrame;
 use crate::maps::{
-    BLOCKS, BUDGET, CLOCK, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FRAGMENTS, HOPS, LINKS,
-    LISTENERS, MEMBER_COUNTS, MEMBERS, NETWORKS, POOLS, PROVEN, RANGES, RATES, RECENT,
-    RECENT_COUNT, ROUTE, Reading, Recent, SEEK_BUDGET, SERVICES, SETTINGS, SLOTS, SOURCES,
+    BLOCKS, BUDGET, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FLOW_SLOTS, FRAGMENTS, HOPS, LINKS,
+    LISTENERS, MEMBER_COUNTS, MEMBERS, MEMO, NETWORKS, POOLS, PROVEN, RANGES, RATES, ROUTE,
+    SEEK_BUDGET, SERVICES, SETTINGS, SLOTS, SOURCES,
 };
+use crate::memo::CpuMemo;
 
 /// Sockets' families as the kernel's routes have them.
 const AF_INET: u8 = 2;
@@ -87,11 +90,34 @@ fn next_hop(found: &bpf_fib_lookup) -> Address {
     }
 }
 
-/// One comparison, where `==` makes several.
-#[inline(always)]
-const fn is_same(one: &ListenerKey, other: &ListenerKey) -> bool {
-    let ports = (one.port ^ other.port) as u32 | (one.protocol ^ other.protocol) as u32;
-    one.address.is(&other.address) && ports == 0
+impl<const LIVE: bool, const SUMS: bool> Shortcuts for Kernel<LIVE, SUMS> {
+    type Memo = CpuMemo;
+    type Word = SharedWord;
+
+    #[inline(always)]
+    fn memo(&self) -> Option<&mut CpuMemo> {
+        own(&MEMO, 0)
+    }
+
+    #[inline(always)]
+    fn bucket(&self, at: u32) -> Option<&SharedWord> {
+        flows::word(at)
+    }
+
+    #[inline(always)]
+    fn flow_slot(&self, at: u32) -> Option<&mut Slot> {
+        // SAFETY: as in `flow`.
+        FLOW_SLOTS.get_ptr_mut(at).map(|slot| unsafe { &mut *slot })
+    }
+
+    #[inline(always)]
+    fn fetch(&self, slot: &Slot) {
+        // SAFETY: both are numbers behind a reference. They lie in the slot's two lines of the cache.
+        unsafe {
+            ptr::read_volatile(&raw const slot.key.source_port);
+            ptr::read_volatile(&raw const slot.flow.mode);
+        }
+    }
 }
 
 impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
@@ -105,15 +131,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn now(&self) -> Time {
-        // That clock moves once a tick, and the kernel reads its ticks without a call.
-        let Some(last) = own(&CLOCK, 0) else { return Time::from_ns(0) };
-        // SAFETY: it has no arguments.
-        let tick = unsafe { bpf_jiffies64() };
-        if last.tick != tick {
-            // SAFETY: the same.
-            *last = Reading { tick, time: Time::from_ns(unsafe { bpf_ktime_get_coarse_ns() }) };
-        }
-        last.time
+        self.memo().map_or(Time::from_ns(0), |memo| *memo.now().0)
     }
 
     #[inline(always)]
@@ -124,13 +142,9 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn listener(&self, key: &ListenerKey, epoch: u32) -> u32 {
-        let place = key.address.0[3]
-            ^ key.address.0[3] >> 16
-            ^ u32::from(key.port)
-            ^ u32::from(key.port >> 8);
-        let Some(recent) = own(&RECENT, place & (RECENT_COUNT as u32 - 1)) else { return 0 };
-        if is_same(&recent.key, key) && recent.epoch == epoch {
-            return recent.found;
+        let Some(memo) = self.memo() else { return 0 };
+        if let Some(found) = memo.listener(key, epoch) {
+            return found;
         }
         // SAFETY: the value is copied at once.
         let found = unsafe { LISTENERS.get(key) }.copied().unwrap_or_else(|| {
@@ -141,9 +155,10 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
                 port: [high, low],
                 zero: 0,
             };
-            RANGES.get(&Key::new(136 + 16, data)).copied().unwrap_or(0)
+            memo.range = Key::new(136 + 16, data);
+            RANGES.get(&memo.range).copied().unwrap_or(0)
         });
-        *recent = Recent { key: *key, epoch, found };
+        memo.note_listener(key, epoch, found);
         found
     }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
 use aya::maps::lpm_trie::Key;
-use aya::maps::{Array, HashMap, LpmTrie, PerCpuArray, PerCpuValues, ProgramArray};
+use aya::maps::{Array, HashMap, LpmTrie, MapData, PerCpuArray, PerCpuValues, ProgramArray};
 use aya::programs::{ProgramError, Xdp};
 use aya::{Ebpf, EbpfLoader, Pod, TestRun, TestRunOptions};
 use ballast_l4_kernel::Flows;
@@ -19,9 +19,10 @@ use ballast_l4_packet::layout::{
 use ballast_l4_packet::model::{Model, Wire};
 use ballast_l4_packet::verdict::Fate;
 use ballast_l4_packet::world::Route;
+use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 
 use crate::namespace::{Namespace, ip};
-use crate::packets::{HardwareAddress, Packet, assert_sums};
+use crate::packets::{HardwareAddress, Packet, SYN, assert_sums};
 
 static OBJECT: &[u8] =
     aya::include_bytes_aligned!(concat!(env!("CARGO_MANIFEST_DIR"), "/program/ballast.bpf.o"));
@@ -35,6 +36,9 @@ pub(crate) const SERVICE: u32 = 1;
 
 /// So few that tests with more clients have flows in the overflow too.
 const SLOT_COUNT: u32 = 14;
+
+/// The part that every site has beside the entry, and its place.
+const LONG_WAY: (u32, &str) = (program::tail::RECEIVE, program::RECEIVE);
 
 /// What became of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -321,6 +325,36 @@ impl Site {
         assert!(self.table.take(6, key).expect("a table").is_some());
     }
 
+    /// Changes all flows of both.
+    pub(crate) fn change_flows(&mut self, change: impl Fn(&mut Flow)) {
+        for (protocol, key, mut flow) in self.model.known_flows() {
+            change(&mut flow);
+            self.model.enter(protocol, key, flow);
+            assert!(self.table.enter(protocol, &key, &flow, false));
+        }
+    }
+
+    /// Runs a test while the kernel passes what the short way leaves. One CPU has then seen the virtual server, and knows
+    /// the ways to its members for good.
+    pub(crate) fn without_long_way(&mut self, server: &str, test: impl FnOnce(&mut Self)) {
+        let mut cpu = CpuSet::new();
+        cpu.set(sched_getcpu());
+        sched_setaffinity(None, &cpu).expect("the CPU that it runs on");
+        // Nobody comes from where it goes to, so no flow begins.
+        self.send_to_kernel(&Packet::udp(server, server).frame());
+        self.send_to_kernel(&Packet::tcp(server, server, SYN).frame());
+        let ebpf = self.ebpf.as_mut().expect("it is there until the end");
+        set_by_cpu(ebpf, program::DROPS, SERVICE, [0_u64; DROP_COUNT]);
+        for (at, member) in (0..).zip(&self.model.members) {
+            if let Some(&Route::Known { hop, .. }) = self.model.routes.get(&member.address) {
+                set_by_cpu(ebpf, program::HOPS, at, KnownHop { until_ns: u64::MAX, hop });
+            }
+        }
+        tails(ebpf).clear_index(&LONG_WAY.0).expect("it was there");
+        test(self);
+        enter(self.ebpf.as_mut().expect("it is there until the end"), LONG_WAY);
+    }
+
     /// What was counted of the virtual server.
     pub(crate) fn counts(&self) -> Counts {
         self.sum(program::COUNTS, SERVICE, |sum: &mut Counts, one| {
@@ -384,8 +418,8 @@ impl Site {
                 .map(|(_, key, flow)| (key, flow))
                 .collect();
             for flows in [&mut found, &mut modelled] {
-                // Both look at the clock, one after the other.
-                flows.iter_mut().for_each(|(_, flow)| flow.seen_s = 0);
+                // Both look at the clock, one after the other. A flow that a test has made old has 1.
+                flows.iter_mut().for_each(|(_, flow)| flow.seen_s = flow.seen_s.min(2));
                 flows.sort_by_key(|(key, _)| {
                     (key.source, key.destination, key.source_port, key.destination_port)
                 });
@@ -426,18 +460,25 @@ fn loaded(parts: &[String]) -> (Ebpf, Arc<Flows>) {
         .load(OBJECT)
         .expect("the object of `cargo xtask fix`; loading it takes root and BPF");
     load(&mut ebpf, program::ENTRY);
-    for (place, name) in program::TAIL_PROGRAMS {
-        if parts.iter().any(|part| part == name) {
+    for (place, name) in program::TAIL_PROGRAMS.iter().chain([&LONG_WAY]) {
+        if *name == program::RECEIVE || parts.iter().any(|part| part == name) {
             load(&mut ebpf, name);
-            let part: &Xdp = ebpf.program(name).expect("a part").try_into().expect("XDP");
-            let part = part.fd().expect("it was loaded").try_clone().expect("a file descriptor");
-            let tails = ebpf.map_mut(program::TAILS).expect("TAILS");
-            let mut tails = ProgramArray::try_from(tails).expect("an array");
-            tails.set(*place, &part, 0).expect("a place");
+            enter(&mut ebpf, (*place, name));
         }
     }
     let table = Flows::of(&mut ebpf).expect("a flow table");
     (ebpf, Arc::new(table))
+}
+
+fn tails(ebpf: &mut Ebpf) -> ProgramArray<&mut MapData> {
+    ProgramArray::try_from(ebpf.map_mut(program::TAILS).expect("TAILS")).expect("an array")
+}
+
+/// Gives a part that is loaded its place.
+fn enter(ebpf: &mut Ebpf, (place, name): (u32, &str)) {
+    let part: &Xdp = ebpf.program(name).expect("a part").try_into().expect("XDP");
+    let part = part.fd().expect("it was loaded").try_clone().expect("a file descriptor");
+    tails(ebpf).set(place, &part, 0).expect("a place");
 }
 
 fn flows(table: &Flows, protocol: u8) -> Vec<(FlowKey, Flow)> {
@@ -486,13 +527,16 @@ fn remove_all<K: Pod, V: Pod>(ebpf: &mut Ebpf, name: &str) {
 
 /// Empties an element on all CPUs.
 fn clear<T: Pod>(ebpf: &mut Ebpf, name: &str, at: u32) {
+    // SAFETY: zeroes are a value of all that stands in maps.
+    set_by_cpu(ebpf, name, at, unsafe { std::mem::zeroed::<T>() });
+}
+
+fn set_by_cpu<T: Pod>(ebpf: &mut Ebpf, name: &str, at: u32, element: T) {
     let map = ebpf.map_mut(name).expect(name);
     let mut map: PerCpuArray<_, T> = PerCpuArray::try_from(map).expect("an array");
-    // SAFETY: zeroes are a value of all that stands in maps.
-    let nothing = unsafe { std::mem::zeroed::<T>() };
     let count = aya::util::nr_cpus().expect("a number of CPUs");
-    let nothing = PerCpuValues::try_from(vec![nothing; count]).expect("one for each CPU");
-    map.set(at, nothing, 0).expect("a place");
+    let all = PerCpuValues::try_from(vec![element; count]).expect("one for each CPU");
+    map.set(at, all, 0).expect("a place");
 }
 
 fn load(ebpf: &mut Ebpf, name: &str) {

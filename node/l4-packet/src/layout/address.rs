@@ -29,6 +29,13 @@ impl Address {
         self.difference(other) == 0
     }
 
+    /// The same by four comparisons, which are shorter where the compiler knows some of the numbers.
+    #[inline(always)]
+    pub const fn equals(&self, other: &Self) -> bool {
+        let ([a, b, c, d], [e, f, g, h]) = (&self.0, &other.0);
+        *d == *h && *c == *g && *b == *f && *a == *e
+    }
+
     /// 0 where both are the same.
     #[inline(always)]
     pub(crate) const fn difference(&self, other: &Self) -> u32 {
@@ -83,9 +90,15 @@ impl Address {
     /// A number that few addresses share.
     #[inline(always)]
     pub(crate) const fn folded(&self) -> u32 {
-        let [a, b, c, d] = self.0;
-        let mixed = (a ^ b.rotate_left(11) ^ c.rotate_left(19) ^ d).wrapping_mul(0x9e37_79b1);
+        let mixed = self.multiplied();
         mixed ^ (mixed >> 15)
+    }
+
+    /// A number whose highest bits few addresses share.
+    #[inline(always)]
+    pub(crate) const fn multiplied(&self) -> u32 {
+        let [a, b, c, d] = self.0;
+        (a ^ b.rotate_left(11) ^ c.rotate_left(19) ^ d).wrapping_mul(0x9e37_79b1)
     }
 }
 

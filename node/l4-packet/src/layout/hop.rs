@@ -2,7 +2,7 @@
 //!
 //! Invariant: `link` is 12 bytes in the order of frames, whatever order the machine's numbers have.
 
-use super::Hop;
+use super::{Hop, KEPT_TAGS};
 
 impl Hop {
     /// The first bytes of frames to one hardware address from another.
@@ -19,6 +19,12 @@ impl Hop {
     pub const fn answer(link: [u32; 3]) -> [u32; 3] {
         let (a, b, c) = (u32::from_le(link[0]), u32::from_le(link[1]), u32::from_le(link[2]));
         [(b >> 16 | c << 16).to_le(), (c >> 16 | a << 16).to_le(), (a >> 16 | b << 16).to_le()]
+    }
+
+    /// Whether it is known, and a frame without tags has none on it either.
+    #[inline(always)]
+    pub(crate) const fn is_plain(&self) -> bool {
+        self.interface != 0 && (self.tags[0] == KEPT_TAGS || self.tags[0] | self.tags[1] == 0)
     }
 
     /// 0 where both are the same: one comparison, where `==` makes several.

@@ -4,12 +4,14 @@
 
 /// What interfaces are given.
 pub const ENTRY: &str = "ballast";
+/// The long way, at [`tail::RECEIVE`]. The entry is of no use without it.
+pub const RECEIVE: &str = "ballast_receive";
 /// The same without a trace; it is run by hand, and leaves what it decided in [`EXPLAINED`].
 pub const EXPLAIN: &str = "ballast_explain";
 
 /// The array of programs that others go on in.
 pub const TAILS: &str = "TAILS";
-/// Each place of [`TAILS`] with the program that belongs there.
+/// Each other place of [`TAILS`] with the program that belongs there.
 pub const TAIL_PROGRAMS: &[(u32, &str)] = &[
     (tail::FRAGMENT, "ballast_fragment"),
     (tail::ERROR, "ballast_error"),
@@ -39,8 +41,10 @@ pub mod tail {
     pub const SPLICED: u32 = 5;
     /// ICMP errors about tunnels.
     pub const RELAY: u32 = 6;
+    /// The long way, for what the entry does not decide.
+    pub const RECEIVE: u32 = 7;
     /// How many places there are.
-    pub const COUNT: u32 = 7;
+    pub const COUNT: u32 = 8;
 }
 
 /// Array of one [`Settings`](super::Settings).

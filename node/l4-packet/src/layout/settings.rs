@@ -52,36 +52,36 @@ impl Settings {
         answering: [0; WORD_COUNT],
     };
 
-    /// The place of an address in [`Settings::served`] and [`Settings::answering`]: the word, and its bit there.
+    /// The place of an address in [`Settings::served`] and [`Settings::answering`]: the word, and the number of its bit.
     #[inline(always)]
-    pub const fn place_of(address: &Address) -> (usize, u64) {
-        let hash = address.folded() as usize;
-        (hash / 64 % WORD_COUNT, 1 << (hash % 64))
+    const fn place_of(address: &Address) -> (usize, u32) {
+        let hash = address.multiplied();
+        ((hash >> (32 - WORD_COUNT.ilog2())) as usize, (hash >> (26 - WORD_COUNT.ilog2())) % 64)
     }
 
     /// Enters a virtual server's address.
     pub const fn serve(&mut self, address: &Address) {
         let (word, bit) = Self::place_of(address);
-        self.served[word] |= bit;
+        self.served[word] |= 1 << bit;
     }
 
     /// Enters the address of a member of NAT, or one that clients are given.
     pub const fn answer(&mut self, address: &Address) {
         let (word, bit) = Self::place_of(address);
-        self.answering[word] |= bit;
+        self.answering[word] |= 1 << bit;
     }
 
     /// Whether it may be a virtual server's address.
     #[inline(always)]
     pub const fn may_serve(&self, address: &Address) -> bool {
         let (word, bit) = Self::place_of(address);
-        self.served[word] & bit != 0
+        self.served[word] >> bit & 1 != 0
     }
 
     /// Whether it may be the address of a member of NAT, or one that a client was given.
     #[inline(always)]
     pub const fn may_answer(&self, address: &Address) -> bool {
         let (word, bit) = Self::place_of(address);
-        self.answering[word] & bit != 0
+        self.answering[word] >> bit & 1 != 0
     }
 }

@@ -1,0 +1,182 @@
+//! The short way, for what nearly all packets are: plain TCP or UDP of a flow that goes on, or that begins without
+//! obstacles.
+//!
+//! It is compiled once for each family and protocol, and asks for nothing but elements of arrays. So it takes less than
+//! half the instructions of the long way, which begins with [`receive`](crate::receive) and alone says what is right.
+//!
+//! Invariant: a packet ends as it would on the long way, or it is left to that way before anything has changed.
+
+use crate::bytes::half;
+use crate::carry::{count_in, counted, is_answer};
+use crate::frame::Frame;
+use crate::guard;
+use crate::layout::{Drop, ListenerKey, Service, Settings, service_flags};
+use crate::packet::protocol::{TCP, UDP};
+use crate::packet::{IPV4_BYTES, IPV6_BYTES, LINK_BYTES, TCP_BYTES, UDP_BYTES, ether_type, marks};
+use crate::table::{Bucket, Place, Shape, Slot};
+use crate::verdict::Verdict;
+use crate::world::{Time, World};
+use crate::wrap;
+
+mod client;
+mod head;
+mod member;
+mod start;
+
+use client::Sent;
+use head::{Head, Plain};
+
+/// What the short way needs beside the [`World`].
+pub trait Shortcuts: World {
+    /// What this CPU has at hand.
+    type Memo: Memo;
+    /// An element of `FLOW_BUCKETS`.
+    type Word: Word;
+
+    /// What this CPU has at hand.
+    fn memo(&self) -> Option<Self::Lent<'_, Self::Memo>>;
+    /// A bucket of the flow table.
+    fn bucket(&self, at: u32) -> Option<&Self::Word>;
+    /// A slot of the flow table.
+    fn flow_slot(&self, at: u32) -> Option<Self::Lent<'_, Slot>>;
+    /// Has a slot fetched from memory.
+    fn fetch(&self, slot: &Slot);
+}
+
+/// What a CPU remembers of earlier packets.
+pub trait Memo {
+    /// What [`World::listener`] says, if that is remembered.
+    fn listener(&self, key: &ListenerKey, epoch: u32) -> Option<u32>;
+    /// What [`World::now`] says, and the shape of the flow table.
+    fn now(&mut self) -> (&Time, &Shape);
+}
+
+/// A bucket that others change too.
+pub trait Word {
+    /// What it holds now.
+    fn get(&self) -> Bucket;
+    /// Replaces that; false where it is not `old` any more.
+    fn exchange(&self, old: Bucket, new: Bucket) -> bool;
+    /// Adds a number, after all that was written before. That changes bits which nobody else touches, by one instruction.
+    fn add(&self, number: u64);
+}
+
+/// Decides about a frame that has just come. Nothing where it has to take the long way.
+#[inline(always)]
+pub fn shortcut<W: Shortcuts>(frame: &mut W::Frame, world: &W) -> Option<Verdict> {
+    const IPV4_END: usize = LINK_BYTES + IPV4_BYTES;
+    const IPV6_END: usize = LINK_BYTES + IPV6_BYTES;
+    let start = frame.bytes::<IPV4_END>(0)?;
+    let ether_type = half::<12, _>(start);
+    if ether_type == ether_type::IPV4 {
+        if start[LINK_BYTES] != 0x45 || half::<20, _>(start) & 0x3fff_u16.to_be() != 0 {
+            return None;
+        }
+        match start[LINK_BYTES + 9] {
+            TCP => decide::<W, true, TCP, { IPV4_END + TCP_BYTES }>(frame, world),
+            UDP => decide::<W, true, UDP, { IPV4_END + UDP_BYTES }>(frame, world),
+            _ => None,
+        }
+    } else if frame.veiled(ether_type.into()) == ether_type::IPV6.into() {
+        match start[LINK_BYTES + 6] {
+            TCP => decide::<W, false, TCP, { IPV6_END + TCP_BYTES }>(frame, world),
+            UDP => decide::<W, false, UDP, { IPV6_END + UDP_BYTES }>(frame, world),
+            _ => None,
+        }
+    } else {
+        None
+    }
+}
+
+/// The virtual server that a packet came to.
+#[derive(Clone, Copy)]
+struct Target<'a> {
+    settings: &'a Settings,
+    /// Its place in `SERVICES`.
+    at: u32,
+    service: &'a Service,
+}
+
+#[inline(always)]
+fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: usize>(
+    frame: &mut W::Frame,
+    world: &W,
+) -> Option<Verdict> {
+    let mut head = Head::<IS_IPV4, PROTOCOL, BYTES>::of(frame)?;
+    let settings = world.settings()?;
+    let packet = head.packet();
+    if !settings.may_serve(&packet.key.destination) {
+        if !is_answer(settings, &packet) {
+            return Some(Verdict::PASS);
+        }
+        return member::from_member(&mut head, world, settings, &mut *world.memo()?);
+    }
+    let mut memo = world.memo()?;
+    let packet = head.packet();
+    let at = memo.listener(&ListenerKey::of(&packet), settings.listeners_epoch)?;
+    if at == 0 {
+        // Members answer to addresses of full NAT, which virtual servers may have too.
+        if !is_answer(settings, &packet) {
+            return Some(Verdict::PASS);
+        }
+        return member::from_member(&mut head, world, settings, &mut *memo);
+    }
+    // A port that is no longer the virtual server's has the highest bit.
+    if at.cast_signed() < 0 || at == settings.sampled_service {
+        return None;
+    }
+    if head.packet().has(marks::MALFORMED) {
+        return Some(counted(world, at, Err(Drop::Malformed.into())));
+    }
+    let service = world.service(at)?;
+    if service.flags & (service_flags::RATES | service_flags::ONE_WAY) != 0 {
+        return None;
+    }
+    if service.deny_list | service.allow_list != 0
+        && !guard::lets_in_by_block(world, service, &head.packet().key.source)?
+    {
+        return Some(counted(world, at, Err(Drop::Denied.into())));
+    }
+    match client::from_client(&mut head, world, Target { settings, at, service }, &mut *memo)? {
+        Sent::Decided(verdict) => Some(verdict),
+        Sent::Unwrapped { member_at, member, hop, wrapping } => {
+            let packet = head.packet();
+            frame.forget_checks();
+            let wrapped = wrap::wrap(frame, &packet, member, &hop, wrapping).map(|()| {
+                count_in(world, at, member_at, &packet);
+                Verdict::send(hop.interface)
+            });
+            Some(counted(world, at, wrapped))
+        }
+    }
+}
+
+/// What the flow table has in the place of a packet's flow.
+enum Found<'a, W: Shortcuts + 'a> {
+    /// Its slot.
+    Flow(W::Lent<'a, Slot>),
+    /// Nothing, not even in the overflow.
+    Nothing(Spot<'a, W>),
+}
+
+/// A bucket as it was seen.
+struct Spot<'a, W: Shortcuts> {
+    place: Place,
+    word: &'a W::Word,
+    seen: Bucket,
+}
+
+/// Looks for the flow of a packet. Nothing where the overflow would have to be asked.
+#[inline(always)]
+fn find<'a, W: Shortcuts>(head: &impl Plain, world: &'a W, shape: &Shape) -> Option<Found<'a, W>> {
+    let packet = head.packet();
+    let place = shape.place(packet.protocol, &packet.key);
+    let word = world.bucket(place.bucket)?;
+    let seen = word.get();
+    let way = seen.candidate(place);
+    if way.is_empty() {
+        return (!seen.overflows()).then_some(Found::Nothing(Spot { place, word, seen }));
+    }
+    let slot = world.flow_slot(shape.slot(place.bucket, way))?;
+    slot.key.equals(&head.packet().key).then_some(Found::Flow(slot))
+}

@@ -1,0 +1,104 @@
+//! The short way from a client to its member.
+//!
+//! Invariant: that of [`shortcut`](super).
+
+use super::head::Plain;
+use super::start::start;
+use super::{Found, Memo, Shortcuts, Target, find};
+use crate::carry::{Scene, count_in, fits, may_begin_anew, serves};
+use crate::checksum::Sum;
+use crate::layout::{Flow, Hop, KnownHop, Member, flow_flags, flow_state, mode};
+use crate::progress;
+use crate::translate::{age, translate};
+use crate::verdict::{Fate, Verdict};
+use crate::way;
+use crate::world::{Time, World};
+use crate::wrap::{self, Wrapping};
+
+/// How far a packet has got.
+pub(super) enum Sent<'a> {
+    Decided(Verdict),
+    /// It has to be put into another one, which takes more than its headers.
+    Unwrapped {
+        /// In `MEMBERS`.
+        member_at: u32,
+        member: &'a Member,
+        hop: Hop,
+        wrapping: Wrapping,
+    },
+}
+
+/// Decides about a sound packet of a client that is let in.
+#[inline(always)]
+pub(super) fn from_client<'a, W: Shortcuts>(
+    head: &mut impl Plain,
+    world: &'a W,
+    target: Target<'_>,
+    memo: &mut W::Memo,
+) -> Option<Sent<'a>> {
+    let (now, shape) = memo.now();
+    let mut slot = match find(head, world, shape)? {
+        Found::Flow(slot) => slot,
+        Found::Nothing(spot) => return start(head, world, target, (now, shape), &spot),
+    };
+    let flow = &mut slot.flow;
+    let member = world.member(flow.member)?;
+    let packet = head.packet();
+    if flow.flags & flow_flags::LOCAL != 0
+        || packet.is_syn()
+        || !serves(member, &packet, flow)
+        || may_begin_anew(&packet, target.service, flow)
+    {
+        return None;
+    }
+    if flow.flags & flow_flags::SPLICED != 0 {
+        return (flow.state != flow_state::ASKING)
+            .then_some(Sent::Decided(Verdict::of(Fate::Spliced)));
+    }
+    let known = open_way(head, world, (flow.member, member), flow.mode, now)?;
+    if !progress::quietly_from_client(head, &head.packet(), target.service, flow, now.s as u32) {
+        core::hint::cold_path();
+        let scene = Scene::at(world, target.settings, *now);
+        progress::from_client(head, &scene, &head.packet(), target.service, flow);
+    }
+    Some(send(head, world, target, flow, (member, &known.hop)))
+}
+
+/// Sends a packet to the member of its flow, by a way that [`open_way`] has given.
+#[inline(always)]
+pub(super) fn send<'a>(
+    head: &mut impl Plain,
+    world: &impl World,
+    target: Target<'_>,
+    flow: &Flow,
+    (member, hop): (&'a Member, &Hop),
+) -> Sent<'a> {
+    let packet = head.packet();
+    if flow.mode == mode::NAT {
+        translate(head, &packet, &flow.becomes, Sum::default());
+    } else if flow.mode == mode::DR {
+        age(head, &packet);
+    } else {
+        let wrapping = Wrapping { mode: flow.mode, port: target.service.tunnel_port };
+        let hop = Hop { tags: [0; 2], ..*hop };
+        return Sent::Unwrapped { member_at: flow.member, member, hop, wrapping };
+    }
+    way::write(head, &packet, &Hop { tags: [0; 2], ..*hop }, 0, packet.ether_type());
+    count_in(world, target.at, flow.member, &head.packet());
+    Sent::Decided(Verdict::send(hop.interface))
+}
+
+/// The way to a member, where that is known, has no tags, and takes the packet.
+#[inline(always)]
+pub(super) fn open_way<'a, W: World>(
+    head: &impl Plain,
+    world: &'a W,
+    (at, member): (u32, &Member),
+    mode: u8,
+    now: &Time,
+) -> Option<W::Lent<'a, KnownHop>> {
+    let outer_bytes = if mode >= mode::IP_TUNNEL { wrap::outer_bytes(member, mode) } else { 0 };
+    fits(member, &head.packet(), outer_bytes, 0).ok()?;
+    let known = world.known_hop(at)?;
+    (known.until_ns > now.ns && known.hop.is_plain()).then_some(known)
+}

@@ -1,0 +1,132 @@
+//! The short way to a new flow: both directions are written straight into their slots.
+//!
+//! Invariant: that of [`shortcut`](super). A way that is taken in a bucket is made ready, or given back.
+
+use super::client::{Sent, open_way, send};
+use super::head::Plain;
+use super::{Shortcuts, Spot, Target, Word};
+use crate::begin::count_new;
+use crate::choice::choose_in;
+use crate::claim;
+use crate::flow::reverse;
+use crate::guard;
+use crate::layout::{
+    Address, Flow, FlowKey, Member, Service, flow_flags, flow_state, mode, service_flags,
+};
+use crate::packet::{Packet, marks};
+use crate::table::{Shape, Slot, Ways};
+use crate::verdict::{Fate, Verdict};
+use crate::way;
+use crate::world::{Time, World};
+
+/// Decides about a packet that has no flow.
+#[inline(always)]
+pub(super) fn start<'a, W: Shortcuts>(
+    head: &mut impl Plain,
+    world: &'a W,
+    target: Target<'_>,
+    (now, shape): (&Time, &Shape),
+    spot: &Spot<'a, W>,
+) -> Option<Sent<'a>> {
+    let (Target { settings, at, service }, packet) = (target, head.packet());
+    if packet.is_tcp() && !packet.is_syn() || service.flags & service_flags::LEAVING != 0 {
+        return None;
+    }
+    if packet.is_tcp() && service.flags & service_flags::COOKIES != 0 {
+        return (service.mode == mode::NAT).then_some(Sent::Decided(Verdict::of(Fate::Question)));
+    }
+    if service.region_list != 0
+        || packet.hops_left <= 1
+        || guard::is_nobody(&packet.key.source, &packet.key.destination)
+    {
+        return None;
+    }
+    let (way, mut slot) = spot.room(world, shape)?;
+    let pool = world.pool(service.pool)?;
+    let chosen = choose_in(world, settings, service, pool, &head.packet().key, 0)?;
+    let member = world.member(chosen)?;
+    let known = open_way(head, world, (chosen, member), service.mode, now)?;
+    let new = |packet: &Packet| Flow {
+        member: chosen,
+        generation: member.generation,
+        service: at,
+        epoch: service.epoch,
+        seen_s: now.s as u32,
+        mode: service.mode,
+        state: if packet.is_tcp() { flow_state::OPENING } else { flow_state::OPEN },
+        ..Flow::default()
+    };
+    if service.mode != mode::NAT {
+        spot.take(way)?;
+        let packet = head.packet();
+        *slot = Slot { key: packet.key, flow: new(&packet) };
+        count_new(world, at, chosen);
+        let sent = send(head, world, target, &slot.flow, (member, &known.hop));
+        spot.word.add(way.ready_bit());
+        return Some(sent);
+    }
+    let becomes = becomes(head, world, service, member)?;
+    let place = shape.place(packet.protocol, &becomes.answer());
+    let word = world.bucket(place.bucket)?;
+    let other = Spot::<W> { place, word, seen: word.get() };
+    let (other_way, mut other_slot) = other.room(world, shape)?;
+    other.take(other_way)?;
+    if spot.take(way).is_none() {
+        other.word.add(place.tag_in(other_way).wrapping_neg());
+        return None;
+    }
+    // Both slots come from memory at once, and meanwhile: each atomic instruction waits for all before it.
+    world.fetch(&slot);
+    world.fetch(&other_slot);
+    count_new(world, at, chosen);
+    let packet = head.packet();
+    let back = way::back(head, &packet).unwrap_or_default();
+    let (flags, state) = (flow_flags::TRANSLATED, flow_state::OPENING);
+    let flow = Flow { becomes, back, flags, state, mode: mode::NAT, ..new(&packet) };
+    let (key, answering) = reverse(&packet.key, &flow);
+    *other_slot = Slot { key, flow: answering };
+    *slot = Slot { key: packet.key, flow };
+    let sent = send(head, world, target, &flow, (member, &known.hop));
+    // The member's direction comes first: a flow that lacks it begins anew.
+    other.word.add(other_way.ready_bit());
+    spot.word.add(way.ready_bit());
+    Some(sent)
+}
+
+/// What the packets of a new flow of NAT become, if nobody else has that port.
+#[inline(always)]
+fn becomes(
+    head: &impl Plain,
+    world: &impl World,
+    service: &Service,
+    member: &Member,
+) -> Option<FlowKey> {
+    let packet = head.packet();
+    let mut becomes = claim::towards(&packet.key, service, member);
+    if service.flags & service_flags::OWN_SOURCE != 0 {
+        let source = claim::own_source(world, service)?;
+        becomes.source_port = claim::port(world, source.port_at.into(), source.port_count.into());
+        becomes.source = source.address;
+    }
+    if packet.has(marks::IPV4) {
+        // NAT keeps the family, which the compiler does not know.
+        becomes.source = Address::ipv4(becomes.source.0[3]);
+        becomes.destination = Address::ipv4(becomes.destination.0[3]);
+    }
+    Some(becomes)
+}
+
+impl<'a, W: Shortcuts> Spot<'a, W> {
+    /// A free way and its slot, where nobody can have the key.
+    #[inline(always)]
+    fn room(&self, world: &'a W, shape: &Shape) -> Option<(Ways, W::Lent<'a, Slot>)> {
+        let way = self.seen.room_for(self.place)?;
+        Some((way, world.flow_slot(shape.slot(self.place.bucket, way))?))
+    }
+
+    /// Takes a way, unless the bucket has changed.
+    #[inline(always)]
+    fn take(&self, way: Ways) -> Option<()> {
+        self.word.exchange(self.seen, self.seen.with(self.place, way)).then_some(())
+    }
+}

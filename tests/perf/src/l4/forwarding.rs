@@ -11,7 +11,7 @@ use ballast_test_support::{Host, process, programs};
 use super::bed::{BALLAST, Bed, HAPROXY, NFTABLES};
 use super::{HAPROXY_LIMIT, LOAD_CPU, NFTABLES_LIMIT, SLACK, let_pass};
 use crate::driver::replay::{CONNECTION_COUNT, Costs};
-use crate::procfs::Usage;
+use crate::procfs::ThreadTimes;
 use crate::report::{Bar, Report};
 use crate::statistics::median;
 
@@ -20,7 +20,7 @@ const REPLAYS_PER_ROUND: u32 = 2;
 /// For so long the node is watched while it has nothing to do, before and afterwards.
 const IDLE: Duration = Duration::from_secs(6);
 /// After so long it has removed the flows of connections that ended.
-const CLEARED: Duration = Duration::from_secs(15);
+const CLEARED: Duration = Duration::from_secs(18);
 
 /// The same connections through everybody, in turns.
 pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
@@ -29,10 +29,8 @@ pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
     let subjects = [(BALLAST, &bed.node), (NFTABLES, &bed.nftables), (HAPROXY, &bed.haproxy.0)];
     // The node has loaded all of its program then.
     let_pass(IDLE).await;
-    let before_ns = cpu_ns(node)?;
-    let_pass(IDLE).await;
-    let (began, began_ns) = (Instant::now(), cpu_ns(node)?);
-    let idle_ns = began_ns - before_ns;
+    let idle_before_ns = idle_ns(node).await?;
+    let (began, at_start) = (Instant::now(), ThreadTimes::of(node)?);
 
     let turn_count = 1 + rounds * REPLAYS_PER_ROUND;
     let mut costs: [Vec<Costs>; 3] = Default::default();
@@ -40,23 +38,20 @@ pub(super) async fn run(bed: &Bed, rounds: u32) -> Result<Report> {
         // Another subject is first in each turn.
         for at in (0..subjects.len()).map(|place| (turn as usize + place) % subjects.len()) {
             let (name, host) = subjects[at];
-            let before_ns = cpu_ns(proxy)?;
+            let before = ThreadTimes::of(proxy)?;
             let mut cost = replay(host, turn, name == BALLAST).await.context(name)?;
             if name == HAPROXY {
-                cost.connection_ns += (cpu_ns(proxy)? - before_ns) / f64::from(CONNECTION_COUNT);
+                cost.connection_ns += ns_since(proxy, &before)? / f64::from(CONNECTION_COUNT);
             }
             // What only the first ones cost is nobody's.
             costs[at].extend((turn > 0).then_some(cost));
         }
-        // More flows for the node, so that its work on them stands out from what it does anyway.
-        replay(&bed.node, turn_count + turn, true).await.context(BALLAST)?;
     }
     let_pass(CLEARED).await;
-    let (took, ended_ns) = (began.elapsed(), cpu_ns(node)?);
-    let_pass(IDLE).await;
-    let idle_ns = idle_ns.midpoint(cpu_ns(node)? - ended_ns);
-    let node_ns = ended_ns - began_ns - idle_ns * took.div_duration_f64(IDLE);
-    let node_ns = node_ns.max(0.0) / f64::from(2 * turn_count * u32::from(CONNECTION_COUNT));
+    let (took, all_ns) = (began.elapsed(), ns_since(node, &at_start)?);
+    let idle_ns = idle_before_ns.midpoint(idle_ns(node).await?);
+    let node_ns = all_ns - idle_ns * took.div_duration_f64(IDLE);
+    let node_ns = node_ns.max(0.0) / f64::from(turn_count * u32::from(CONNECTION_COUNT));
     costs[0].iter_mut().for_each(|cost| cost.connection_ns += node_ns);
 
     let mut report = Report::new("forwarding", rounds);
@@ -88,6 +83,13 @@ async fn replay(host: &Host, turn: u32, has_program: bool) -> Result<Costs> {
     serde_json::from_slice(&output.stdout).context("the driver's costs")
 }
 
-fn cpu_ns(pid: u32) -> Result<f64> {
-    Ok(Usage::of(pid)?.cpu_us * 1e3)
+/// What a process that has nothing to do runs in the time [`IDLE`].
+async fn idle_ns(pid: u32) -> Result<f64> {
+    let before = ThreadTimes::of(pid)?;
+    let_pass(IDLE).await;
+    ns_since(pid, &before)
+}
+
+fn ns_since(pid: u32, before: &ThreadTimes) -> Result<f64> {
+    Ok(ThreadTimes::of(pid)?.us_since(before) * 1e3)
 }

@@ -6,6 +6,7 @@
 //! the one that had its key a moment ago.
 
 use std::io;
+use std::time::Duration;
 
 use ballast_l4_packet::flow::reverse;
 use ballast_l4_packet::layout::{Flow, FlowEvent, FlowKey, Service, event, flow_flags, flow_state};
@@ -24,6 +25,15 @@ const CLOSING_S: u32 = 120;
 const CLOSED_S: u32 = 10;
 /// Flows of a batch that are past their time when the rounds are too slow.
 const BEHIND_COUNT: usize = BATCH_COUNT / 4;
+
+/// The time between two rounds.
+const PAUSE: Duration = Duration::from_secs(2);
+/// The same with many flows. Each flow that has ended is read in every round until it is removed, and that would cost
+/// more than its packets did.
+const LONG_PAUSE: Duration = Duration::from_secs(5);
+
+/// The directions of a flow, of which NAT has two.
+type Directions = [Option<(FlowKey, Flow)>; 2];
 
 /// A round through all flows.
 #[derive(Debug)]
@@ -44,8 +54,6 @@ pub(crate) struct Step {
     pub(crate) is_last: bool,
     /// Whether so many flows were past their time that they may come faster than they are removed.
     pub(crate) is_behind: bool,
-    /// Flows that ended, and that other nodes know.
-    pub(crate) ended: Vec<FlowEvent>,
 }
 
 impl Round {
@@ -60,55 +68,69 @@ impl Round {
         })
     }
 
-    /// Looks at some more flows.
-    pub(crate) fn step(&mut self, maps: &Maps, image: &Image, now_s: u32) -> io::Result<Step> {
+    /// Looks at some more flows. `tell` hears of those that end, and that other nodes know.
+    pub(crate) fn step(
+        &mut self,
+        maps: &Maps,
+        image: &Image,
+        now_s: u32,
+        tell: impl Fn(FlowEvent),
+    ) -> io::Result<Step> {
         let protocol = self.pass.protocol;
-        let (found, are_last) = self.pass.step(&maps.flows)?;
+        let Self { pass, services, seen, tally, .. } = self;
+        let is_over = |flow: &Flow| {
+            let silent_s = now_s.saturating_sub(flow.seen_s);
+            let has_passed = |service: &Service| silent_s > lasts_s(flow, service);
+            let newer = || maps.services.get(&flow.service).ok().flatten().unwrap_or_default();
+            image.is_doomed(flow.service)
+                || services
+                    .get(flow.service as usize)
+                    .map_or_else(|| has_passed(&newer()), has_passed)
+        };
+        let (mut over_count, mut failure) = (0, Ok(()));
+        let are_last = pass.step(&maps.flows, |key, flow| {
+            if is_over(flow) {
+                match end(&maps.flows, protocol, key, is_over) {
+                    Ok(Some(removed)) => {
+                        over_count += 1;
+                        let removed = removed.into_iter().flatten();
+                        return removed.filter_map(|it| last_word(protocol, it)).for_each(&tell);
+                    }
+                    Ok(None) => {}
+                    Err(error) => failure = Err(error),
+                }
+            }
+            tally.flow_count += 1;
+            seen.services.insert(flow.service);
+            seen.members.insert(flow.member);
+            if flow.flags & flow_flags::TO_CLIENT == 0 {
+                tally.count(flow);
+                seen.left_by.extend(image.left_by(protocol, key));
+            }
+        })?;
+        failure?;
         if are_last {
             self.pass = Pass::new(UDP);
         }
-        let mut step = Step { is_last: are_last && protocol == UDP, ..Step::default() };
-        let mut over_count = 0;
-        for (key, flow) in found {
-            let is_over = |flow: &Flow| {
-                image.is_doomed(flow.service)
-                    || now_s.saturating_sub(flow.seen_s) > self.lasts_s(maps, flow)
-            };
-            let removed =
-                if is_over(&flow) { end(&maps.flows, protocol, &key, is_over)? } else { None };
-            let Some(removed) = removed else {
-                self.count(protocol, &key, &flow, image);
-                continue;
-            };
-            over_count += 1;
-            let flags = flow_flags::TOLD | flow_flags::HEARD | flow_flags::TO_CLIENT;
-            let known_elsewhere =
-                removed.into_iter().filter(|(_, it)| it.flags & flags == flow_flags::TOLD);
-            step.ended.extend(known_elsewhere.map(|(key, flow)| {
-                let flow = Flow { state: flow_state::CLOSED, ..flow };
-                FlowEvent { kind: event::FLOW, protocol: protocol.into(), key, flow }
-            }));
-        }
-        step.is_behind = over_count >= BEHIND_COUNT;
-        Ok(step)
+        Ok(Step { is_last: are_last && protocol == UDP, is_behind: over_count >= BEHIND_COUNT })
     }
+}
 
-    /// Longest silence of a flow, in s.
-    fn lasts_s(&self, maps: &Maps, flow: &Flow) -> u32 {
-        let known = self.services.get(flow.service as usize).copied();
-        let service = known.or_else(|| maps.services.get(&flow.service).ok().flatten());
-        lasts_s(flow, &service.unwrap_or_default())
-    }
+/// The time after a round that has found so many flows in a table for `max_count`. `is_awaited`: limits go by what
+/// rounds count, or somebody leaves with its last flow.
+pub(crate) fn pause(flow_count: u64, max_count: u32, is_awaited: bool) -> Duration {
+    // A table that is nearly full needs its slots back.
+    let is_many = (BATCH_COUNT as u64..u64::from(max_count) / 4 * 3).contains(&flow_count);
+    if is_many && !is_awaited { LONG_PAUSE } else { PAUSE }
+}
 
-    fn count(&mut self, protocol: u8, key: &FlowKey, flow: &Flow, image: &Image) {
-        self.tally.flow_count += 1;
-        self.seen.services.insert(flow.service);
-        self.seen.members.insert(flow.member);
-        if flow.flags & flow_flags::TO_CLIENT == 0 {
-            self.tally.count(flow);
-            self.seen.left_by.extend(image.left_by(protocol, key));
-        }
-    }
+/// What other nodes are told of a flow that was removed, if they know it from this one.
+fn last_word(protocol: u8, (key, flow): (FlowKey, Flow)) -> Option<FlowEvent> {
+    let flags = flow_flags::TOLD | flow_flags::HEARD | flow_flags::TO_CLIENT;
+    (flow.flags & flags == flow_flags::TOLD).then(|| {
+        let flow = Flow { state: flow_state::CLOSED, ..flow };
+        FlowEvent { kind: event::FLOW, protocol: protocol.into(), key, flow }
+    })
 }
 
 /// Longest silence of a flow of that virtual server, in s.
@@ -125,28 +147,28 @@ fn lasts_s(flow: &Flow, service: &Service) -> u32 {
 }
 
 /// Removes a flow that was over when it was read, with its other direction. Returns what was removed; none where the
-/// flow goes on. Busy clients use a port again within the few ms that a batch takes.
+/// flow goes on. Busy clients use a port again between the reading and this.
 fn end(
     flows: &Flows,
     protocol: u8,
     key: &FlowKey,
     is_over: impl Fn(&Flow) -> bool,
-) -> io::Result<Option<Vec<(FlowKey, Flow)>>> {
-    let Some(flow) = flows.get(protocol, key)? else { return Ok(Some(Vec::new())) };
+) -> io::Result<Option<Directions>> {
+    let Some(flow) = flows.get(protocol, key)? else { return Ok(Some([None; 2])) };
     let other = other_direction(flows, protocol, key, &flow)?;
-    let both = [Some((*key, flow)), other];
+    let mut both = [Some((*key, flow)), other];
     if !both.iter().flatten().all(|(_, flow)| is_over(flow)) {
         return Ok(None);
     }
-    let mut removed = Vec::new();
-    for (key, _) in both.into_iter().flatten() {
+    for direction in &mut both {
+        let Some((key, _)) = direction.take() else { continue };
         match flows.take(protocol, &key)? {
             // No flow can be removed on a condition. Where this fails, the program has entered it once more.
             Some(flow) if !is_over(&flow) => _ = flows.enter(protocol, &key, &flow, true),
-            taken => removed.extend(taken.map(|flow| (key, flow))),
+            taken => *direction = taken.map(|flow| (key, flow)),
         }
     }
-    Ok(Some(removed))
+    Ok(Some(both))
 }
 
 /// The other direction of a flow of NAT: each notes only its own packets at once.

@@ -75,7 +75,6 @@ fn watch(events: RingBuf<MapData>) -> io::Result<AsyncFd<RingBuf<MapData>>> {
 impl Listeners {
     /// Passes events on; whether that was all.
     fn take_some(&self, events: &mut RingBuf<MapData>) -> bool {
-        let mut flows = Vec::new();
         let mut is_all = false;
         for _ in 0..EVENT_MAX_COUNT {
             let Some(told) = events.next() else {
@@ -83,7 +82,7 @@ impl Listeners {
                 break;
             };
             match value_of::<u32>(&told) {
-                Some(event::FLOW) => flows.extend(value_of::<FlowEvent>(&told)),
+                Some(event::FLOW) => self.flows.tell(value_of::<FlowEvent>(&told)),
                 Some(event::NEIGHBOUR) => {
                     if let Some(NeighbourEvent { interface, address, .. }) = value_of(&told) {
                         self.inbox.seek_neighbour((interface, address.into()));
@@ -95,9 +94,6 @@ impl Listeners {
                 // Of a program of another version, which is about to be replaced.
                 _ => {}
             }
-        }
-        if !flows.is_empty() {
-            self.flows.tell(flows);
         }
         is_all
     }

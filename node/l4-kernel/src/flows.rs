@@ -61,6 +61,8 @@ struct Inner {
     outboxes: Mutex<Outboxes>,
     inbox: Mutex<Inbox>,
     refresh: Mutex<Refresh>,
+    /// Room for what the program has said. Fresh memory would cost more than all the rest of gathering.
+    events: Mutex<Vec<FlowEvent>>,
 }
 
 /// What became of a flow that another node told of.
@@ -82,6 +84,7 @@ impl FlowExchange {
             outboxes: Mutex::default(),
             inbox: Mutex::default(),
             refresh: Mutex::default(),
+            events: Mutex::default(),
         }))
     }
 
@@ -94,7 +97,8 @@ impl FlowExchange {
     pub fn gather(&self, node_ids: &BTreeSet<u64>) -> u64 {
         self.0.outboxes().follow(node_ids);
         self.0.adopt_waiting();
-        let mut events = Vec::new();
+        let mut events = self.0.events.lock().unwrap_or_else(PoisonError::into_inner);
+        events.clear();
         let is_incomplete = self.0.table.take_events(EVENT_MAX_COUNT, &mut events);
         if node_ids.is_empty() {
             return self.0.outboxes().push(Vec::new());

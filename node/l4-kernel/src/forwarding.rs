@@ -9,20 +9,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ballast_balance::PoolMap;
-use ballast_l4_packet::layout::{
-    Flow, FlowKey, MemberCounts, SAMPLE_MAX_BYTES, Settings, flow_flags,
-};
+use ballast_l4_packet::layout::{Flow, FlowKey, SAMPLE_MAX_BYTES, Settings, flow_flags};
 use ballast_model::packets::FiveTuple;
 use ballast_model::{Snapshot, Transport};
 use tokio::task::JoinHandle;
 
-use crate::ageing::{Round, Step};
+use crate::ageing::{self, Round, Step};
 use crate::attach::{self, Attachments, Places};
 use crate::image::changes::Changes;
 use crate::image::listeners::protocol;
 use crate::image::pools::Conditions;
 use crate::image::{Image, Scene};
-use crate::maps::Maps;
+use crate::maps::{ByMember, Maps};
 use crate::network::Network;
 use crate::options::KernelOptions;
 use crate::pins::Pins;
@@ -41,8 +39,6 @@ pub(crate) use report::unserved;
 
 /// How often members and counters are looked at.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// The least time between two rounds of ageing.
-const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the program is attached anew where it could not be.
 const ATTACH_INTERVAL: Duration = Duration::from_secs(5);
 /// How long lists of networks stay as they are before they are reckoned anew.
@@ -158,7 +154,8 @@ impl Forwarding {
             let step = self.age(order);
             // A table that fills with ended flows makes the kernel forget silent ones that are open.
             let rest = begun.elapsed() * if step.is_behind { 1 } else { AGEING_SHARE };
-            self.due.ageing = begun + if step.is_last { rest.max(ROUND_INTERVAL) } else { rest };
+            self.due.ageing =
+                begun + if step.is_last { rest.max(self.round_pause()) } else { rest };
         }
         if now >= self.due.blocks {
             self.due.blocks = now + BLOCK_INTERVAL;
@@ -222,17 +219,21 @@ impl Forwarding {
         self.watch.limit(&self.image, &self.tally, &members)
     }
 
-    fn counters(
-        &self,
-    ) -> std::io::Result<(Vec<ballast_l4_packet::layout::Counts>, Vec<MemberCounts>)> {
+    fn counters(&self) -> std::io::Result<(Vec<ballast_l4_packet::layout::Counts>, ByMember)> {
         let services = self.maps.counts(self.image.service_end())?;
         let has_limits = self.image.has_limits();
         let members = if has_limits {
             self.maps.member_counts(self.image.member_ranges())?
         } else {
-            Vec::new()
+            ByMember::default()
         };
         Ok((services, members))
+    }
+
+    /// The least time until the next round of ageing.
+    fn round_pause(&self) -> Duration {
+        let is_awaited = self.image.has_limits() || self.image.is_any_leaving();
+        ageing::pause(self.tally.flow_count, self.maps.flows.max_count(), is_awaited)
     }
 
     /// Looks at some more flows.
@@ -251,14 +252,14 @@ impl Forwarding {
                 }
             }
         };
-        let mut step = match round.step(&self.maps, &self.image, monotonic_s()) {
+        let tell = |ended| order.store.tell([ended]);
+        let step = match round.step(&self.maps, &self.image, monotonic_s(), tell) {
             Ok(step) => step,
             Err(error) => {
                 tracing::warn!(%error, "flows can't be read");
                 return failed;
             }
         };
-        order.store.tell(std::mem::take(&mut step.ended));
         if !step.is_last {
             self.round = Some(round);
             return step;

@@ -12,6 +12,7 @@ use ballast_l4_packet::layout::{
     Address, FlowKey, SERVICE_MAX_COUNT, Service, Settings, service_flags,
 };
 use ballast_model::{Algorithm, Cidr, Config, Resource, VirtualServerSpec};
+use rustc_hash::FxHashSet;
 
 pub(crate) mod blocks;
 pub(crate) mod changes;
@@ -88,8 +89,8 @@ pub(crate) struct Scene<'a> {
 /// What a round of ageing has seen.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
-    pub(crate) services: HashSet<u32>,
-    pub(crate) members: HashSet<u32>,
+    pub(crate) services: FxHashSet<u32>,
+    pub(crate) members: FxHashSet<u32>,
     pub(crate) left_by: HashSet<Entry>,
 }
 

@@ -22,9 +22,11 @@ use crate::image::changes::{Changes, Prefix};
 use crate::image::listeners::Entry;
 use crate::image::pools::Found;
 
+mod by_member;
 pub(crate) mod flows;
 pub(crate) mod raw;
 
+pub(crate) use by_member::ByMember;
 use flows::Flows;
 use raw::{BATCH_COUNT, RawMap};
 
@@ -248,20 +250,20 @@ impl Maps {
         })
     }
 
-    /// What was counted of members, by place. Only the places in these rising ranges are read: the kernel copies each for
+    /// What was counted of members, by place. Only the places in these ranges are read: the kernel copies each for
     /// every CPU.
-    pub(crate) fn member_counts(&self, ranges: [Range<u32>; 2]) -> io::Result<Vec<MemberCounts>> {
-        let mut all = Vec::new();
-        for range in ranges.into_iter().filter(|range| !range.is_empty()) {
-            all.resize(range.start as usize, MemberCounts::default());
-            all.extend(self.member_counts.read_by_cpu(range, self.cpu_count, |sum, one| {
+    pub(crate) fn member_counts(&self, [low, high]: [Range<u32>; 2]) -> io::Result<ByMember> {
+        let read = |range: Range<u32>| {
+            let first = range.start;
+            let counts = self.member_counts.read_by_cpu(range, self.cpu_count, |sum, one| {
                 sum.packets_in += one.packets_in;
                 sum.bytes_in += one.bytes_in;
                 sum.flows += one.flows;
                 sum.ended += one.ended;
-            })?);
-        }
-        Ok(all)
+            });
+            counts.map(|counts| (first, counts))
+        };
+        Ok(ByMember([read(low)?, read(high)?]))
     }
 
     /// Has the next question be told from those before.

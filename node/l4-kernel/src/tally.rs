@@ -2,20 +2,21 @@
 //!
 //! Invariant: what was reckoned is put right by the next round.
 
-use std::collections::HashMap;
-
 use ballast_l4_packet::layout::{Counts, Flow, MemberCounts, flow_state};
+use rustc_hash::FxHashMap;
+
+use crate::maps::ByMember;
 
 /// The flows that a round of ageing has counted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {
     /// All of them; NAT has two for each connection.
     pub(crate) flow_count: u64,
-    services: HashMap<u32, Open>,
-    members: HashMap<u32, u64>,
+    services: FxHashMap<u32, Open>,
+    members: FxHashMap<u32, u64>,
     /// The program's counters when the round had ended.
     service_counts: Vec<Counts>,
-    member_counts: Vec<MemberCounts>,
+    member_counts: ByMember,
 }
 
 /// The flows of a virtual server.
@@ -39,7 +40,7 @@ impl Tally {
     }
 
     /// Notes what the program had counted by then.
-    pub(crate) fn close(&mut self, services: Vec<Counts>, members: Vec<MemberCounts>) {
+    pub(crate) fn close(&mut self, services: Vec<Counts>, members: ByMember) {
         (self.service_counts, self.member_counts) = (services, members);
     }
 
@@ -78,7 +79,7 @@ impl Tally {
     }
 
     fn member_then(&self, place: u32) -> MemberCounts {
-        self.member_counts.get(place as usize).copied().unwrap_or_default()
+        self.member_counts.of(place)
     }
 }
 
@@ -94,7 +95,7 @@ mod tests {
         }
         let counts = |flows, opened| Counts { flows, opened, ..Counts::default() };
         let member = |flows, ended| MemberCounts { flows, ended, ..MemberCounts::default() };
-        tally.close(vec![Counts::default(), counts(100, 90)], vec![MemberCounts::default(); 3]);
+        tally.close(vec![Counts::default(), counts(100, 90)], ByMember::default());
         let now = tally.service(1, &counts(110, 95), 4);
         assert_eq!(now, Open { open: 9, half_open: 6 });
         assert_eq!(tally.member(2, &member(5, 1)), 7);

@@ -4,12 +4,13 @@
 
 use std::collections::{HashMap, HashSet};
 
-use ballast_l4_packet::layout::{Counts, MemberCounts};
+use ballast_l4_packet::layout::Counts;
 use ballast_model::Transport;
 
 use crate::cookies::{CookieSwitch, Unanswered};
 use crate::image::services::Standing;
 use crate::image::{Image, Served};
+use crate::maps::ByMember;
 use crate::tally::Tally;
 
 /// What was seen the last time.
@@ -27,7 +28,7 @@ pub(crate) struct Watch {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Counters<'a> {
     pub(crate) services: &'a [Counts],
-    pub(crate) members: &'a [MemberCounts],
+    pub(crate) members: &'a ByMember,
 }
 
 impl Watch {
@@ -88,14 +89,14 @@ impl Watch {
         &mut self,
         image: &Image,
         tally: &Tally,
-        counts: &[MemberCounts],
+        counts: &ByMember,
     ) -> HashSet<String> {
         let mut changed = HashSet::new();
         let mut full = HashSet::new();
         for (uid, ..) in image.pools().all() {
             for (member, place, _) in image.pools().members_of(uid) {
                 let Some(limit) = member.state.limit().filter(|_| place != 0) else { continue };
-                let counts = counts.get(place as usize).copied().unwrap_or_default();
+                let counts = counts.of(place);
                 let open = tally.member(place, &counts) + member.state.traffic.in_flight();
                 let is_full = open >= u64::from(limit);
                 if is_full {
@@ -117,7 +118,7 @@ pub(crate) fn open_flows(
     image: &Image,
     tally: &Tally,
     counts: &Counts,
-    members: &[MemberCounts],
+    members: &ByMember,
 ) -> u64 {
     let ended = ended_since(served, image, tally, counts, members);
     tally.service(served.place, counts, ended).open
@@ -129,11 +130,11 @@ fn ended_since(
     image: &Image,
     tally: &Tally,
     counts: &Counts,
-    members: &[MemberCounts],
+    members: &ByMember,
 ) -> u64 {
     let (mut begun, mut ended) = (0, 0);
     for (_, place, _) in served.pools.iter().flat_map(|uid| image.pools().members_of(uid)) {
-        let now = members.get(place as usize).copied().unwrap_or_default();
+        let now = members.of(place);
         begun += tally.begun_at(place, &now);
         ended += tally.ended_at(place, &now);
     }

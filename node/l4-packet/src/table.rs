@@ -186,8 +186,8 @@ impl Ways {
 
     /// Each by itself.
     pub fn each(self) -> impl Iterator<Item = Self> {
-        let all = (0..WAY_COUNT).map(|way| READY << (8 * way));
-        all.filter(move |way| self.0 & way != 0).map(Self)
+        let rests = core::iter::successors(Some(self), |rest| Some(Self(rest.0 ^ rest.first().0)));
+        rests.take_while(|rest| !rest.is_empty()).map(Self::first)
     }
 
     #[inline(always)]

@@ -24,6 +24,13 @@ fn what_another_node_tells_of_or_a_worker_has_lasts_longer() {
     assert_eq!(lasting(flow_state::OPENING, flow_flags::LOCAL), 3_600);
 }
 
+#[test]
+fn many_flows_are_read_less_often_unless_room_is_short_or_somebody_waits() {
+    let pauses = [100, 40_000, 60_000].map(|count| pause(count, 65_536, false));
+    assert_eq!(pauses, [PAUSE, LONG_PAUSE, PAUSE]);
+    assert_eq!(pause(40_000, 65_536, true), PAUSE);
+}
+
 /// Enters both directions of a client's flow, and returns them.
 fn enter(flows: &Flows, seen_s: u32) -> [(FlowKey, Flow); 2] {
     let key =
@@ -42,8 +49,9 @@ fn both_directions_end_together_and_only_when_both_are_over() {
     assert!(flows.enter(TCP, &answer, &Flow { seen_s: 2, ..answering }, false));
     assert_eq!(end(&flows, TCP, &key, |flow| flow.seen_s < 2).unwrap(), None);
     assert_eq!(flows.get(TCP, &key).unwrap(), Some(flow));
-    assert_eq!(end(&flows, TCP, &key, |_| true).unwrap().map(|removed| removed.len()), Some(2));
-    assert_eq!(end(&flows, TCP, &answer, |_| true).unwrap(), Some(Vec::new()));
+    let removed = end(&flows, TCP, &key, |_| true).unwrap().unwrap();
+    assert_eq!(removed.map(|it| it.map(|(key, _)| key)), [Some(key), Some(answer)]);
+    assert_eq!(end(&flows, TCP, &answer, |_| true).unwrap(), Some([None; 2]));
 }
 
 #[test]

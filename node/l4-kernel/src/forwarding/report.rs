@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use ballast_l4_packet::layout::{Counts, Drop, Drops, MemberCounts};
+use ballast_l4_packet::layout::{Counts, Drop, Drops};
 use ballast_model::packets::{DropReason, FiveTuple, PacketVerdict};
 use ballast_model::status::{
     KernelMember, KernelStatus, KernelTable, KernelVirtualServer, ServedBy,
@@ -13,6 +13,7 @@ use ballast_model::{Mode, Snapshot, VirtualServerSpec};
 use super::Forwarding;
 use crate::explain;
 use crate::image::Served;
+use crate::maps::ByMember;
 use crate::watch::open_flows;
 use crate::ways::Reached;
 
@@ -102,7 +103,7 @@ impl Forwarding {
         }
     }
 
-    fn members(&self, served: &Served, counts: &[MemberCounts]) -> Vec<KernelMember> {
+    fn members(&self, served: &Served, counts: &ByMember) -> Vec<KernelMember> {
         let is_direct = served.resource.spec.mode == Mode::Dr;
         let uids = served.pools.iter().enumerate();
         // A region may have the virtual server's own pool.
@@ -111,7 +112,7 @@ impl Forwarding {
             let pool = self.image.pools().name_of(uid).unwrap_or_default();
             let members = self.image.pools().members_of(uid);
             members.map(move |(member, place, _)| {
-                let counted = counts.get(place as usize).copied().unwrap_or_default();
+                let counted = counts.of(place);
                 let way = self.network.ways.to(member.address.ip());
                 KernelMember {
                     pool: pool.to_owned(),

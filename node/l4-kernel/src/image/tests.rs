@@ -144,7 +144,7 @@ fn members_keep_their_places_and_leave_them_once_no_flow_is_there() {
     let (place, member) = place_of(&changes, 1).unwrap();
     assert_eq!((place, member.flags), (left, member_flags::SERVES), "its connections go on");
     assert_ne!(place_of(&changes, 4).unwrap().0, left);
-    let seen = Seen { members: HashSet::from([left]), ..Seen::default() };
+    let seen = Seen { members: [left].into_iter().collect(), ..Seen::default() };
     assert!(image.end_round(2, &seen).names.members.is_empty());
     assert_eq!(image.end_round(3, &Seen::default()).names.members, [(left, 0)]);
 }

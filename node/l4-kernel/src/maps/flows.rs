@@ -2,7 +2,6 @@
 //!
 //! Invariant: a bucket keeps its mark while the overflow has a flow of it, or the program would not find that flow.
 
-use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::Path;
@@ -16,6 +15,7 @@ use ballast_l4_packet::packet::protocol::TCP;
 use ballast_l4_packet::table::{
     self, Bucket, Memory, Place, SHAPE_AT, Shape, Slot, WAY_COUNT, Ways,
 };
+use rustc_hash::FxHashSet;
 
 use super::raw::{BATCH_COUNT, NO_EXIST, RawMap};
 
@@ -32,6 +32,10 @@ const OVERFLOW_MIN_COUNT: u32 = 16_384;
 const IN_OVERFLOW: u32 = 1 << 31;
 /// Buckets that are looked at in one go, however empty they are.
 const BUCKET_BATCH_COUNT: u32 = 65_536;
+/// Slots that are copied before any of them is looked at: the CPU then waits for them all at once.
+const GROUP_COUNT: usize = 32;
+/// Flows that a pass reads of the overflow at once: more would take fresh memory each time.
+const OVERFLOW_BATCH_COUNT: usize = 256;
 
 /// Some flows, and where to go on reading; none at the end.
 pub(crate) type Found = (Vec<(FlowKey, Flow)>, Option<u32>);
@@ -141,17 +145,46 @@ impl Flows {
             let (found, next) = self.overflow_of(protocol).read(cursor, count)?;
             return Ok((found, next.map(|next| next[0] | IN_OVERFLOW)));
         }
-        let (mut found, mut number) = (Vec::new(), from);
+        let mut found = Vec::new();
+        let next = self.read_buckets(protocol, from, count, |key, flow| found.push((*key, *flow)));
+        Ok((found, Some(next)))
+    }
+
+    /// Shows about `count` flows that have a slot, from a bucket on. Returns the next bucket, or [`IN_OVERFLOW`].
+    fn read_buckets(
+        &self,
+        protocol: u8,
+        from: u32,
+        count: usize,
+        mut show: impl FnMut(&FlowKey, &Flow),
+    ) -> u32 {
         let end = self.shape.bucket_count().min(from + BUCKET_BATCH_COUNT);
-        while number < end && (number == from || found.len() + WAY_COUNT as usize <= count) {
-            let at = self.shape.bucket(protocol, number);
-            let ready = self.bucket(at).ready();
-            if !ready.is_empty() {
-                found.extend(ready.each().filter_map(|way| self.read_slot(protocol, at, way)));
+        let (mut number, mut listed_count) = (from, 0);
+        let (mut places, mut copies) = (Vec::new(), Vec::new());
+        let has_room = |number, listed_count| {
+            number < end && (number == from || listed_count + WAY_COUNT as usize <= count)
+        };
+        while has_room(number, listed_count) {
+            while has_room(number, listed_count) && places.len() < GROUP_COUNT {
+                let at = self.shape.bucket(protocol, number);
+                for way in self.bucket(at).ready().each() {
+                    places.push((at, way));
+                    listed_count += 1;
+                }
+                number += 1;
             }
-            number += 1;
+            copies
+                .extend(places.iter().map(|(at, way)| self.slots.read(self.shape.slot(*at, *way))));
+            for ((at, way), Slot { key, flow }) in places.iter().zip(&copies) {
+                // The copy of a slot that was freed meanwhile may be of two flows.
+                if self.bucket(*at).candidate(self.shape.place(protocol, key)) == *way {
+                    show(key, flow);
+                }
+            }
+            places.clear();
+            copies.clear();
         }
-        Ok((found, Some(if number < self.shape.bucket_count() { number } else { IN_OVERFLOW })))
+        if number < self.shape.bucket_count() { number } else { IN_OVERFLOW }
     }
 
     /// Gives `take` all flows of a protocol.
@@ -173,12 +206,6 @@ impl Flows {
         let way = Some(self.bucket(place.bucket).candidate(place)).filter(|way| !way.is_empty())?;
         let slot = self.slots.read(self.shape.slot(place.bucket, way));
         slot.key.is(key).then_some((way, slot.flow))
-    }
-
-    /// What a slot holds, unless it was freed meanwhile: then the copy may be of two flows.
-    fn read_slot(&self, protocol: u8, at: u32, way: Ways) -> Option<(FlowKey, Flow)> {
-        let Slot { key, flow } = self.slots.read(self.shape.slot(at, way));
-        (self.bucket(at).candidate(self.shape.place(protocol, &key)) == way).then_some((key, flow))
     }
 
     fn overflow_of(&self, protocol: u8) -> &RawMap<FlowKey, Flow> {
@@ -223,35 +250,45 @@ pub(crate) struct Pass {
     pub(crate) protocol: u8,
     cursor: u32,
     /// Marked buckets of which no flow was found in the overflow so far.
-    idle: HashSet<u32>,
+    idle: FxHashSet<u32>,
 }
 
 impl Pass {
     pub(crate) fn new(protocol: u8) -> Self {
-        Self { protocol, cursor: 0, idle: HashSet::new() }
+        Self { protocol, cursor: 0, idle: FxHashSet::default() }
     }
 
-    /// Some more flows, and whether they are the last ones.
-    pub(crate) fn step(&mut self, flows: &Flows) -> io::Result<(Vec<(FlowKey, Flow)>, bool)> {
-        let (found, next) = flows.read(self.protocol, self.cursor, BATCH_COUNT)?;
-        if self.cursor & IN_OVERFLOW == 0 {
-            let end = next.unwrap_or(IN_OVERFLOW).min(flows.shape.bucket_count());
-            let buckets =
-                (self.cursor..end).map(|number| flows.shape.bucket(self.protocol, number));
+    /// Shows some more flows; whether they were the last ones.
+    pub(crate) fn step(
+        &mut self,
+        flows: &Flows,
+        mut show: impl FnMut(&FlowKey, &Flow),
+    ) -> io::Result<bool> {
+        let (protocol, from) = (self.protocol, self.cursor);
+        if from & IN_OVERFLOW == 0 {
+            self.cursor = flows.read_buckets(protocol, from, BATCH_COUNT, show);
+            let numbers = from..self.cursor.min(flows.shape.bucket_count());
+            let buckets = numbers.map(|number| flows.shape.bucket(protocol, number));
             for at in buckets.filter(|at| flows.bucket(*at).overflows()) {
                 flows.buckets.word(at).fetch_and(!Bucket::OVERFLOWED_LATELY, SeqCst);
                 self.idle.insert(at);
             }
-        } else {
-            for (key, _) in &found {
-                self.idle.remove(&flows.shape.place(self.protocol, key).bucket);
+            // Without marks the overflow has no flows, and the kernel would go through all of its empty places.
+            return Ok(self.cursor == IN_OVERFLOW && self.idle.is_empty());
+        }
+        for _ in 0..BATCH_COUNT / OVERFLOW_BATCH_COUNT {
+            let (found, next) = flows.read(protocol, self.cursor, OVERFLOW_BATCH_COUNT)?;
+            for (key, flow) in &found {
+                self.idle.remove(&flows.shape.place(protocol, key).bucket);
+                show(key, flow);
             }
+            let Some(next) = next else {
+                self.idle.drain().for_each(|at| unmark(flows, at));
+                return Ok(true);
+            };
+            self.cursor = next;
         }
-        match next {
-            Some(next) => self.cursor = next,
-            None => self.idle.drain().for_each(|at| unmark(flows, at)),
-        }
-        Ok((found, next.is_none()))
+        Ok(false)
     }
 }
 

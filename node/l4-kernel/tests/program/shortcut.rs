@@ -61,6 +61,15 @@ fn whole_connections_need_no_long_way() {
                     assert_eq!(site.send_to_kernel(&next).0, Outcome::Returned, "{server} {mode}");
                 }
             }
+            // Neither who traces the way nor who can't be answered gets a flow.
+            let nobody = if server.starts_with('[') { "[ff02::1]" } else { "127.0.0.1" };
+            for port in 5_000..5_016 {
+                let mut traced = Packet::udp(&format!("{client}:{port}"), server);
+                traced.hops = 1;
+                for packet in [traced, Packet::udp(&format!("{nobody}:{port}"), server)] {
+                    assert_eq!(site.send_to_kernel(&packet.frame()).0, Outcome::Passed);
+                }
+            }
             let malformed = Packet::tcp(&format!("{client}:1"), server, SYN | FIN).frame();
             assert_eq!(site.send_to_kernel(&malformed).0, Outcome::Dropped);
             assert_eq!(site.drops(SERVICE, Drop::Malformed), 1);

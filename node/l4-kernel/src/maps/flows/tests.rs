@@ -28,9 +28,7 @@ fn flow(member: u32) -> Flow {
 fn passed(table: &Flows, protocol: u8) -> Vec<(FlowKey, Flow)> {
     let (mut pass, mut all) = (Pass::new(protocol), Vec::new());
     loop {
-        let (found, are_last) = pass.step(table).unwrap();
-        all.extend(found);
-        if are_last {
+        if pass.step(table, |key, flow| all.push((*key, *flow))).unwrap() {
             return all;
         }
     }

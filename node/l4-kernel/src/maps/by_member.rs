@@ -1,0 +1,31 @@
+//! What the program has counted of members.
+//!
+//! Invariant: it takes no memory for the gap between the two halves of `MEMBERS`, which is megabytes wide.
+
+use ballast_l4_packet::layout::MemberCounts;
+
+/// For each half its first place, and the counts from there on.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ByMember(pub(super) [(u32, Vec<MemberCounts>); 2]);
+
+impl ByMember {
+    /// The counts of a place in `MEMBERS`; all 0 where it was not read.
+    pub(crate) fn of(&self, place: u32) -> MemberCounts {
+        let mut halves = self.0.iter();
+        let found =
+            halves.find_map(|(first, counts)| counts.get(place.checked_sub(*first)? as usize));
+        found.copied().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_are_found_in_both_halves_and_nowhere_between() {
+        let counts = |flows| MemberCounts { flows, ..MemberCounts::default() };
+        let all = ByMember([(0, vec![counts(1), counts(2)]), (100, vec![counts(3)])]);
+        assert_eq!([0, 1, 2, 99, 100, 101].map(|place| all.of(place).flows), [1, 2, 0, 0, 3, 0]);
+    }
+}

@@ -10,6 +10,8 @@ mod cookies;
 mod errors;
 #[path = "program/headers.rs"]
 mod headers;
+#[path = "program/loaded.rs"]
+mod loaded;
 #[path = "program/modes.rs"]
 mod modes;
 #[path = "../../ha/tests/shared/namespace.rs"]

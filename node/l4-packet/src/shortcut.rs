@@ -1,8 +1,8 @@
 //! The short way, for what nearly all packets are: plain TCP or UDP of a flow that goes on, or that begins without
 //! obstacles.
 //!
-//! It is compiled once for each family and protocol, and asks for nothing but elements of arrays. So it takes less than
-//! half the instructions of the long way, which begins with [`receive`](crate::receive) and alone says what is right.
+//! It is compiled once for each family and protocol, and asks for nothing but elements of arrays. So it takes a third
+//! fewer instructions than the long way, which begins with [`receive`](crate::receive) and alone says what is right.
 //!
 //! Invariant: a packet ends as it would on the long way, or it is left to that way before anything has changed.
 
@@ -129,7 +129,7 @@ fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: us
         return Some(counted(world, at, Err(Drop::Malformed.into())));
     }
     let service = world.service(at)?;
-    if service.flags & (service_flags::RATES | service_flags::ONE_WAY) != 0 {
+    if service.flags & service_flags::ONE_WAY != 0 {
         return None;
     }
     if service.deny_list | service.allow_list != 0

@@ -101,5 +101,8 @@ pub static BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
 pub static SEEK_BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
 #[btf_map]
 pub static DRAFT: PerCpuArray<Draft, 1> = PerCpuArray::new();
+/// Of a flow that is explained, for each direction.
+#[btf_map]
+pub static COPIES: PerCpuArray<Flow, 2> = PerCpuArray::new();
 #[btf_map]
 pub static NOTE: PerCpuArray<Note, 1> = PerCpuArray::new();

@@ -21,7 +21,7 @@ use ballast_l4_packet::layout::{
     Address, Counts, Flow, FlowEvent, FlowKey, FragmentKey, FragmentPorts, Hop, KEPT_TAGS,
     KnownHop, Link, ListenerKey, Member, MemberCounts, NeighbourEvent, NetworkData, Pool, Proof,
     RangeData, Rate, RateKey, SAMPLE_MAX_BYTES, SLOTS_PER_CHUNK, SampleEvent, Service, Settings,
-    SourceAddress, event,
+    SourceAddress, event, flow_flags,
 };
 use ballast_l4_packet::shortcut::{Memo, Shortcuts};
 use ballast_l4_packet::table::Slot;
@@ -30,8 +30,8 @@ use ballast_l4_packet::world::{Route, Time, World};
 use crate::flows::{self, SharedWord};
 use crate::frame::KernelFrame;
 use crate::maps::{
-    BLOCKS, BUDGET, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FLOW_SLOTS, FRAGMENTS, HOPS, LINKS,
-    LISTENERS, MEMBER_COUNTS, MEMBERS, MEMO, NETWORKS, POOLS, PROVEN, RANGES, RATES, ROUTE,
+    BLOCKS, BUDGET, COPIES, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FLOW_SLOTS, FRAGMENTS, HOPS,
+    LINKS, LISTENERS, MEMBER_COUNTS, MEMBERS, MEMO, NETWORKS, POOLS, PROVEN, RANGES, RATES, ROUTE,
     SEEK_BUDGET, SERVICES, SETTINGS, SLOTS, SOURCES,
 };
 use crate::memo::CpuMemo;
@@ -212,10 +212,14 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     fn flow(&self, protocol: u8, key: &FlowKey) -> Option<&mut Flow> {
         // SAFETY: the memory of a flow that is taken away stays that of flows; who finds it changed has found a flow of just now.
         let flow = flows::find(protocol, key).map(|flow| unsafe { &mut *flow })?;
-        if !LIVE && let Some(explained) = own(&EXPLAINED, 0) {
-            explained.has_flow = 1;
+        if LIVE {
+            return Some(flow);
         }
-        Some(flow)
+        own(&EXPLAINED, 0)?.has_flow = 1;
+        // The flow would take the question for a packet of its client, and send the answers where that came from.
+        let copy = own(&COPIES, (flow.flags & flow_flags::TO_CLIENT).into())?;
+        *copy = *flow;
+        Some(copy)
     }
 
     #[inline(always)]

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
+use ballast_model::packets::PacketQuestion;
 use ballast_model::status::{FlowPeerStatus, KernelDriver};
 use ballast_model::{
     Failback, Mode, NodeRole, PacketSettings, TrafficGroupSpec, VirtualServerSpec,
@@ -22,7 +23,7 @@ const TUNNELLED: u8 = FREE;
 const CLIENT_COUNT: u16 = 40;
 
 /// Ports of the client that waits for its answer, below those of the others, and how long the member holds it back.
-const WAITING_PORTS: &str = "20000-20009";
+const WAITING_PORTS: [u16; 2] = [20_000, 20_001];
 const WAITING_MS: u32 = 3_000;
 
 /// How the owner is lost.
@@ -59,10 +60,10 @@ async fn connections_outlive_the_owner_of_their_address_and_its_return() -> Resu
         loads.push((name, world.stay(mode, shop, CLIENT_COUNT).await?));
     }
     expect_equal_tables(&world).await?;
-    for loss in [Loss::Process, Loss::Power] {
+    for (loss, port) in [Loss::Process, Loss::Power].into_iter().zip(WAITING_PORTS) {
         all_go_on(&mut loads).await.context("before")?;
         world.world.wait_for_standby(1).await?;
-        let mut waiting = wait_silently(&world).await?;
+        let mut waiting = wait_silently(&world, port).await?;
         wait_until_told(&world).await?;
         match loss {
             Loss::Process => world.world.cluster.nodes[0].sigkill()?,
@@ -97,11 +98,11 @@ fn servers(world: &PacketWorld) -> Result<Vec<(&'static str, Mode, VirtualServer
 }
 
 /// A client that has asked and says no more, as in a download or a long poll. The other node has never talked to it.
-async fn wait_silently(world: &PacketWorld) -> Result<Process> {
+async fn wait_silently(world: &PacketWorld, port: u16) -> Result<Process> {
     let client = world.client_of(Mode::Nat);
     let shop = SocketAddr::from((world.world.address(GATEWAY), NAT_PORT));
     let mut curl = client.command("curl");
-    curl.args(["--silent", "--fail", "--no-keepalive", "--local-port", WAITING_PORTS]);
+    curl.args(["--silent", "--fail", "--no-keepalive", "--local-port", &port.to_string()]);
     curl.arg(format!("http://{shop}/?delay_ms={WAITING_MS}"));
     let waiting = Process::start("curl", curl, &client.dir()?.join("waiting.log"))?;
     wait_for("the member to have the request", LIMIT, async || {
@@ -110,6 +111,16 @@ async fn wait_silently(world: &PacketWorld) -> Result<Process> {
         let found = process::run(sockets, LIMIT).await;
         let found = found.map(|it| String::from_utf8_lossy(&it.stdout).into_owned());
         found.is_ok_and(|socket| socket.contains("bytes_sent") && !socket.contains("unacked"))
+    })
+    .await?;
+    // It may be younger than a sync interval, and then nothing of it waits to be told yet. The question must not
+    // change where its answers go.
+    let (virtual_server, source) = ("nat".to_owned(), client.ip().into());
+    let question =
+        PacketQuestion { virtual_server, source, source_port: port, address: None, port: None };
+    wait_for("the other node to know of it", LIMIT, async || {
+        let report = world.world.cluster.client_of(1).explain_packet(&question).await;
+        report.is_ok_and(|report| report.verdict.is_known_flow)
     })
     .await?;
     let other = world.world.cluster.nodes[1].host();

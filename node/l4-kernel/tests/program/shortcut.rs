@@ -112,6 +112,23 @@ fn the_short_way_gives_clients_of_full_nat_a_port_of_the_node_and_each_port_once
     }
 }
 
+#[test]
+fn the_short_way_charges_the_packets_of_a_flow_to_their_source() {
+    let (server, client, members) = FAMILIES[0];
+    let mut site = Site::new(mode::DR, server, members, &[]);
+    site.without_long_way(server, |site| {
+        let packet = Packet::udp(&begin(site, server, client, None), server).frame();
+        let service = &mut site.model.services[SERVICE as usize];
+        (service.flags, service.packet_rate, service.packet_burst) = (service_flags::RATES, 1, 2);
+        site.write_services();
+        let outcomes: Vec<_> = (0..200).map(|_| site.send_to_kernel(&packet).0).collect();
+        assert_eq!(outcomes[..2], [Outcome::Returned; 2]);
+        let dropped_count = outcomes.iter().filter(|it| **it == Outcome::Dropped).count();
+        assert!(dropped_count > 100, "{outcomes:?}");
+        assert_eq!(site.drops(SERVICE, Drop::PacketRate), dropped_count as u64);
+    });
+}
+
 /// What happens next.
 #[derive(Clone, Copy, Debug)]
 enum Event {

@@ -1,31 +1,28 @@
 //! A virtual server with members, in the kernel and in the model alike.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 
 use aya::maps::lpm_trie::Key;
-use aya::maps::{Array, HashMap, LpmTrie, MapData, PerCpuArray, PerCpuValues, ProgramArray};
-use aya::programs::{ProgramError, Xdp};
-use aya::{Ebpf, EbpfLoader, Pod, TestRun, TestRunOptions};
+use aya::maps::{Array, HashMap, LpmTrie, PerCpuArray};
+use aya::programs::Xdp;
+use aya::{Ebpf, Pod, TestRun, TestRunOptions};
 use ballast_l4_kernel::Flows;
 use ballast_l4_packet::layout::{
-    Address, Block, Counts, DROP_COUNT, Drop, Drops, Flow, FlowKey, FragmentKey, FragmentPorts,
-    Hop, KnownHop, Link, ListenerKey, Member, MemberCounts, NetworkData, Pool, Proof, RangeData,
-    Rate, RateKey, SLOTS_PER_CHUNK, Service, SlotChunk, SourceAddress, member_flags, mode, program,
+    Address, Block, Counts, DROP_COUNT, Drop, Drops, Flow, FlowKey, Hop, KnownHop, Link,
+    ListenerKey, Member, MemberCounts, NetworkData, Pool, RangeData, SLOTS_PER_CHUNK, Service,
+    SlotChunk, SourceAddress, member_flags, mode, program,
 };
 use ballast_l4_packet::model::{Model, Wire};
 use ballast_l4_packet::verdict::Fate;
 use ballast_l4_packet::world::Route;
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 
+use crate::loaded::{LONG_WAY, enter, flows, keep, loaded, set, set_by_cpu, tails};
 use crate::namespace::{Namespace, ip};
 use crate::packets::{HardwareAddress, Packet, SYN, assert_sums};
-
-static OBJECT: &[u8] =
-    aya::include_bytes_aligned!(concat!(env!("CARGO_MANIFEST_DIR"), "/program/ballast.bpf.o"));
 
 /// The node's side of the device, and its members' hardware addresses.
 pub(crate) const NODE_LINK: HardwareAddress = [2, 0, 0, 0, 1, 1];
@@ -33,12 +30,6 @@ pub(crate) const NODE_LINK: HardwareAddress = [2, 0, 0, 0, 1, 1];
 pub(crate) const CLIENT_LINK: HardwareAddress = [2, 0, 0, 0, 0, 1];
 /// The virtual server of every site.
 pub(crate) const SERVICE: u32 = 1;
-
-/// So few that tests with more clients have flows in the overflow too.
-const SLOT_COUNT: u32 = 14;
-
-/// The part that every site has beside the entry, and its place.
-const LONG_WAY: (u32, &str) = (program::tail::RECEIVE, program::RECEIVE);
 
 /// What became of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,11 +42,6 @@ pub(crate) enum Outcome {
     Redirected,
 }
 
-/// The parts of a program, the program, and its flows.
-type Loaded = (Vec<String>, Ebpf, Arc<Flows>);
-
-/// Programs that were loaded for sites that are gone: the kernel takes a second or two to look at them all.
-static LOADED: Mutex<Vec<Loaded>> = Mutex::new(Vec::new());
 /// `listeners_epoch` of the last site.
 static EPOCH: AtomicU32 = AtomicU32::new(1);
 
@@ -208,6 +194,12 @@ impl Site {
     /// The node's address towards members.
     pub(crate) fn behind_node(&self) -> String {
         SocketAddr::new(self.model.members[1].node_address.into(), 0).to_string()
+    }
+
+    /// Writes the virtual servers alone: CPUs keep what they remember of addresses.
+    pub(crate) fn write_services(&mut self) {
+        let ebpf = self.ebpf.as_mut().expect("it is there until the end");
+        set(ebpf, program::SERVICES, &self.model.services);
     }
 
     /// Writes what the model has into the kernel's maps.
@@ -434,125 +426,7 @@ impl std::ops::Drop for Site {
         let ebpf = self.ebpf.take().expect("it is there until now");
         if !std::thread::panicking() {
             let parts = std::mem::take(&mut self.parts);
-            LOADED.lock().expect("nobody panics here").push((parts, ebpf, Arc::clone(&self.table)));
+            keep((parts, ebpf, Arc::clone(&self.table)));
         }
-    }
-}
-
-/// The program with these parts and empty maps: that of a site that is gone, or a new one.
-fn loaded(parts: &[String]) -> (Ebpf, Arc<Flows>) {
-    let mut found = LOADED.lock().expect("nobody panics here");
-    if let Some(at) = found.iter().position(|(known, ..)| known == parts) {
-        let (_, mut ebpf, table) = found.swap_remove(at);
-        drop(found);
-        empty(&mut ebpf);
-        for protocol in [6, 17] {
-            for (key, _) in flows(&table, protocol) {
-                table.take(protocol, &key).expect("it was there");
-            }
-        }
-        return (ebpf, table);
-    }
-    drop(found);
-    let mut loader = EbpfLoader::new();
-    Flows::size(&mut loader, SLOT_COUNT);
-    let mut ebpf = loader
-        .load(OBJECT)
-        .expect("the object of `cargo xtask fix`; loading it takes root and BPF");
-    load(&mut ebpf, program::ENTRY);
-    for (place, name) in program::TAIL_PROGRAMS.iter().chain([&LONG_WAY]) {
-        if *name == program::RECEIVE || parts.iter().any(|part| part == name) {
-            load(&mut ebpf, name);
-            enter(&mut ebpf, (*place, name));
-        }
-    }
-    let table = Flows::of(&mut ebpf).expect("a flow table");
-    (ebpf, Arc::new(table))
-}
-
-fn tails(ebpf: &mut Ebpf) -> ProgramArray<&mut MapData> {
-    ProgramArray::try_from(ebpf.map_mut(program::TAILS).expect("TAILS")).expect("an array")
-}
-
-/// Gives a part that is loaded its place.
-fn enter(ebpf: &mut Ebpf, (place, name): (u32, &str)) {
-    let part: &Xdp = ebpf.program(name).expect("a part").try_into().expect("XDP");
-    let part = part.fd().expect("it was loaded").try_clone().expect("a file descriptor");
-    tails(ebpf).set(place, &part, 0).expect("a place");
-}
-
-fn flows(table: &Flows, protocol: u8) -> Vec<(FlowKey, Flow)> {
-    let mut flows = Vec::new();
-    table.for_each(protocol, |key, flow| flows.push((key, flow))).expect("flows");
-    flows
-}
-
-/// Forgets all that a site before has left in the maps.
-fn empty(ebpf: &mut Ebpf) {
-    remove_all::<ListenerKey, u32>(ebpf, program::LISTENERS);
-    remove_all::<u32, Link>(ebpf, program::LINKS);
-    remove_all::<FragmentKey, FragmentPorts>(ebpf, program::FRAGMENTS);
-    remove_all::<RateKey, Rate>(ebpf, program::RATES);
-    remove_all::<Address, Proof>(ebpf, program::PROVEN);
-    for key in keys::<RangeData, u32>(ebpf, program::RANGES) {
-        let map = ebpf.map_mut(program::RANGES).expect("RANGES");
-        let mut map: LpmTrie<_, RangeData, u32> = LpmTrie::try_from(map).expect("a trie");
-        map.remove(&key).expect("it was there");
-    }
-    for key in keys::<NetworkData, u32>(ebpf, program::NETWORKS) {
-        let map = ebpf.map_mut(program::NETWORKS).expect("NETWORKS");
-        let mut map: LpmTrie<_, NetworkData, u32> = LpmTrie::try_from(map).expect("a trie");
-        map.remove(&key).expect("it was there");
-    }
-    for at in 0..8 {
-        clear::<KnownHop>(ebpf, program::HOPS, at);
-        clear::<Counts>(ebpf, program::COUNTS, at);
-        clear::<MemberCounts>(ebpf, program::MEMBER_COUNTS, at);
-        clear::<[u64; DROP_COUNT]>(ebpf, program::DROPS, at);
-    }
-    clear::<[u64; 2]>(ebpf, "BUDGET", 0);
-}
-
-fn keys<D: Pod, V: Pod>(ebpf: &Ebpf, name: &str) -> Vec<Key<D>> {
-    let map: LpmTrie<_, D, V> = LpmTrie::try_from(ebpf.map(name).expect(name)).expect("a trie");
-    map.keys().map(|key| key.expect("a key")).collect()
-}
-
-fn remove_all<K: Pod, V: Pod>(ebpf: &mut Ebpf, name: &str) {
-    let map = ebpf.map_mut(name).expect(name);
-    let mut map: HashMap<_, K, V> = HashMap::try_from(map).expect("a map");
-    let keys: Vec<K> = map.keys().map(|key| key.expect("a key")).collect();
-    keys.iter().for_each(|key| map.remove(key).expect("it was there"));
-}
-
-/// Empties an element on all CPUs.
-fn clear<T: Pod>(ebpf: &mut Ebpf, name: &str, at: u32) {
-    // SAFETY: zeroes are a value of all that stands in maps.
-    set_by_cpu(ebpf, name, at, unsafe { std::mem::zeroed::<T>() });
-}
-
-fn set_by_cpu<T: Pod>(ebpf: &mut Ebpf, name: &str, at: u32, element: T) {
-    let map = ebpf.map_mut(name).expect(name);
-    let mut map: PerCpuArray<_, T> = PerCpuArray::try_from(map).expect("an array");
-    let count = aya::util::nr_cpus().expect("a number of CPUs");
-    let all = PerCpuValues::try_from(vec![element; count]).expect("one for each CPU");
-    map.set(at, all, 0).expect("a place");
-}
-
-fn load(ebpf: &mut Ebpf, name: &str) {
-    let part: &mut Xdp = ebpf.program_mut(name).expect("a part").try_into().expect("XDP");
-    // The kernel stops looking at a program when its process gets a signal.
-    let result = (0..5).map(|_| part.load()).find(|result| match result {
-        Err(ProgramError::LoadError { io_error, .. }) => io_error.kind() != ErrorKind::WouldBlock,
-        _ => true,
-    });
-    result.expect("no signals all the time").expect("a program that the kernel takes");
-}
-
-fn set<T: Pod>(ebpf: &mut Ebpf, name: &str, elements: &[T]) {
-    let map = ebpf.map_mut(name).unwrap_or_else(|| panic!("the program has no {name}"));
-    let mut map: Array<_, T> = Array::try_from(map).expect("an array");
-    for (at, element) in elements.iter().enumerate() {
-        map.set(at as u32, element, 0).expect("a place");
     }
 }

@@ -5,9 +5,9 @@
 use super::head::Plain;
 use super::start::start;
 use super::{Found, Memo, Shortcuts, Target, find};
-use crate::carry::{Scene, count_in, fits, may_begin_anew, serves};
+use crate::carry::{Scene, Served, count_in, counted, fits, limit, may_begin_anew, serves};
 use crate::checksum::Sum;
-use crate::layout::{Flow, Hop, KnownHop, Member, flow_flags, flow_state, mode};
+use crate::layout::{Flow, Hop, KnownHop, Member, flow_flags, flow_state, mode, service_flags};
 use crate::progress;
 use crate::translate::{age, translate};
 use crate::verdict::{Fate, Verdict};
@@ -51,11 +51,20 @@ pub(super) fn from_client<'a, W: Shortcuts>(
     {
         return None;
     }
+    let has_rates = target.service.flags & service_flags::RATES != 0;
     if flow.flags & flow_flags::SPLICED != 0 {
-        return (flow.state != flow_state::ASKING)
-            .then_some(Sent::Decided(Verdict::of(Fate::Spliced)));
+        let goes_on = flow.state != flow_state::ASKING && !has_rates;
+        return goes_on.then_some(Sent::Decided(Verdict::of(Fate::Spliced)));
     }
     let known = open_way(head, world, (flow.member, member), flow.mode, now)?;
+    if has_rates {
+        core::hint::cold_path();
+        let served = Served { at: target.at, service: target.service, leaves: 0 };
+        let scene = Scene::at(world, target.settings, *now);
+        if let Err(reason) = limit(&scene, &head.packet(), served, false) {
+            return Some(Sent::Decided(counted(world, target.at, Err(reason.into()))));
+        }
+    }
     if !progress::quietly_from_client(head, &head.packet(), target.service, flow, now.s as u32) {
         core::hint::cold_path();
         let scene = Scene::at(world, target.settings, *now);

@@ -35,7 +35,9 @@ pub(super) fn start<'a, W: Shortcuts>(
     if packet.is_tcp() && service.flags & service_flags::COOKIES != 0 {
         return (service.mode == mode::NAT).then_some(Sent::Decided(Verdict::of(Fate::Question)));
     }
+    // A rate would be charged twice if the long way had to go on.
     if service.region_list != 0
+        || service.flags & service_flags::RATES != 0
         || packet.hops_left <= 1
         || guard::is_nobody(&packet.key.source, &packet.key.destination)
     {

@@ -135,10 +135,14 @@ fn last_word(protocol: u8, (key, flow): (FlowKey, Flow)) -> Option<FlowEvent> {
 
 /// Longest silence of a flow of that virtual server, in s.
 fn lasts_s(flow: &Flow, service: &Service) -> u32 {
+    let ended = flow_flags::TRANSLATED | flow_flags::ENDED;
+    let has_client_ended = flow.flags & (ended | flow_flags::TO_CLIENT) == ended;
     let lasts_s = match flow.state {
         _ if flow.flags & flow_flags::LOCAL != 0 => service.idle_s,
         flow_state::OPENING => service.unanswered_s,
         flow_state::OPEN => service.idle_s,
+        // Such a client waits for its answer, however long that takes. The member's end passes here too.
+        flow_state::CLOSING if has_client_ended => service.idle_s,
         flow_state::CLOSING => service.idle_s.min(CLOSING_S),
         _ => service.idle_s.min(CLOSED_S),
     };

@@ -5,8 +5,10 @@ use std::net::SocketAddr;
 use anyhow::{Context, Result, ensure};
 use ballast_client::{MemberAction, WriteOptions};
 use ballast_model::status::KernelDriver;
-use ballast_model::{Mode, PacketSettings, Protocol, VirtualServerSpec};
-use ballast_test_support::{ExchangeOptions, Origin, Segment, exchange, wait_for};
+use ballast_model::{
+    Draft, MemberSpec, Mode, PacketSettings, PoolSpec, Protocol, VirtualServerSpec,
+};
+use ballast_test_support::{ExchangeOptions, Origin, Process, Segment, exchange, wait_for};
 use ballast_tests_failover::LIMIT;
 use ballast_tests_failover::packets::{DIRECT, DIRECT_PORTS, GATEWAY, PacketWorld, SOURCE};
 
@@ -19,6 +21,15 @@ const BARELY_TOO_LARGE_BYTES: [u64; 4] = [1_473, 1_474, 1_480, 1_481];
 /// Of sockets that clients keep for long, such as resolvers'.
 const FIRST_KEPT_PORT: u16 = 40_000;
 const KEPT_COUNT: u16 = 16;
+
+/// Virtual servers with little patience: name, port, whether members see the node, and how the client below ends. Who
+/// keeps its address finds its member again.
+const FORGOTTEN: [(&str, u16, bool, i32); 2] =
+    [("impatient", 8_502, false, 0), ("impatient-hiding", 8_503, true, 1)];
+/// Shows the greeting, is silent until a file is there, and then reads its own echo.
+const SILENT_CLIENT: &str = r#"exec 3<>"/dev/tcp/$1"; head -n 1 <&3
+until [ -e "$2" ]; do sleep 0.05; done
+echo again >&3; read -r word <&3 && [ "$word" = again ]"#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_is_lost_whom_others_lose() -> Result<()> {
@@ -36,7 +47,42 @@ async fn nobody_is_lost_whom_others_lose() -> Result<()> {
     barely_in_fragments(&world).await?;
     kept_sockets(&world).await.context("sockets that outlive their member")?;
     neighbours(&world).await?;
+    forgotten(&world).await.context("clients that were silent for too long")?;
     pulled_cable(&world).await.context("after the node's cable was pulled")
+}
+
+/// A client speaks again after the node has forgotten it. It goes on, or is reset at once; it does not hang.
+async fn forgotten(world: &PacketWorld) -> Result<()> {
+    let members = world.world.origins.iter().map(|origin| MemberSpec::new(origin.tcp()));
+    let pool = PoolSpec { members: members.collect(), ..PoolSpec::default() };
+    let wait = WriteOptions::new().wait_applied();
+    world.world.cluster.client().put(&Draft::new("echo", pool), &wait).await?;
+    let (host, vip) = (world.client_of(Mode::Nat), world.world.address(GATEWAY));
+    let go_on = host.dir()?.join("go-on");
+    let mut clients = Vec::new();
+    for (name, port, hides, end) in FORGOTTEN {
+        let mut spec = VirtualServerSpec::new(Protocol::Tcp, (vip, port).into(), "echo");
+        (spec.mode, spec.tcp.idle_timeout_ms) = (Mode::Nat, 1_000);
+        let source_addresses = vec![world.world.address(SOURCE).into()];
+        spec.packets = hides.then(|| PacketSettings { source_addresses, ..Default::default() });
+        world.declare(name, spec).await?;
+        let mut command = host.command("bash");
+        command.args(["-c", SILENT_CLIENT, "client", &format!("{vip}/{port}")]).arg(&go_on);
+        let log = host.dir()?.join(format!("{name}.log"));
+        clients.push((name, end, Process::start_ready(name, command, &log).await?));
+    }
+    for (name, ..) in &clients {
+        wait_for("its flow to end", LIMIT, async || {
+            world.server_status(0, name).await.is_ok_and(|it| it.flows > 0 && it.open_flows == 0)
+        })
+        .await?;
+    }
+    std::fs::write(go_on, "")?;
+    for (name, end, client) in &mut clients {
+        let status = client.wait(LIMIT).await?;
+        ensure!(status.code() == Some(*end), "{name}: {status}");
+    }
+    Ok(())
 }
 
 /// The kernel forgets hardware addresses with the carrier. The node finds them again before a client needs them.

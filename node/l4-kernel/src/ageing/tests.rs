@@ -19,6 +19,15 @@ fn a_flow_lasts_as_long_as_its_state_says() {
 }
 
 #[test]
+fn a_client_of_nat_that_has_said_all_waits_for_its_answer_as_long_as_any_other() {
+    let closing = |flags| lasting(flow_state::CLOSING, flags | flow_flags::ENDED);
+    assert_eq!(closing(flow_flags::TRANSLATED), 3_600);
+    // The member has ended and its client may be gone; or the member's end does not pass here.
+    assert_eq!(closing(flow_flags::TRANSLATED | flow_flags::TO_CLIENT), CLOSING_S);
+    assert_eq!(closing(0), CLOSING_S);
+}
+
+#[test]
 fn what_another_node_tells_of_or_a_worker_has_lasts_longer() {
     assert_eq!(lasting(flow_state::OPEN, flow_flags::HEARD), 3_600 + HEARD_GRACE_S);
     assert_eq!(lasting(flow_state::OPENING, flow_flags::LOCAL), 3_600);

@@ -19,9 +19,6 @@ const DATAGRAM_PORT: u16 = 8_201;
 /// Clients that stay: each of three members has some but for one run in 10⁵.
 const CLIENT_COUNT: u16 = 32;
 
-/// Enough for a few seconds.
-const DATAGRAM_COUNT: u64 = 20_000;
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_outlive_every_change_that_is_not_about_them() -> Result<()> {
     let mut world = PacketWorld::of_one_node(KernelDriver::Native).await?;
@@ -46,22 +43,22 @@ async fn modes(world: &PacketWorld, shop: SocketAddr) -> Result<()> {
     client.put(&Draft::new("shop", spec), &wait).await?;
     let spec = world.server(Mode::Proxy, Protocol::Udp, (GATEWAY, DATAGRAM_PORT), "members")?;
     client.put(&Draft::new("datagrams", spec), &wait).await?;
+    let host = world.client_of(Mode::Nat).clone();
+    let changed = host.dir()?.join("changed");
     let datagrams = ExchangeOptions {
-        datagrams: DATAGRAM_COUNT,
+        until_file: Some(changed.clone()),
         limit_ms: 60_000,
         ..ExchangeOptions::udp((shop.ip(), DATAGRAM_PORT).into())
     };
     // It fails if a member suddenly takes the same client for another one.
-    let host = world.client_of(Mode::Nat).clone();
     let exchanging = tokio::spawn(async move { exchange(&host, &datagrams).await });
-    let (mut staying, mut changes_meanwhile) = (Vec::new(), 0);
+    let mut staying = Vec::new();
     for mode in [Mode::Proxy, Mode::Nat, Mode::Proxy, Mode::Nat] {
         for name in ["shop", "datagrams"] {
             let patch = json!({ "spec": { "mode": mode.as_str() } });
             let written = client.patch::<VirtualServerSpec>(name, &patch, &wait).await?;
             ensure!(written.not_applied.is_empty(), "{name}: {:?}", written.not_applied);
         }
-        changes_meanwhile += u32::from(!exchanging.is_finished());
         let node = world.world.cluster.nodes[0].host().ip();
         let expected = if mode == Mode::Nat { world.world.client.ip() } else { node };
         let seen = world.seen_by_shop(mode, shop).await?;
@@ -71,9 +68,8 @@ async fn modes(world: &PacketWorld, shop: SocketAddr) -> Result<()> {
             go_on(load, CLIENT_COUNT / 4).await?;
         }
     }
-    exchanging.await?.context("datagrams")?;
-    ensure!(changes_meanwhile > 1, "the datagrams were through before the mode changed");
-    Ok(())
+    std::fs::write(changed, "")?;
+    exchanging.await?.context("datagrams").map(drop)
 }
 
 /// A member that gets nobody new keeps those that it has.

@@ -11,6 +11,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -66,6 +67,9 @@ pub struct ExchangeOptions {
     /// For UDP: datagrams of each socket.
     #[arg(long, default_value_t = 50)]
     pub datagrams: u64,
+    /// For UDP: datagrams go on until this file is there, and count from then on.
+    #[arg(long)]
+    pub until_file: Option<PathBuf>,
     /// The first one's port; the others have the next ones. Absent: any.
     #[arg(long)]
     pub source_port: Option<u16>,
@@ -83,6 +87,7 @@ impl ExchangeOptions {
             count: 4,
             bytes: 1_000_000,
             datagrams: 50,
+            until_file: None,
             source_port: None,
             limit_ms: 20_000,
         }
@@ -103,6 +108,7 @@ impl ExchangeOptions {
         ];
         arguments.extend(self.udp.then(|| "--udp".to_owned()));
         arguments.extend(self.source_port.map(|port| format!("--source-port={port}")));
+        arguments.extend(self.until_file.iter().map(|it| format!("--until-file={}", it.display())));
         arguments
     }
 }

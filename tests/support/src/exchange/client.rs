@@ -92,7 +92,9 @@ async fn datagrams(options: &ExchangeOptions, port: u16) -> Result<(Exchanged, u
     let client = socket.local_addr()?;
     let mut storage = vec![0; DATAGRAM_MAX_BYTES];
     let (mut first, mut resent) = (None, 0);
-    for number in 0..options.datagrams {
+    let is_early = |_: &u64| options.until_file.as_ref().is_some_and(|file| !file.exists());
+    let early = (options.datagrams..).take_while(is_early);
+    for number in early.chain(0..options.datagrams) {
         let datagram = [number.to_be_bytes().as_slice(), pattern(number, options.bytes)].concat();
         loop {
             // An error tells of an earlier one that nobody took.

@@ -8,8 +8,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use ballast_client::WriteOptions;
+use anyhow::{Context, Result, bail, ensure};
+use ballast_client::{HaEventsQuery, WriteOptions};
+use ballast_model::ha::GroupStatus;
 use ballast_model::status::Health;
 use ballast_model::{
     AdminState, Draft, MemberSpec, NodeRole, PoolSpec, Protocol, TrafficGroupSpec,
@@ -173,6 +174,21 @@ impl World {
         waited.with_context(|| format!("{address} is held by nodes {last:?}, not {index}"))
     }
 
+    /// Fails unless the node at `index`, and no other, holds these addresses now.
+    ///
+    /// # Errors
+    /// With who holds them, and what the nodes say has happened.
+    pub async fn expect_sole_holder(&self, addresses: &[IpAddr], index: usize) -> Result<()> {
+        let holders = addresses.iter().map(|address| self.holders(*address));
+        let holders = holders.collect::<Result<Vec<_>>>()?;
+        if holders.iter().all(|holders| *holders == [index]) {
+            return Ok(());
+        }
+        let events = self.cluster.client_of(index).ha_events(&HaEventsQuery::default()).await?;
+        let events = serde_json::to_string_pretty(&events)?;
+        bail!("{addresses:?} are held by nodes {holders:?}, not by {index} alone: {events}")
+    }
+
     /// A probe of `address` that is answered.
     ///
     /// # Errors
@@ -198,14 +214,25 @@ impl World {
     /// # Errors
     /// When it does not.
     pub async fn wait_for_standby(&self, index: usize) -> Result<()> {
+        self.wait_for_groups(index, |group| group.priority > 0).await
+    }
+
+    /// Waits until the node is as fit as any. After its start it doubts its configuration for a moment, and would give a
+    /// group to a node that does not.
+    ///
+    /// # Errors
+    /// When it is not in time.
+    pub async fn wait_until_fit(&self, index: usize) -> Result<()> {
+        self.wait_for_groups(index, |group| group.priority > 0 && group.degraded.is_empty()).await
+    }
+
+    async fn wait_for_groups(&self, index: usize, holds: fn(&GroupStatus) -> bool) -> Result<()> {
         let client = self.cluster.client_of(index);
         let mut last = String::new();
         let waited = wait_for("the node to take part", RETURN_LIMIT, async || {
             let Ok(status) = client.node_status().await else { return false };
             last = format!("{:?}", status.ha);
-            status.ha.is_some_and(|ha| {
-                !ha.groups.is_empty() && ha.groups.iter().all(|group| group.priority > 0)
-            })
+            status.ha.is_some_and(|ha| !ha.groups.is_empty() && ha.groups.iter().all(holds))
         })
         .await;
         waited.with_context(|| last)

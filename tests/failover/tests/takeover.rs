@@ -85,6 +85,7 @@ async fn a_stopped_owner_and_a_pulled_plug_hand_over_and_ipv6_moves_along() -> R
     probe.wait_for_answers(20, LIMIT).await?;
     ensure!(probe.longest_gap_ms(since_us) < GAP_MAX_MS);
     world.bring_back(owner).await?;
+    world.wait_until_fit(owner).await?;
 
     let owner = 1 - owner;
     world.cluster.nodes[owner].host().link_down(Segment::Clients)?;
@@ -97,8 +98,7 @@ async fn a_stopped_owner_and_a_pulled_plug_hand_over_and_ipv6_moves_along() -> R
     world.cluster.nodes[owner].host().link_up(Segment::Clients)?;
     world.wait_for_standby(owner).await?;
     probe.wait_for_answers(100, LIMIT).await?;
-    ensure!(world.holders(vip)? == [other] && world.holders(vip6)? == [other]);
-    Ok(())
+    world.expect_sole_holder(&[vip.into(), vip6], other).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -176,9 +176,11 @@ async fn two_nodes_that_start_at_once_agree_on_one_owner() -> Result<()> {
     let probe = world.probe(vip).await?;
     world.cluster.sigkill_all()?;
     world.cluster.start_all().await?;
+    world.wait_until_fit(0).await?;
+    world.wait_until_fit(1).await?;
     let owner = world.wait_for_one_holder(vip).await?;
     probe.wait_for_answers(200, LIMIT).await?;
-    ensure!(world.holders(vip)? == [owner]);
+    world.expect_sole_holder(&[vip.into()], owner).await?;
     fetch(&world.client, vip.into()).await?;
     Ok(())
 }

@@ -9,7 +9,9 @@ use std::io;
 use std::time::Duration;
 
 use ballast_l4_packet::flow::reverse;
-use ballast_l4_packet::layout::{Flow, FlowEvent, FlowKey, Service, event, flow_flags, flow_state};
+use ballast_l4_packet::layout::{
+    Flow, FlowEvent, FlowKey, Service, event, flow_flags, flow_state, member_flags,
+};
 use ballast_l4_packet::packet::protocol::{TCP, UDP};
 
 use crate::flows::HEARD_GRACE_S;
@@ -80,7 +82,9 @@ impl Round {
         let Self { pass, services, seen, tally, .. } = self;
         let is_over = |flow: &Flow| {
             let silent_s = now_s.saturating_sub(flow.seen_s);
-            let has_passed = |service: &Service| silent_s > lasts_s(flow, service);
+            // Only flows that it matters to pay for the system call.
+            let may_answer = || silent_s <= CLOSING_S || is_up(maps, flow);
+            let has_passed = |service: &Service| silent_s > lasts_s(flow, service, may_answer);
             let newer = || maps.services.get(&flow.service).ok().flatten().unwrap_or_default();
             image.is_doomed(flow.service)
                 || services
@@ -133,8 +137,14 @@ fn last_word(protocol: u8, (key, flow): (FlowKey, Flow)) -> Option<FlowEvent> {
     })
 }
 
-/// Longest silence of a flow of that virtual server, in s.
-fn lasts_s(flow: &Flow, service: &Service) -> u32 {
+/// Whether the member of a flow is up.
+fn is_up(maps: &Maps, flow: &Flow) -> bool {
+    let member = maps.members.get(&flow.member).ok().flatten();
+    member.is_some_and(|it| it.generation == flow.generation && it.flags & member_flags::IS_UP != 0)
+}
+
+/// Longest silence of a flow of that virtual server, in s. `may_answer` is asked about its member.
+fn lasts_s(flow: &Flow, service: &Service, may_answer: impl Fn() -> bool) -> u32 {
     let ended = flow_flags::TRANSLATED | flow_flags::ENDED;
     let has_client_ended = flow.flags & (ended | flow_flags::TO_CLIENT) == ended;
     let lasts_s = match flow.state {
@@ -142,7 +152,7 @@ fn lasts_s(flow: &Flow, service: &Service) -> u32 {
         flow_state::OPENING => service.unanswered_s,
         flow_state::OPEN => service.idle_s,
         // Such a client waits for its answer, however long that takes. The member's end passes here too.
-        flow_state::CLOSING if has_client_ended => service.idle_s,
+        flow_state::CLOSING if has_client_ended && may_answer() => service.idle_s,
         flow_state::CLOSING => service.idle_s.min(CLOSING_S),
         _ => service.idle_s.min(CLOSED_S),
     };

@@ -68,7 +68,7 @@ pub(crate) struct Maps {
     pub(crate) services: RawMap<u32, Service>,
     pools: RawMap<u32, Pool>,
     slots: RawMap<u32, SlotChunk>,
-    members: RawMap<u32, Member>,
+    pub(crate) members: RawMap<u32, Member>,
     sources: RawMap<u32, SourceAddress>,
     networks: RawMap<Key<NetworkData>, u32>,
     blocks: RawMap<u32, Block>,

@@ -59,7 +59,7 @@ pub(crate) fn from_client<W: World>(
     tell(scene, packet, flow, news);
 }
 
-/// The same for a packet that is no SYN, where nothing changes but the time; false otherwise, and nothing is noted.
+/// The same where nothing changes but the time; false otherwise, and nothing is noted.
 #[inline(always)]
 pub(crate) fn quietly_from_client(
     frame: &impl Frame,
@@ -70,7 +70,8 @@ pub(crate) fn quietly_from_client(
 ) -> bool {
     let is_same_way =
         || way::back(frame, packet).is_some_and(|back| back.difference(&flow.back) == 0);
-    !(packet.is_last() || packet.is_tcp() && flow.state != flow_state::OPEN && is_to_open(flow))
+    let is_unusual = packet.tcp_flags & (tcp_flags::SYN | tcp_flags::FIN | tcp_flags::RST) != 0;
+    !(is_unusual || packet.is_tcp() && flow.state != flow_state::OPEN && is_to_open(flow))
         && flow.epoch == service.epoch
         && flow.flags & flow_flags::HEARD == 0
         && (flow.flags & flow_flags::TRANSLATED == 0 || is_same_way())

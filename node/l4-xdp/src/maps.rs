@@ -29,6 +29,13 @@ const FRAGMENT_MAX_COUNT: usize = 16_384;
 /// Bytes of the ring buffer.
 const EVENT_BYTES: usize = 4 << 20;
 
+/// What a packet that is only explained may change.
+#[repr(C)]
+pub struct Copies {
+    pub known_hop: KnownHop,
+    pub flow: Flow,
+}
+
 /// What one part of the program tells the next one.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -101,8 +108,8 @@ pub static BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
 pub static SEEK_BUDGET: PerCpuArray<Budget, 1> = PerCpuArray::new();
 #[btf_map]
 pub static DRAFT: PerCpuArray<Draft, 1> = PerCpuArray::new();
-/// Of a flow that is explained, for each direction.
+/// One for each direction of a flow.
 #[btf_map]
-pub static COPIES: PerCpuArray<Flow, 2> = PerCpuArray::new();
+pub static COPIES: PerCpuArray<Copies, 2> = PerCpuArray::new();
 #[btf_map]
 pub static NOTE: PerCpuArray<Note, 1> = PerCpuArray::new();

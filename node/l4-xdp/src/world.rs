@@ -217,7 +217,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
         }
         own(&EXPLAINED, 0)?.has_flow = 1;
         // The flow would take the question for a packet of its client, and send the answers where that came from.
-        let copy = own(&COPIES, (flow.flags & flow_flags::TO_CLIENT).into())?;
+        let copy = &mut own(&COPIES, (flow.flags & flow_flags::TO_CLIENT).into())?.flow;
         *copy = *flow;
         Some(copy)
     }
@@ -294,7 +294,13 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
 
     #[inline(always)]
     fn known_hop(&self, member: u32) -> Option<&mut KnownHop> {
-        own(&HOPS, member)
+        let known = own(&HOPS, member)?;
+        if LIVE {
+            return Some(known);
+        }
+        let copy = &mut own(&COPIES, 0)?.known_hop;
+        *copy = *known;
+        Some(copy)
     }
 
     #[inline(always)]

@@ -7,7 +7,7 @@ use crate::maps::flows::tests::table;
 
 fn lasting(state: u8, flags: u8) -> u32 {
     let service = Service { idle_s: 3_600, unanswered_s: 30, ..Service::default() };
-    lasts_s(&Flow { state, flags, ..Flow::default() }, &service)
+    lasts_s(&Flow { state, flags, ..Flow::default() }, &service, || true)
 }
 
 #[test]
@@ -25,6 +25,10 @@ fn a_client_of_nat_that_has_said_all_waits_for_its_answer_as_long_as_any_other()
     // The member has ended and its client may be gone; or the member's end does not pass here.
     assert_eq!(closing(flow_flags::TRANSLATED | flow_flags::TO_CLIENT), CLOSING_S);
     assert_eq!(closing(0), CLOSING_S);
+    // Clients give up on a member that is down.
+    let (state, flags) = (flow_state::CLOSING, flow_flags::TRANSLATED | flow_flags::ENDED);
+    let service = Service { idle_s: 3_600, ..Service::default() };
+    assert_eq!(lasts_s(&Flow { state, flags, ..Flow::default() }, &service, || false), CLOSING_S);
 }
 
 #[test]

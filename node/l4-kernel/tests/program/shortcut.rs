@@ -129,6 +129,20 @@ fn the_short_way_charges_the_packets_of_a_flow_to_their_source() {
     });
 }
 
+#[test]
+fn a_packet_with_syn_looks_for_the_members_direction_on_both_ways() {
+    let (server, client, members) = FAMILIES[0];
+    let mut site = Site::new(mode::NAT, server, members, &[]);
+    site.without_long_way(server, |site| {
+        let client = begin(site, server, client, Some(SYN));
+        site.send_to_kernel(&Packet::tcp(&client, server, ACK).frame());
+        let before = flow_of(site, 6, &client, server).unwrap();
+        site.table.take(6, &before.becomes.answer()).unwrap().unwrap();
+        site.send_to_kernel(&Packet::tcp(&client, server, SYN | ACK).frame());
+        assert_eq!(flow_of(site, 6, &client, server).unwrap().generation, !before.generation);
+    });
+}
+
 /// What happens next.
 #[derive(Clone, Copy, Debug)]
 enum Event {

@@ -1,4 +1,4 @@
-//! Where a frame comes in, and which part of the program decides about it.
+//! Where the long way begins, and which part of the program decides about it.
 //!
 //! Invariant: a frame that can't be a virtual server's costs no look-up. Nearly all packets are plain: no VLAN tags, no options,
 //! no fragments. For them all places are known when the program is compiled; the others are read by [`part`](crate::part).

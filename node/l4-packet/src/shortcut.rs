@@ -1,7 +1,7 @@
 //! The short way, for what nearly all packets are: plain TCP or UDP of a flow that goes on, or that begins without
 //! obstacles.
 //!
-//! It is compiled once for each family and protocol, and asks for nothing but elements of arrays. So it takes a third
+//! It is compiled once for each family and protocol, and mostly reads arrays alone. So it takes a third
 //! fewer instructions than the long way, which begins with [`receive`](crate::receive) and alone says what is right.
 //!
 //! Invariant: a packet ends as it would on the long way, or it is left to that way before anything has changed.
@@ -121,7 +121,7 @@ fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: us
         }
         return member::from_member(&mut head, world, settings, &mut *memo);
     }
-    // A port that is no longer the virtual server's has the highest bit.
+    // The highest bit is `LISTENER_LEAVES`.
     if at.cast_signed() < 0 || at == settings.sampled_service {
         return None;
     }

@@ -77,7 +77,7 @@ pub(super) fn start<'a, W: Shortcuts>(
         other.word.add(place.tag_in(other_way).wrapping_neg());
         return None;
     }
-    // Both slots come from memory at once, and meanwhile: each atomic instruction waits for all before it.
+    // Both slots are fetched together. An atomic instruction between them would wait for the first one.
     world.fetch(&slot);
     world.fetch(&other_slot);
     count_new(world, at, chosen);

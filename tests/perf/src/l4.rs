@@ -39,9 +39,10 @@ const SLACK: Duration = Duration::from_secs(30);
 
 /// What a packet may cost more than with a program that does nothing, in ns: one of a known flow, the first one of a client,
 /// and one that nobody sends in earnest. Packets that the program rewrites are given to it one by one.
-const PACKET_BARS: [(&str, &str, f64); 3] = [
+const PACKET_BARS: [(&str, &str, f64); 4] = [
     ("flow hit", "empty once", 150.0),
     ("new flow", "empty once", 250.0),
+    ("new dr flow", "empty once", 250.0),
     ("malformed", "empty", 20.0),
 ];
 /// CPU time for a new connection, relative to the peers, at most.
@@ -111,7 +112,8 @@ async fn packets(bed: &Bed, rounds: u32) -> Result<Report> {
     }
     for (name, cost) in costs {
         let metrics = [("median_ns", cost.median_ns), ("p10_ns", cost.p10_ns)];
-        report.subjects.insert(name, metrics.map(|(name, ns)| (name.to_owned(), ns)).into());
+        let metrics = metrics.into_iter().chain(cost.call_ns.map(|ns| ("whole_call_ns", ns)));
+        report.subjects.insert(name, metrics.map(|(name, ns)| (name.to_owned(), ns)).collect());
     }
     Ok(report)
 }

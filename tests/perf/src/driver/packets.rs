@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use aya::programs::Xdp;
@@ -38,6 +39,9 @@ pub(crate) struct Options {
     /// A virtual server that forwards packets.
     #[arg(long)]
     target: SocketAddrV4,
+    /// One that does so by direct routing.
+    #[arg(long)]
+    direct: SocketAddrV4,
     /// One that turns some clients away.
     #[arg(long)]
     guarded: SocketAddrV4,
@@ -60,6 +64,15 @@ pub(crate) struct Options {
 pub(crate) struct Cost {
     pub(crate) median_ns: f64,
     pub(crate) p10_ns: f64,
+    /// The median of the whole system call, where that has one run. It includes writes to memory that the CPU ends after
+    /// the kernel has read its clock.
+    pub(crate) call_ns: Option<f64>,
+}
+
+/// How long a run has taken as the kernel says, and its whole call, in ns.
+struct Times {
+    run_ns: f64,
+    call_ns: f64,
 }
 
 /// Costs by kind of packet.
@@ -79,20 +92,17 @@ enum Kind {
     Denied,
     /// The first one of a client.
     NewFlow,
+    /// The same where answers do not pass the node: it enters one direction, not two.
+    NewDirectFlow,
     /// A further one.
     FlowHit,
 }
 
 impl Kind {
-    const ALL: [Self; 7] = [
-        Self::EmptyOnce,
-        Self::Empty,
-        Self::Pass,
-        Self::Malformed,
-        Self::Denied,
-        Self::NewFlow,
-        Self::FlowHit,
-    ];
+    /// Those with many runs in a call.
+    const REPEATED: &[Self] = &[Self::Empty, Self::Pass, Self::Malformed, Self::Denied];
+    /// Those with one.
+    const SINGLE: &[Self] = &[Self::EmptyOnce, Self::NewFlow, Self::NewDirectFlow, Self::FlowHit];
 
     fn name(self) -> &'static str {
         match self {
@@ -102,19 +112,20 @@ impl Kind {
             Self::Malformed => "malformed",
             Self::Denied => "denied",
             Self::NewFlow => "new flow",
+            Self::NewDirectFlow => "new dr flow",
             Self::FlowHit => "flow hit",
         }
     }
 
-    fn is_rewritten(self) -> bool {
-        matches!(self, Self::EmptyOnce | Self::NewFlow | Self::FlowHit)
+    fn is_single(self) -> bool {
+        Self::SINGLE.contains(&self)
     }
 
     fn verdicts(self) -> &'static [u32] {
         match self {
             Self::EmptyOnce | Self::Empty | Self::Pass => &[PASSED],
             Self::Malformed | Self::Denied => &[DROPPED],
-            Self::NewFlow | Self::FlowHit => &SENT,
+            Self::NewFlow | Self::NewDirectFlow | Self::FlowHit => &SENT,
         }
     }
 }
@@ -132,20 +143,28 @@ struct Runner<'a> {
 /// Runs every kind of packet in turns.
 pub(crate) fn run(options: &Options) -> Result<Costs> {
     let mut runner = Runner::new(options)?;
-    let mut samples: BTreeMap<Kind, Vec<f64>> = BTreeMap::new();
-    for turn in 0..options.turns as usize {
-        for place in 0..Kind::ALL.len() {
-            // Another kind is first in each turn.
-            let kind = Kind::ALL[(turn + place) % Kind::ALL.len()];
-            let calls = if kind.is_rewritten() { SINGLE_CALL_COUNT } else { CALL_COUNT };
-            for _ in 0..calls {
-                let time_ns = runner.time(kind).with_context(|| kind.name())?;
-                samples.entry(kind).or_default().push(time_ns);
+    let mut samples: BTreeMap<Kind, Vec<Times>> = BTreeMap::new();
+    // They are not mixed: before and after many runs the kernel sleeps, and the CPU's caches lose the tables.
+    for (kinds, calls) in [(Kind::REPEATED, CALL_COUNT), (Kind::SINGLE, SINGLE_CALL_COUNT)] {
+        for turn in 0..=options.turns as usize {
+            for place in 0..kinds.len() {
+                // Another kind is first in each turn.
+                let kind = kinds[(turn + place) % kinds.len()];
+                for _ in 0..calls {
+                    let times = runner.time(kind).with_context(|| kind.name())?;
+                    // What only the first ones cost is nobody's.
+                    samples.entry(kind).or_default().extend((turn > 0).then_some(times));
+                }
             }
         }
     }
-    let cost = |times: &[f64]| Cost { median_ns: median(times), p10_ns: percentile(times, 0.1) };
-    Ok(samples.iter().map(|(kind, times)| (kind.name().to_owned(), cost(times))).collect())
+    Ok(samples.iter().map(|(kind, times)| (kind.name().to_owned(), cost(*kind, times))).collect())
+}
+
+fn cost(kind: Kind, times: &[Times]) -> Cost {
+    let (runs, calls): (Vec<_>, Vec<_>) = times.iter().map(|it| (it.run_ns, it.call_ns)).unzip();
+    let call_ns = kind.is_single().then(|| median(&calls));
+    Cost { median_ns: median(&runs), p10_ns: percentile(&runs, 0.1), call_ns }
 }
 
 impl<'a> Runner<'a> {
@@ -157,8 +176,8 @@ impl<'a> Runner<'a> {
         Ok(Self { options, attached: device.program()?, empty, device, client_count: 0 })
     }
 
-    /// What one run costs, in ns.
-    fn time(&mut self, kind: Kind) -> Result<f64> {
+    /// What one run costs.
+    fn time(&mut self, kind: Kind) -> Result<Times> {
         let packet = self.packet(kind);
         if kind == Kind::FlowHit {
             // Each has a flow of its own, and what a flow's first packets change is done.
@@ -170,8 +189,8 @@ impl<'a> Runner<'a> {
     }
 
     fn packet(&mut self, kind: Kind) -> TcpPacket<'static> {
-        let Options { target, guarded, stranger, client, denied, .. } = *self.options;
-        if matches!(kind, Kind::NewFlow | Kind::FlowHit) {
+        let Options { target, direct, guarded, stranger, client, denied, .. } = *self.options;
+        if matches!(kind, Kind::NewFlow | Kind::NewDirectFlow | Kind::FlowHit) {
             self.client_count += 1;
         }
         // 60,000 ports of each address.
@@ -193,25 +212,28 @@ impl<'a> Runner<'a> {
                 TcpPacket { source, target: guarded, ..packet }
             }
             Kind::NewFlow => packet,
+            Kind::NewDirectFlow => TcpPacket { target: direct, ..packet },
             Kind::FlowHit => TcpPacket { flags: ACK, sequence: packet.sequence + 1, ..packet },
         }
     }
 
-    fn call(&self, kind: Kind, frame: &[u8]) -> Result<f64> {
+    fn call(&self, kind: Kind, frame: &[u8]) -> Result<Times> {
         let empty = self.empty.program("pass").context("the empty program")?;
         let program: &Xdp = match kind {
             Kind::EmptyOnce | Kind::Empty => empty.try_into()?,
             _ => &self.attached,
         };
         let context = self.device.context(u32::try_from(frame.len())?);
+        let began = Instant::now();
         let result = program.test_run(TestRunOptions {
             data_in: Some(frame),
             ctx_in: Some(&context),
-            repeat: if kind.is_rewritten() { 1 } else { REPEAT_COUNT },
+            repeat: if kind.is_single() { 1 } else { REPEAT_COUNT },
             ..TestRunOptions::new()
         })?;
+        let call_ns = began.elapsed().as_nanos() as f64;
         let verdict = result.return_value;
         ensure!(kind.verdicts().contains(&verdict), "the program returned {verdict}");
-        Ok(result.duration.as_nanos() as f64)
+        Ok(Times { run_ns: result.duration.as_nanos() as f64, call_ns })
     }
 }

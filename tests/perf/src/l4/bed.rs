@@ -23,9 +23,10 @@ pub(super) const PEERS: [&str; 2] = [NFTABLES, HAPROXY];
 
 /// Where everybody listens.
 const PORT: u16 = 80;
-/// Where the node turns some clients away, and where it asks for cookies in need.
+/// Where the node turns some clients away, where it asks for cookies in need, and where it routes directly.
 const GUARDED_PORT: u16 = 81;
 const FLOODED_PORT: u16 = 82;
+const DR_PORT: u16 = 83;
 
 /// Clients that are turned away (RFC 5737), and those that single packets seem to come from (RFC 2544).
 const DENIED: &str = "198.51.100.0/24";
@@ -119,10 +120,11 @@ impl Bed {
     }
 
     /// What the driver of single packets is told of the node.
-    pub(super) fn packets(&self) -> [String; 5] {
+    pub(super) fn packets(&self) -> [String; 6] {
         let ip = self.node.ip();
         [
             format!("--target={ip}:{PORT}"),
+            format!("--direct={ip}:{DR_PORT}"),
             format!("--guarded={ip}:{GUARDED_PORT}"),
             format!("--stranger={}:{PORT}", self.attacker.ip()),
             format!("--client={CLIENTS}"),
@@ -200,6 +202,9 @@ async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
             server("guarded", GUARDED_PORT,
                 json!({"syn_cookies": "never", "deny_regions": ["denied"]})),
             server("flooded", FLOODED_PORT, json!({"syn_cookies": "auto"})),
+            {"name": "dr", "spec": {
+                "mode": "dr", "protocol": "tcp", "addresses": [node], "ports": [DR_PORT],
+                "pool": "member", "translate_port": false, "packets": {"syn_cookies": "never"}}},
             {"name": "replayed", "spec": {
                 "mode": "nat", "protocol": "tcp", "addresses": [replay::TARGET.ip()],
                 "ports": [replay::TARGET.port()], "pool": "replayed", "packets": {"syn_cookies": "never"}}},
@@ -211,7 +216,7 @@ async fn ballast(lab: &Lab, member: &Host) -> Result<(Cluster, u32)> {
         let status = cluster.client().node_status().await;
         last = status.ok().and_then(|status| status.kernel);
         let servers = last.iter().flat_map(|kernel| &kernel.virtual_servers);
-        servers.filter(|server| server.served_by == ServedBy::Kernel).count() == 4
+        servers.filter(|server| server.served_by == ServedBy::Kernel).count() == 5
     });
     waited.await.with_context(|| format!("{last:?}"))?;
     let pid = cluster.nodes[0].pid().context("the node runs")?;

@@ -64,7 +64,7 @@ impl Program {
     pub(crate) fn load(flow_max_count: u32, pins: Option<&Path>) -> Result<Loaded, String> {
         let mut loader = EbpfLoader::new();
         loader.btf(None);
-        Flows::size(&mut loader, flow_max_count);
+        Flows::prepare(&mut loader, flow_max_count);
         if let Some(pins) = pins {
             for name in MAP_NAMES {
                 loader.map_pin_path(name, pins.join(name));

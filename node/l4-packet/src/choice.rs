@@ -67,9 +67,9 @@ fn hash(key: u64, service: &Service, flow: &FlowKey) -> u32 {
         (flow.source.network(bits), 0)
     };
     let [a, b, c, d] = source.0.map(|word| u64::from(u32::from_le(word)));
-    let hash = mixed(key ^ (a << 32 | b));
-    let hash = mixed(hash ^ (c << 32 | d));
-    (mixed(hash ^ u64::from(ports)) >> 32) as u32
+    // Each round waits for the one before, and the rest of the packet's way for the last one.
+    let key = if source.is_ipv4() { key } else { mixed(mixed(key ^ (a << 32 | b)) ^ c) };
+    (mixed(key ^ (d << 32 | u64::from(ports))) >> 32) as u32
 }
 
 /// Each bit of the result depends on all of `number` (the finalizer of MurmurHash3, with the constants of David Stafford's
@@ -80,3 +80,6 @@ const fn mixed(number: u64) -> u64 {
     let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     number ^ (number >> 31)
 }
+
+#[cfg(test)]
+mod tests;

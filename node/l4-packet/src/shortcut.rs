@@ -10,10 +10,10 @@ use crate::bytes::half;
 use crate::carry::{count_in, counted, is_answer};
 use crate::frame::Frame;
 use crate::guard;
-use crate::layout::{Drop, ListenerKey, Service, Settings, service_flags};
+use crate::layout::{Drop, FlowKey, ListenerKey, Service, Settings, service_flags};
 use crate::packet::protocol::{TCP, UDP};
 use crate::packet::{IPV4_BYTES, IPV6_BYTES, LINK_BYTES, TCP_BYTES, UDP_BYTES, ether_type, marks};
-use crate::table::{Bucket, Place, Shape, Slot};
+use crate::table::{Bucket, Place, Shape, Slot, Ways};
 use crate::verdict::Verdict;
 use crate::world::{Time, World};
 use crate::wrap;
@@ -39,8 +39,8 @@ pub trait Shortcuts: World {
     fn bucket(&self, at: u32) -> Option<&Self::Word>;
     /// A slot of the flow table.
     fn flow_slot(&self, at: u32) -> Option<Self::Lent<'_, Slot>>;
-    /// Has a slot fetched from memory.
-    fn fetch(&self, slot: &Slot);
+    /// Writes a slot by as few instructions as can be: the CPU goes on only while it has room for writes that wait.
+    fn fill(&self, slot: &mut Slot, new: Slot);
 }
 
 /// What a CPU remembers of earlier packets.
@@ -57,8 +57,10 @@ pub trait Word {
     fn get(&self) -> Bucket;
     /// Replaces that; false where it is not `old` any more.
     fn exchange(&self, old: Bucket, new: Bucket) -> bool;
-    /// Adds a number, after all that was written before. That changes bits which nobody else touches, by one instruction.
+    /// Adds a number. That changes bits which nobody else touches, by one instruction.
     fn add(&self, number: u64);
+    /// Makes a way ready that was taken for this place. Who sees that sees all that was written before.
+    fn make_ready(&self, place: Place, way: Ways);
 }
 
 /// Decides about a frame that has just come. Nothing where it has to take the long way.
@@ -151,31 +153,38 @@ fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: us
     }
 }
 
-/// What the flow table has in the place of a packet's flow.
-enum Found<'a, W: Shortcuts + 'a> {
-    /// Its slot.
-    Flow(W::Lent<'a, Slot>),
-    /// Nothing, not even in the overflow.
-    Nothing(Spot<'a, W>),
-}
-
-/// A bucket as it was seen.
+/// The bucket of a key, as it was seen.
 struct Spot<'a, W: Shortcuts> {
     place: Place,
     word: &'a W::Word,
     seen: Bucket,
 }
 
+impl<'a, W: Shortcuts> Spot<'a, W> {
+    #[inline(always)]
+    fn of(world: &'a W, shape: &Shape, protocol: u8, key: &FlowKey) -> Option<Self> {
+        let place = shape.place(protocol, key);
+        let word = world.bucket(place.bucket)?;
+        Some(Self { place, word, seen: word.get() })
+    }
+}
+
+/// What the flow table has in the place of a packet's flow.
+enum Found<'a, W: Shortcuts + 'a> {
+    /// Its slot.
+    Flow(W::Lent<'a, Slot>),
+    /// Nothing, not even in the overflow.
+    Nothing,
+}
+
 /// Looks for the flow of a packet. Nothing where the overflow would have to be asked.
 #[inline(always)]
 fn find<'a, W: Shortcuts>(head: &impl Plain, world: &'a W, shape: &Shape) -> Option<Found<'a, W>> {
     let packet = head.packet();
-    let place = shape.place(packet.protocol, &packet.key);
-    let word = world.bucket(place.bucket)?;
-    let seen = word.get();
+    let Spot { place, seen, .. } = Spot::of(world, shape, packet.protocol, &packet.key)?;
     let way = seen.candidate(place);
     if way.is_empty() {
-        return (!seen.overflows()).then_some(Found::Nothing(Spot { place, word, seen }));
+        return (!seen.overflows()).then_some(Found::Nothing);
     }
     let slot = world.flow_slot(shape.slot(place.bucket, way))?;
     slot.key.equals(&head.packet().key).then_some(Found::Flow(slot))

@@ -97,6 +97,12 @@ impl Place {
     pub(crate) const fn tag_in(self, way: Ways) -> u64 {
         self.tags & way.tag_bits()
     }
+
+    /// The byte of its way once that is ready.
+    #[inline(always)]
+    pub const fn ready_byte(self) -> u8 {
+        (self.tags | READY) as u8
+    }
 }
 
 /// The lowest bit in the byte of each way.
@@ -180,7 +186,7 @@ impl Ways {
 
     /// The bit of a bucket that says that a single way is ready.
     #[inline(always)]
-    pub(crate) const fn ready_bit(self) -> u64 {
+    pub const fn ready_bit(self) -> u64 {
         self.0
     }
 
@@ -195,9 +201,9 @@ impl Ways {
         Self(self.0 & self.0.wrapping_neg())
     }
 
-    /// The number of a single way. eBPF has no instruction that counts zeros.
+    /// The number of a single way, which is that of its byte. eBPF has no instruction that counts zeros.
     #[inline(always)]
-    const fn number(self) -> u32 {
+    pub const fn number(self) -> u32 {
         ((self.0 >> 7).wrapping_mul(0x0001_0203_0405_0607) >> 56) as u32
     }
 

@@ -1,18 +1,24 @@
 //! The flow table in the kernel's maps.
 //!
-//! Invariant: buckets are changed by atomic instructions alone, because other CPUs and the node change them too.
+//! Invariant: buckets are changed by atomic instructions, because other CPUs and the node change them too. A way that is
+//! taken and not ready is an exception: nobody else changes its byte.
 
 use core::arch::asm;
 use core::cell::UnsafeCell;
 use core::ptr;
 
+use aya_ebpf::Global;
 use aya_ebpf::bindings::{BPF_ANY, BPF_NOEXIST};
 use ballast_l4_packet::layout::{Flow, FlowKey};
 use ballast_l4_packet::packet::protocol;
 use ballast_l4_packet::shortcut::Word;
-use ballast_l4_packet::table::{self, Bucket, Memory, SHAPE_AT, Shape};
+use ballast_l4_packet::table::{self, Bucket, Memory, Place, SHAPE_AT, Shape, Ways};
 
 use crate::maps::{FLOW_BUCKETS, FLOW_SLOTS, TCP_OVERFLOW, UDP_OVERFLOW};
+
+/// As [`program::WRITES_IN_ORDER`](ballast_l4_packet::layout::program::WRITES_IN_ORDER).
+#[unsafe(no_mangle)]
+static WRITES_IN_ORDER: Global<u8> = Global::new(0);
 
 /// Where a flow is.
 #[inline(always)]
@@ -101,6 +107,20 @@ impl Word for SharedWord {
         unsafe {
             asm!("{number} = atomic_fetch_add((u64 *)({word} + 0), {number})",
                 word = in(reg) self.0.get(), number = inout(reg) number => _, options(nostack));
+        }
+    }
+
+    #[inline(always)]
+    fn make_ready(&self, place: Place, way: Ways) {
+        if WRITES_IN_ORDER.load() == 0 {
+            return self.add(way.ready_bit());
+        }
+        // An atomic instruction would wait until the slot has come from memory.
+        // SAFETY: the byte lies in the word. The compiler moves no write past an `asm!` that may read memory.
+        unsafe {
+            let byte = self.0.get().cast::<u8>().add(way.number() as usize % 8);
+            asm!("*(u8 *)({byte} + 0) = {ready}",
+                byte = in(reg) byte, ready = in(reg) u64::from(place.ready_byte()), options(nostack));
         }
     }
 }

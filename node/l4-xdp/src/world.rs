@@ -111,11 +111,14 @@ impl<const LIVE: bool, const SUMS: bool> Shortcuts for Kernel<LIVE, SUMS> {
     }
 
     #[inline(always)]
-    fn fetch(&self, slot: &Slot) {
-        // SAFETY: both are numbers behind a reference. They lie in the slot's two lines of the cache.
+    fn fill(&self, slot: &mut Slot, new: Slot) {
+        // SAFETY: a slot is so many aligned words, without padding.
         unsafe {
-            ptr::read_volatile(&raw const slot.key.source_port);
-            ptr::read_volatile(&raw const slot.flow.mode);
+            let words: [u64; 16] = core::mem::transmute(new);
+            let start = ptr::from_mut(slot).cast::<u64>();
+            for (at, word) in words.into_iter().enumerate() {
+                start.add(at).write_volatile(word);
+            }
         }
     }
 }

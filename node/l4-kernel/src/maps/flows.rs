@@ -9,7 +9,9 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use aya::maps::{Map, MapData};
 use aya::{Ebpf, EbpfLoader};
-use ballast_l4_packet::layout::program::{FLOW_BUCKETS, FLOW_SLOTS, TCP_OVERFLOW, UDP_OVERFLOW};
+use ballast_l4_packet::layout::program::{
+    FLOW_BUCKETS, FLOW_SLOTS, TCP_OVERFLOW, UDP_OVERFLOW, WRITES_IN_ORDER,
+};
 use ballast_l4_packet::layout::{Flow, FlowKey};
 use ballast_l4_packet::packet::protocol::TCP;
 use ballast_l4_packet::table::{
@@ -51,11 +53,12 @@ pub struct Flows {
 }
 
 impl Flows {
-    /// Has a loader make the table for so many flows of each protocol.
-    pub fn size(loader: &mut EbpfLoader<'_>, flow_count: u32) {
+    /// Has a loader make the table for so many flows of each protocol, and for this kind of CPU.
+    pub fn prepare(loader: &mut EbpfLoader<'_>, flow_count: u32) {
         // When the table has that many, and they come and go, 28 % of them are in the overflow.
         let overflow_count = (flow_count / 8 * 3).max(OVERFLOW_MIN_COUNT);
         loader
+            .override_global(WRITES_IN_ORDER, &const { cfg!(target_arch = "x86_64") as u8 }, true)
             .map_max_entries(FLOW_BUCKETS, 1 + 2 * flow_count.div_ceil(WAY_COUNT))
             .map_max_entries(FLOW_SLOTS, 2 * (flow_count + WAY_COUNT))
             .map_max_entries(TCP_OVERFLOW, overflow_count)

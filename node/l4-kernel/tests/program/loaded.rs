@@ -22,6 +22,9 @@ const SLOT_COUNT: u32 = 14;
 /// The part that every site has beside the entry, and its place.
 pub(crate) const LONG_WAY: (u32, &str) = (program::tail::RECEIVE, program::RECEIVE);
 
+/// Stands among the parts of a site whose program is loaded as for CPUs that may reorder writes.
+pub(crate) const FOR_ANY_CPU: &str = "for any CPU";
+
 /// The parts of a program, the program, and its flows.
 type Loaded = (Vec<String>, Ebpf, Arc<Flows>);
 
@@ -49,7 +52,10 @@ pub(crate) fn loaded(parts: &[String]) -> (Ebpf, Arc<Flows>) {
     }
     drop(found);
     let mut loader = EbpfLoader::new();
-    Flows::size(&mut loader, SLOT_COUNT);
+    Flows::prepare(&mut loader, SLOT_COUNT);
+    if parts.iter().any(|part| part == FOR_ANY_CPU) {
+        loader.override_global(program::WRITES_IN_ORDER, &0_u8, true);
+    }
     let mut ebpf = loader
         .load(OBJECT)
         .expect("the object of `cargo xtask fix`; loading it takes root and BPF");

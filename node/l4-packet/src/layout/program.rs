@@ -9,6 +9,9 @@ pub const RECEIVE: &str = "ballast_receive";
 /// The same without a trace; it is run by hand, and leaves what it decided in [`EXPLAINED`].
 pub const EXPLAIN: &str = "ballast_explain";
 
+/// A byte that the loader sets to 1 where CPUs see each other's writes in the order in which they were made, as on x86.
+pub const WRITES_IN_ORDER: &str = "WRITES_IN_ORDER";
+
 /// The array of programs that others go on in.
 pub const TAILS: &str = "TAILS";
 /// Each other place of [`TAILS`] with the program that belongs there.

@@ -37,10 +37,10 @@ pub(super) fn from_client<'a, W: Shortcuts>(
     memo: &mut W::Memo,
 ) -> Option<Sent<'a>> {
     let (now, shape) = memo.now();
-    let mut slot = match find(head, world, shape)? {
-        Found::Flow(slot) => slot,
-        Found::Nothing(spot) => return start(head, world, target, (now, shape), &spot),
-    };
+    // A SYN that has a flow finds no room for another one, and takes the long way.
+    let begins = head.packet().is_syn() && target.service.flags & service_flags::COOKIES == 0;
+    let found = if begins { Found::Nothing } else { find(head, world, shape)? };
+    let Found::Flow(mut slot) = found else { return start(head, world, target, (now, shape)) };
     let flow = &mut slot.flow;
     let member = world.member(flow.member)?;
     let packet = head.packet();

@@ -1,5 +1,7 @@
 //! The short way to a new flow: both directions are written straight into their slots.
 //!
+//! Slots are seldom in the CPU's cache. They are written last and never read, so the CPU need not wait for them.
+//!
 //! Invariant: that of [`shortcut`](super). A way that is taken in a bucket is made ready, or given back.
 
 use super::client::{Sent, open_way, send};
@@ -26,7 +28,6 @@ pub(super) fn start<'a, W: Shortcuts>(
     world: &'a W,
     target: Target<'_>,
     (now, shape): (&Time, &Shape),
-    spot: &Spot<'a, W>,
 ) -> Option<Sent<'a>> {
     let (Target { settings, at, service }, packet) = (target, head.packet());
     if packet.is_tcp() && !packet.is_syn() || service.flags & service_flags::LEAVING != 0 {
@@ -43,11 +44,10 @@ pub(super) fn start<'a, W: Shortcuts>(
     {
         return None;
     }
-    let (way, mut slot) = spot.room(world, shape)?;
     let pool = world.pool(service.pool)?;
     let chosen = choose_in(world, settings, service, pool, &head.packet().key, 0)?;
     let member = world.member(chosen)?;
-    let known = open_way(head, world, (chosen, member), service.mode, now)?;
+    let spot = Spot::of(world, shape, packet.protocol, &head.packet().key)?;
     let new = |packet: &Packet| Flow {
         member: chosen,
         generation: member.generation,
@@ -59,39 +59,40 @@ pub(super) fn start<'a, W: Shortcuts>(
         ..Flow::default()
     };
     if service.mode != mode::NAT {
+        let known = open_way(head, world, (chosen, member), service.mode, now)?;
+        let (way, mut slot) = spot.room(world, shape)?;
         spot.take(way)?;
         let packet = head.packet();
-        *slot = Slot { key: packet.key, flow: new(&packet) };
+        let flow = new(&packet);
         count_new(world, at, chosen);
-        let sent = send(head, world, target, &slot.flow, (member, &known.hop));
-        spot.word.add(way.ready_bit());
+        let sent = send(head, world, target, &flow, (member, &known.hop));
+        world.fill(&mut slot, Slot { key: packet.key, flow });
+        spot.word.make_ready(spot.place, way);
         return Some(sent);
     }
     let becomes = becomes(head, world, service, member)?;
-    let place = shape.place(packet.protocol, &becomes.answer());
-    let word = world.bucket(place.bucket)?;
-    let other = Spot::<W> { place, word, seen: word.get() };
+    // Little stands between the two buckets, so the CPU waits for both at once.
+    let other = Spot::of(world, shape, packet.protocol, &becomes.answer())?;
+    let known = open_way(head, world, (chosen, member), mode::NAT, now)?;
+    let (way, mut slot) = spot.room(world, shape)?;
     let (other_way, mut other_slot) = other.room(world, shape)?;
     other.take(other_way)?;
     if spot.take(way).is_none() {
-        other.word.add(place.tag_in(other_way).wrapping_neg());
+        other.word.add(other.place.tag_in(other_way).wrapping_neg());
         return None;
     }
-    // Both slots are fetched together. An atomic instruction between them would wait for the first one.
-    world.fetch(&slot);
-    world.fetch(&other_slot);
     count_new(world, at, chosen);
     let packet = head.packet();
     let back = way::back(head, &packet).unwrap_or_default();
     let (flags, state) = (flow_flags::TRANSLATED, flow_state::OPENING);
     let flow = Flow { becomes, back, flags, state, mode: mode::NAT, ..new(&packet) };
-    let (key, answering) = reverse(&packet.key, &flow);
-    *other_slot = Slot { key, flow: answering };
-    *slot = Slot { key: packet.key, flow };
     let sent = send(head, world, target, &flow, (member, &known.hop));
+    let (key, answering) = reverse(&packet.key, &flow);
+    world.fill(&mut other_slot, Slot { key, flow: answering });
+    world.fill(&mut slot, Slot { key: packet.key, flow });
     // The member's direction comes first: a flow that lacks it begins anew.
-    other.word.add(other_way.ready_bit());
-    spot.word.add(way.ready_bit());
+    other.word.make_ready(other.place, other_way);
+    spot.word.make_ready(spot.place, way);
     Some(sent)
 }
 

@@ -65,7 +65,7 @@ impl<const SUMS: bool> KernelFrame<SUMS> {
 /// The number as it is, which the compiler does not know: the verifier wants the very pointer used that was compared with the
 /// frame's end.
 #[inline(always)]
-fn same(mut number: usize) -> usize {
+pub fn same(mut number: usize) -> usize {
     // SAFETY: no instruction stands there.
     unsafe {
         core::arch::asm!("/* {0} */", inout(reg) number, options(pure, nomem, nostack));

@@ -72,6 +72,7 @@ impl Memo for CpuMemo {
 /// Where an address and port are remembered. TCP and UDP have places of their own.
 #[inline(always)]
 const fn place(key: &ListenerKey) -> usize {
-    let mixed = (key.address.0[3] ^ key.port as u32).wrapping_mul(0x9e37_79b1);
-    (mixed >> 24) as usize ^ (key.protocol as usize & 1)
+    // The shift comes last: after `^` the verifier of Linux 6.1 knows no bounds.
+    let number = key.address.0[3] ^ key.port as u32 ^ (key.protocol as u32) << 24;
+    (number.wrapping_mul(0x9e37_79b1) >> 24) as usize
 }

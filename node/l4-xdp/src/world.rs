@@ -28,7 +28,7 @@ use ballast_l4_packet::table::Slot;
 use ballast_l4_packet::world::{Route, Time, World};
 
 use crate::flows::{self, SharedWord};
-use crate::frame::KernelFrame;
+use crate::frame::{KernelFrame, same};
 use crate::maps::{
     BLOCKS, BUDGET, COPIES, COUNTS, DRAFT, DROPS, EVENTS, EXPLAINED, FLOW_SLOTS, FRAGMENTS, HOPS,
     LINKS, LISTENERS, MEMBER_COUNTS, MEMBERS, MEMO, NETWORKS, POOLS, PROVEN, RANGES, RATES, ROUTE,
@@ -427,7 +427,7 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
         }
         let Some(mut record) = EVENTS.reserve_untyped::<SampleEvent>(0) else { return };
         let length = frame.length() as u32;
-        let copied = length.min(settings.sampled_bytes).clamp(1, SAMPLE_MAX_BYTES as u32);
+        let wanted = length.min(settings.sampled_bytes).clamp(1, SAMPLE_MAX_BYTES as u32);
         let sample = record.as_mut_ptr();
         // SAFETY: the record was reserved for this type, and has room for `copied` bytes.
         unsafe {
@@ -436,6 +436,8 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
             (*sample).at_ns = self.now().ns;
             (*sample).service = service;
             let bytes = &raw mut (*sample).bytes;
+            // Linux 6.1 forgets the bounds of a number that was on the stack meanwhile.
+            let copied = (same(wanted as usize - 1) % SAMPLE_MAX_BYTES + 1) as u32;
             let failed = bpf_xdp_load_bytes(self.context, 0, bytes.cast(), copied) != 0;
             (*sample).copied = if failed { 0 } else { copied };
         }

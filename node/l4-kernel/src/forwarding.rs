@@ -179,7 +179,7 @@ impl Forwarding {
             self.image.refresh(&scene, |uid| has_other_ways || full.contains(uid))
         };
         self.write_and_tell(&changes);
-        self.network.keep_neighbours(now_ms);
+        self.network.keep_neighbours();
         self.set_clock();
     }
 

@@ -8,11 +8,8 @@ use std::net::IpAddr;
 
 use ballast_netlink::{Device, Link, Monitor, Netlink, RouteMonitor};
 
-use crate::rights;
 use crate::ways::{NextHop, Reached, Ways};
 
-/// How often hardware addresses are sought again where the kernel does not keep them fresh, in ms.
-const SEEK_INTERVAL_MS: u64 = 15_000;
 /// Addresses that nobody has (RFC 5737, RFC 3849): the way there is that to everybody who is not near. Nothing is sent.
 const ELSEWHERE: [IpAddr; 2] = [
     IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
@@ -34,7 +31,6 @@ pub(crate) struct Network {
     kept: HashSet<NextHop>,
     /// Whether the kernel may have dropped some of them, as it does when a cable is pulled.
     doubts_kept: bool,
-    sought_ms: u64,
     is_stale: bool,
 }
 
@@ -53,7 +49,6 @@ impl Network {
             routers: Vec::new(),
             kept: HashSet::new(),
             doubts_kept: false,
-            sought_ms: 0,
             is_stale: true,
         })
     }
@@ -114,23 +109,18 @@ impl Network {
     }
 
     /// Has the kernel keep the hardware addresses of all next hops.
-    pub(crate) fn keep_neighbours(&mut self, now_ms: u64) {
+    pub(crate) fn keep_neighbours(&mut self) {
         let ways = self.ways.all().map(|way| (way.interface, way.next));
         let wanted: HashSet<_> = ways.chain(self.routers.iter().copied()).collect();
-        let is_due = now_ms.saturating_sub(self.sought_ms) >= SEEK_INTERVAL_MS;
-        let seeks_all = is_due && !rights::keeps_neighbours();
         let doubts_kept = std::mem::take(&mut self.doubts_kept);
-        if wanted == self.kept && !seeks_all && !doubts_kept {
+        if wanted == self.kept && !doubts_kept {
             return;
-        }
-        if seeks_all {
-            self.sought_ms = now_ms;
         }
         let found = self.netlink.neighbours().unwrap_or_default().into_iter();
         let found: HashMap<_, _> = found.map(|it| ((it.interface, it.address), it)).collect();
         let before = std::mem::replace(&mut self.kept, wanted);
         let is_kept = |hop| before.contains(hop) && found.get(hop).is_some_and(|it| it.is_known);
-        let lacking = self.kept.iter().filter(|hop| seeks_all || !is_kept(hop));
+        let lacking = self.kept.iter().filter(|hop| !is_kept(hop));
         // Entries that somebody has made for good would be taken for others.
         let is_ours = |hop: &&NextHop| !found.get(*hop).is_some_and(|it| it.is_permanent);
         let hops: Vec<_> =

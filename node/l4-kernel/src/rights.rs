@@ -3,8 +3,8 @@
 use rustix::system::uname;
 use rustix::thread::{CapabilitySet, capabilities};
 
-/// The oldest kernel with all that the program and its maps need.
-const OLDEST: (u32, u32) = (5, 15);
+/// The oldest kernel that the program is tried with: that of Debian 12. Before 5.18 a helper is missing.
+const OLDEST: (u32, u32) = (6, 1);
 
 /// What is missing, and what to do, in a sentence.
 pub(crate) fn missing() -> Option<String> {
@@ -32,11 +32,6 @@ pub(crate) fn missing() -> Option<String> {
         let names = names.join(", ");
         format!("the process lacks {names}: add it to AmbientCapabilities and CapabilityBoundingSet of its service")
     })
-}
-
-/// Whether the kernel keeps hardware addresses fresh by itself once it was told to (`NTF_EXT_MANAGED`).
-pub(crate) fn keeps_neighbours() -> bool {
-    version(&uname().release().to_string_lossy()).is_none_or(|version| version >= (5, 16))
 }
 
 /// The first two numbers of a release such as `6.1.0-18-amd64`.

@@ -1,6 +1,7 @@
 //! Where the program is attached.
 //!
-//! Invariant: a program of somebody else stays where it is.
+//! Invariant: a program of somebody else stays where it is. Ours runs in the drivers of all devices or of none: a driver
+//! drops what it is to send by a device without XDP, and tells nobody.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,8 +29,20 @@ struct Attached {
     name: String,
     link: link::Link,
     is_native: bool,
+    /// Whether it runs in the network stack only because it does so at another device.
+    gives_way: bool,
     /// Why it does not run as it could.
     note: Option<String>,
+}
+
+impl Attached {
+    /// Takes the program away.
+    fn end(self, interface: u32, pins: Option<&Pins>) {
+        if let Err(error) = self.link.detach() {
+            tracing::debug!(device = self.name, %error, "the program leaves with its link");
+        }
+        pins.into_iter().for_each(|pins| remove(&pins.link(interface, self.is_native)));
+    }
 }
 
 /// Where the program should be: numbers of interfaces, and names of those that can't have it, with the reason.
@@ -158,7 +171,7 @@ impl Attachments {
             let name = links.iter().find(|link| link.index == interface).map(|it| it.name.clone());
             match (link::Link::open(&path), name) {
                 (Ok(link), Some(name)) => {
-                    let attached = Attached { name, link, is_native, note: None };
+                    let attached = Attached { name, link, is_native, gives_way: false, note: None };
                     self.attached.insert(interface, attached);
                 }
                 // The device is gone, and the link with it.
@@ -186,46 +199,78 @@ impl Attachments {
         let gone = self.attached.extract_if(.., |interface, _| {
             !places.interfaces.contains(interface) || !is_there(*interface)
         });
-        for (interface, attached) in gone {
-            pins.into_iter().for_each(|pins| remove(&pins.link(interface, attached.is_native)));
-        }
+        gone.for_each(|(interface, attached)| attached.end(interface, pins));
         let refused = places.refused.iter().map(|(name, why)| KernelInterface {
             name: name.clone(),
             error: Some(why.clone()),
             ..KernelInterface::default()
         });
         self.missing = refused.collect();
-        for link in links.iter().filter(|link| places.interfaces.contains(&link.index)) {
-            if self.attached.contains_key(&link.index) {
-                continue;
-            }
-            match attach(link, program, driver) {
-                Ok(attached) => {
-                    let pinned =
-                        pins.map(|it| attached.link.pin(&it.link(link.index, attached.is_native)));
-                    if let Some(Err(error)) = pinned {
-                        tracing::warn!(device = link.name, %error, "the program does not outlive the process there");
-                    }
-                    tracing::info!(
-                        device = link.name,
-                        native = attached.is_native,
-                        "forwarding packets in the kernel"
-                    );
-                    self.attached.insert(link.index, attached);
-                }
-                Err(error) => self.missing.push(KernelInterface {
-                    name: link.name.clone(),
-                    error: Some(error),
-                    ..KernelInterface::default()
-                }),
+        let wanted = || links.iter().filter(|link| places.interfaces.contains(&link.index));
+        for link in wanted() {
+            if !self.attached.contains_key(&link.index) {
+                self.add(link, program, (driver, pins));
             }
         }
+        if driver != Driver::Auto {
+            return;
+        }
+        for link in wanted() {
+            let needs_stack = self.slow_device().is_some();
+            let is_wrong = |it: &Attached| if needs_stack { it.is_native } else { it.gives_way };
+            if self.attached.get(&link.index).is_some_and(is_wrong)
+                && let Some(attached) = self.attached.remove(&link.index)
+            {
+                attached.end(link.index, pins);
+                self.add(link, program, (driver, pins));
+            }
+        }
+    }
+
+    /// A device whose driver does not run the program.
+    fn slow_device(&self) -> Option<&str> {
+        let slow = self.attached.values().find(|it| !it.is_native && !it.gives_way);
+        slow.map(|attached| attached.name.as_str())
+    }
+
+    /// Attaches the program to a device, or notes why it can't.
+    fn add(
+        &mut self,
+        link: &Link,
+        program: BorrowedFd<'_>,
+        (driver, pins): (Driver, Option<&Pins>),
+    ) {
+        let attached = match self.slow_device().filter(|_| driver == Driver::Auto) {
+            Some(slow) => give_way(link, program, slow),
+            None => attach(link, program, driver),
+        };
+        let attached = match attached {
+            Ok(attached) => attached,
+            Err(error) => {
+                let (name, error) = (link.name.clone(), Some(error));
+                return self.missing.push(KernelInterface {
+                    name,
+                    error,
+                    ..KernelInterface::default()
+                });
+            }
+        };
+        let pinned = pins.map(|it| attached.link.pin(&it.link(link.index, attached.is_native)));
+        if let Some(Err(error)) = pinned {
+            tracing::warn!(device = link.name, %error, "the program does not outlive the process there");
+        }
+        tracing::info!(
+            device = link.name,
+            native = attached.is_native,
+            "forwarding packets in the kernel"
+        );
+        self.attached.insert(link.index, attached);
     }
 
     /// Takes the program away from everywhere.
     pub(crate) fn detach(&mut self, pins: Option<&Pins>) {
         for (interface, attached) in std::mem::take(&mut self.attached) {
-            pins.into_iter().for_each(|pins| remove(&pins.link(interface, attached.is_native)));
+            attached.end(interface, pins);
         }
     }
 
@@ -256,6 +301,7 @@ fn attach(link: &Link, program: BorrowedFd<'_>, driver: Driver) -> Result<Attach
         name: link.name.clone(),
         link: made,
         is_native,
+        gives_way: false,
         note,
     };
     let native = match driver {
@@ -273,6 +319,15 @@ fn attach(link: &Link, program: BorrowedFd<'_>, driver: Driver) -> Result<Attach
     let made = link::Link::create(program, link.index, false).map_err(|error| why(link, &error))?;
     let note = refused.map(|why| format!("it runs in the network stack, which is slower: {why}"));
     Ok(attached(link, made, false, note))
+}
+
+/// Attaches the program in the network stack, because it runs there at the device `slow`.
+fn give_way(link: &Link, program: BorrowedFd<'_>, slow: &str) -> Result<Attached, String> {
+    let note = format!(
+        "it runs in the network stack, which is slower: so it does at {slow}, and drivers can't send packets by such a \
+         device"
+    );
+    Ok(Attached { gives_way: true, note: Some(note), ..attach(link, program, Driver::Generic)? })
 }
 
 fn is_taken(error: &io::Error) -> bool {

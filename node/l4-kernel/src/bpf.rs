@@ -21,6 +21,7 @@ pub(crate) enum Command {
     DeleteBatch = 27,
     CreateLink = 28,
     UpdateLink = 29,
+    DetachLink = 34,
 }
 
 /// Attributes of a command: a part of `union bpf_attr` that begins as it does; the kernel takes the rest for zeros.

@@ -36,6 +36,11 @@ struct UpdateAttributes {
 }
 
 #[repr(C)]
+struct DetachAttributes {
+    link: u32,
+}
+
+#[repr(C)]
 struct PathAttributes {
     path: u64,
     object: u32,
@@ -46,6 +51,8 @@ struct PathAttributes {
 unsafe impl Attributes for CreateAttributes {}
 // SAFETY: numbers without padding.
 unsafe impl Attributes for UpdateAttributes {}
+// SAFETY: a number.
+unsafe impl Attributes for DetachAttributes {}
 // SAFETY: numbers without padding; `path` is the address of a string that outlives the call, see `at`.
 unsafe impl Attributes for PathAttributes {}
 
@@ -67,6 +74,12 @@ impl Link {
         let (link, program) = (number(self.0.as_fd()), number(program));
         let mut attributes = UpdateAttributes { link, program, flags: 0, old_program: 0 };
         bpf::call(Command::UpdateLink, &mut attributes).map(drop)
+    }
+
+    /// Takes the program away at once. The kernel ends a link that was pinned only some time after its name is gone.
+    pub(crate) fn detach(&self) -> io::Result<()> {
+        let mut attributes = DetachAttributes { link: number(self.0.as_fd()) };
+        bpf::call(Command::DetachLink, &mut attributes).map(drop)
     }
 
     /// Has it outlive the process.

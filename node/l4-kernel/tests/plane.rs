@@ -12,7 +12,7 @@ use ballast_l4_kernel::preflight::{self, Grade};
 use ballast_l4_kernel::{Driver, Interfaces, KernelOptions, KernelPlane};
 use ballast_model::config::AnyDraft;
 use ballast_model::packets::{FiveTuple, PacketFate};
-use ballast_model::status::{KernelStatus, ServedBy};
+use ballast_model::status::{KernelDriver, KernelStatus, ServedBy};
 use ballast_model::{
     Config, Draft, Edit, MemberSpec, Mode, PoolSpec, Protocol, Snapshot, Transport,
     VirtualServerSpec,
@@ -66,8 +66,17 @@ impl Site {
     }
 
     fn start(&self, pin_dir: Option<PathBuf>, is_successor: bool) -> KernelPlane {
+        self.start_at(&["v0"], pin_dir, is_successor)
+    }
+
+    fn start_at(
+        &self,
+        devices: &[&str],
+        pin_dir: Option<PathBuf>,
+        is_successor: bool,
+    ) -> KernelPlane {
         let options = KernelOptions {
-            interfaces: Interfaces::Named(vec!["v0".to_owned()]),
+            interfaces: Interfaces::Named(devices.iter().map(|name| (*name).to_owned()).collect()),
             driver: Driver::Auto,
             pin_dir,
             cookie_key: [1, 2],
@@ -183,6 +192,32 @@ fn the_program_comes_with_a_virtual_server_and_goes_with_it() {
     eventually(&plane, "nobody needs it", |status| !status.available);
     assert_eq!(program(), None);
     site.runtime.block_on(plane.shutdown(false));
+}
+
+#[test]
+fn no_driver_runs_the_program_while_one_device_can_not() {
+    let mut site = Site::new();
+    let plane = site.start_at(&["v0", "bridge0"], Some(site.pins()), false);
+    site.declare(Mode::Nat);
+    site.apply(&plane);
+    let expect = |driver: KernelDriver, said: &str, flag: &str| {
+        eventually(&plane, flag, |status| {
+            let Some(v0) = status.interfaces.iter().find(|it| it.name == "v0") else {
+                return false;
+            };
+            let note = v0.error.as_deref().unwrap_or_default();
+            assert!(!note.contains("another XDP program"), "its own is in its way: {note}");
+            v0.driver == driver && note.contains(said) && note.is_empty() == said.is_empty()
+        });
+        assert!(ip("link show v0").contains(flag));
+    };
+    expect(KernelDriver::Native, "", " xdp ");
+    ip("link add bridge0 type bridge");
+    expect(KernelDriver::Generic, "at bridge0", " xdpgeneric ");
+    ip("link delete bridge0");
+    expect(KernelDriver::Native, "", " xdp ");
+    site.runtime.block_on(plane.shutdown(false));
+    assert_eq!(pinned(&site.pins()), Vec::<String>::new());
 }
 
 #[test]

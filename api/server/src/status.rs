@@ -164,7 +164,7 @@ pub(crate) fn problems(
     nodes: &[NodeReport],
 ) -> Vec<Diagnostic> {
     let mut problems = unserved::problems(config, nodes);
-    let [unforwarded, other_packets] = packets::problems(nodes);
+    let [unforwarded, other_packets] = packets::problems(config, nodes);
     problems.extend(unforwarded);
     problems.extend(listener_problems(nodes));
     problems.extend(ha::outages(config, nodes));

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ballast_model::Diagnostic;
 use ballast_model::diagnostic::{PacketProblem, short};
 use ballast_model::status::{KernelStatus, KernelVirtualServer, NodeReport, ServedBy};
+use ballast_model::{Config, Diagnostic, SynCookies};
 
 use super::members::observers;
 
@@ -17,7 +17,7 @@ type Unforwarded<'a> = BTreeMap<(ServedByWorkers, String, Vec<&'a str>), Vec<Str
 type ServedByWorkers = bool;
 
 /// What turns clients away, and what does not.
-pub(super) fn problems(nodes: &[NodeReport]) -> [Vec<Diagnostic>; 2] {
+pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic>; 2] {
     let observers = observers(nodes);
     let kernels =
         observers.iter().filter_map(|(node, status)| Some((*node, status.kernel.as_ref()?)));
@@ -44,6 +44,11 @@ pub(super) fn problems(nodes: &[NodeReport]) -> [Vec<Diagnostic>; 2] {
     }
     others.extend(kernels.iter().flat_map(|(node, kernel)| of_flows(node, kernel)));
     for (name, nodes) in servers(&kernels, |server| server.cookies) {
+        let declared = config.virtual_servers.get(name);
+        if declared.is_some_and(|it| it.spec.packet_settings().syn_cookies == SynCookies::Always) {
+            // No client has switched them on.
+            continue;
+        }
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
         others.push(PacketProblem::CookiesOn { virtual_server, nodes });
     }

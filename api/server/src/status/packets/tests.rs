@@ -1,4 +1,6 @@
+use ballast_model::config::AnyDraft;
 use ballast_model::status::{FlowPeerStatus, KernelMember};
+use ballast_model::{Draft, Edit, Mode, PacketSettings, PoolSpec, Protocol, VirtualServerSpec};
 
 use super::*;
 use crate::status::tests::report;
@@ -14,7 +16,8 @@ fn node(name: &str, kernel: KernelStatus) -> NodeReport {
 }
 
 fn messages(nodes: &[NodeReport]) -> [Vec<String>; 2] {
-    problems(nodes).map(|all| all.into_iter().map(|problem| problem.message).collect())
+    problems(&Config::default(), nodes)
+        .map(|all| all.into_iter().map(|problem| problem.message).collect())
 }
 
 #[test]
@@ -84,8 +87,25 @@ fn a_member_behind_a_router_is_told_once() {
     };
     let kernel =
         KernelStatus { virtual_servers: vec![with("a"), with("b")], ..KernelStatus::default() };
-    let codes = problems(&[node("lb1", kernel)])
+    let codes = problems(&Config::default(), &[node("lb1", kernel)])
         .map(|all| all.into_iter().map(|problem| problem.code).collect::<Vec<_>>());
     assert_eq!(codes[0], ["source_ports_used_up"]);
     assert_eq!(codes[1], ["member_off_link", "syn_cookies_on"]);
+}
+
+#[test]
+fn cookies_that_are_always_on_tell_of_no_flood() {
+    for (syn_cookies, count) in [(SynCookies::Always, 0), (SynCookies::Auto, 1)] {
+        let packets = Some(PacketSettings { syn_cookies, ..PacketSettings::default() });
+        let spec = VirtualServerSpec::new(Protocol::Tcp, ([192, 0, 2, 10], 80).into(), "pool");
+        let spec = VirtualServerSpec { mode: Mode::Nat, packets, ..spec };
+        let edits = [
+            Edit::put(AnyDraft::Pool(Draft::new("pool", PoolSpec::default())), "pool uid"),
+            Edit::put(AnyDraft::VirtualServer(Draft::new("shop", spec)), "shop uid"),
+        ];
+        let config = Config::default().edited(&edits, 1, 1).unwrap();
+        let shop = KernelVirtualServer { cookies: true, ..server("shop", ServedBy::Kernel) };
+        let kernel = KernelStatus { virtual_servers: vec![shop], ..KernelStatus::default() };
+        assert_eq!(problems(&config, &[node("lb1", kernel)])[1].len(), count);
+    }
 }

@@ -16,6 +16,10 @@ use crate::link;
 use crate::options::{Driver, Interfaces};
 use crate::pins::Pins;
 
+/// Why such a device never gets the program.
+pub(crate) const NO_ETHERNET: &str =
+    "it is no Ethernet device, and the program forwards Ethernet frames alone";
+
 /// The interfaces that have the program, or should.
 #[derive(Debug, Default)]
 pub(crate) struct Attachments {
@@ -65,6 +69,25 @@ pub(crate) struct Network<'a> {
     pub(crate) elsewhere: &'a [u32],
 }
 
+impl Network<'_> {
+    /// The interfaces that packets of virtual servers come and go by.
+    fn carrying(self) -> BTreeSet<u32> {
+        let has = |device: &Device, address: IpAddr| {
+            let mut own = device.addresses.iter();
+            own.any(|own| shares(own.address, own.prefix_length, address))
+        };
+        let mut wanted: BTreeSet<u32> = self.used.iter().copied().collect();
+        for address in self.served {
+            let mut devices = self.devices.iter().filter(|device| !device.loopback);
+            match devices.find(|device| has(device, *address)) {
+                Some(device) => wanted.extend([device.index]),
+                None => wanted.extend(self.elsewhere),
+            }
+        }
+        wanted
+    }
+}
+
 impl Places {
     /// Those that were declared, or follow from the addresses.
     pub(crate) fn wanted(interfaces: &Interfaces, network: Network<'_>) -> Self {
@@ -74,9 +97,7 @@ impl Places {
                 let mut places = Self::default();
                 for name in names {
                     match network.links.iter().find(|link| link.name == *name) {
-                        Some(link) => {
-                            places.interfaces.insert(link.index);
-                        }
+                        Some(link) => places.add(link),
                         None => {
                             let why = "there is no such device".to_owned();
                             places.refused.insert(name.clone(), why);
@@ -90,20 +111,8 @@ impl Places {
     }
 
     fn found(network: Network<'_>) -> Self {
-        let has = |device: &Device, address: IpAddr| {
-            let mut own = device.addresses.iter();
-            own.any(|own| shares(own.address, own.prefix_length, address))
-        };
-        let mut wanted: BTreeSet<u32> = network.used.iter().copied().collect();
-        for address in network.served {
-            let mut devices = network.devices.iter().filter(|device| !device.loopback);
-            match devices.find(|device| has(device, *address)) {
-                Some(device) => wanted.extend([device.index]),
-                None => wanted.extend(network.elsewhere),
-            }
-        }
         let mut places = Self::default();
-        for index in wanted {
+        for index in network.carrying() {
             let Some(link) = below(index, network.links).filter(|link| !link.is_loopback) else {
                 continue;
             };
@@ -112,10 +121,38 @@ impl Places {
                            XDP program too; where it has, name this one in kernel.interfaces";
                 places.refused.insert(link.name.clone(), why.to_owned());
             } else {
-                places.interfaces.insert(link.index);
+                places.add(link);
             }
         }
         places
+    }
+
+    /// Has `show_tags` prepare each device that such packets pass with VLAN tags, and refuses those that it can't.
+    pub(crate) fn prepare_vlans(
+        &mut self,
+        network: Network<'_>,
+        show_tags: impl Fn(&Link, &[Link]) -> Result<(), String>,
+    ) {
+        let carrying = network.carrying();
+        let frames = frames(network.links).into_iter();
+        let tagged = frames.filter(|(index, frame)| carrying.contains(index) && frame.tags[0] != 0);
+        let tagged: BTreeSet<u32> = tagged.map(|(_, frame)| frame.interface).collect();
+        for link in network.links.iter().filter(|link| tagged.contains(&link.index)) {
+            if self.interfaces.contains(&link.index)
+                && let Err(why) = show_tags(link, network.links)
+            {
+                self.interfaces.remove(&link.index);
+                self.refused.insert(link.name.clone(), why);
+            }
+        }
+    }
+
+    fn add(&mut self, link: &Link) {
+        if link.lacks_ethernet {
+            self.refused.insert(link.name.clone(), NO_ETHERNET.to_owned());
+        } else {
+            self.interfaces.insert(link.index);
+        }
     }
 }
 
@@ -126,7 +163,7 @@ fn shares(one: IpAddr, bits: u8, other: IpAddr) -> bool {
 }
 
 /// The device that frames of another one come by.
-fn below(index: u32, links: &[Link]) -> Option<&Link> {
+pub(crate) fn below(index: u32, links: &[Link]) -> Option<&Link> {
     let mut link = links.iter().find(|link| link.index == index)?;
     // A VLAN may be on top of another one.
     for _ in 0..4 {
@@ -274,9 +311,9 @@ impl Attachments {
         }
     }
 
-    /// Whether it is missing somewhere.
-    pub(crate) fn is_incomplete(&self) -> bool {
-        !self.missing.is_empty()
+    /// Where it is missing.
+    pub(crate) fn missing(&self) -> &[KernelInterface] {
+        &self.missing
     }
 
     /// Whether it is anywhere.

@@ -22,11 +22,13 @@ use crate::image::pools::Conditions;
 use crate::image::{Image, Scene};
 use crate::maps::{ByMember, Maps};
 use crate::network::Network;
+use crate::obstacles::Obstacles;
 use crate::options::KernelOptions;
 use crate::pins::Pins;
 use crate::program::Program;
 use crate::store::{FlowStore, monotonic_s};
 use crate::tally::Tally;
+use crate::vlan;
 use crate::watch::{Counters, Watch};
 use crate::ways::NextHop;
 
@@ -288,21 +290,24 @@ impl Forwarding {
         let servers = snapshot.state.config.virtual_servers.iter();
         let served = servers.filter(|it| it.spec.enabled && it.spec.mode.forwards_packets());
         let served: Vec<IpAddr> = served.flat_map(|it| it.spec.addresses.iter().copied()).collect();
-        let places = Places::wanted(
-            &options.interfaces,
-            attach::Network {
-                links: &self.network.links,
-                devices: &self.network.devices,
-                served: &served,
-                used: &used,
-                elsewhere: &elsewhere,
-            },
-        );
+        let network = attach::Network {
+            links: &self.network.links,
+            devices: &self.network.devices,
+            served: &served,
+            used: &used,
+            elsewhere: &elsewhere,
+        };
+        let mut places = Places::wanted(&options.interfaces, network);
+        places.prepare_vlans(network, vlan::show_tags);
         let how = (options.driver, self.pins.as_ref());
         self.attachments.follow(&places, self.program.entry(), how, &self.network.links);
+        let missing = self.attachments.missing();
         // The process before may hold the interfaces for a moment still.
-        let is_waiting = options.is_successor && self.attachments.is_incomplete();
+        let is_waiting = options.is_successor && !missing.is_empty();
         self.due.attach = Instant::now() + if is_waiting { LOOK_INTERVAL } else { ATTACH_INTERVAL };
+        let obstacles = Obstacles::new(missing, &self.network.links, &self.network.ways);
+        let changes = self.image.obstruct(&obstacles);
+        self.write_and_tell(&changes);
     }
 
     /// Has packets of clients left to the workers that have them.

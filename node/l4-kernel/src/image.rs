@@ -34,6 +34,8 @@ use pools::{Conditions, Found, Pools, Wanted};
 use services::{Part, Standing};
 use sources::{Sources, port_share};
 
+use crate::obstacles::Obstacles;
+
 /// What the maps should hold, and as far as changes were told, do.
 #[derive(Debug)]
 pub(crate) struct Image {
@@ -63,6 +65,8 @@ pub(crate) struct Served {
     /// As it was told last.
     told: Option<Service>,
     pub(crate) standing: Standing,
+    /// Why the program can't serve it. New clients are left to the workers, if those listen for it.
+    pub(crate) obstacle: Option<String>,
     entries: Vec<Entry>,
     /// The round of ageing in which it left, where it has.
     pub(crate) left: Option<u64>,
@@ -159,6 +163,19 @@ impl Image {
         for served in self.served.values_mut() {
             served.standing = standings.get(&served.place).copied().unwrap_or(served.standing);
         }
+        self.tell_services(&mut changes);
+        changes
+    }
+
+    /// Notes which virtual servers have their members behind devices without the program.
+    pub(crate) fn obstruct(&mut self, obstacles: &Obstacles<'_>) -> Changes {
+        for served in self.served.values_mut() {
+            let members = served.pools.iter().flat_map(|uid| self.pools.members_of(uid));
+            let members = members.map(|(member, ..)| member.address.ip());
+            let members = members.filter(|address| served.part.has(*address));
+            served.obstacle = obstacles.of(&served.resource.spec, members);
+        }
+        let mut changes = Changes::default();
         self.tell_services(&mut changes);
         changes
     }
@@ -356,6 +373,7 @@ impl Image {
             declared,
             told: before.as_ref().and_then(|served| served.told),
             standing: before.as_ref().map(|served| served.standing).unwrap_or_default(),
+            obstacle: before.as_ref().and_then(|served| served.obstacle.clone()),
             entries: Vec::new(),
             left: None,
         };
@@ -443,7 +461,7 @@ impl Served {
     /// What `SERVICES` has of it.
     pub(crate) fn element(&self) -> Service {
         let mut service = self.standing.apply(self.declared);
-        if self.left.is_some() {
+        if self.left.is_some() || self.obstacle.is_some() && self.resource.spec.is_listened_for() {
             service.flags |= service_flags::LEAVING;
         }
         service

@@ -26,6 +26,7 @@ mod inbox;
 mod link;
 mod maps;
 mod network;
+mod obstacles;
 mod options;
 mod pins;
 mod program;
@@ -33,6 +34,7 @@ mod rights;
 mod signals;
 mod store;
 mod tally;
+mod vlan;
 mod watch;
 mod ways;
 

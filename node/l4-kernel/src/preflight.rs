@@ -8,6 +8,7 @@ use ballast_netlink::{Link, Netlink};
 use rustix::fs::statfs;
 use rustix::thread::{CapabilitySet, capabilities};
 
+use crate::attach::NO_ETHERNET;
 use crate::options::{Driver, Interfaces};
 use crate::pins::BPF_FS_MAGIC;
 use crate::program::Program;
@@ -97,8 +98,9 @@ pub fn check(interfaces: &Interfaces, driver: Driver, pin_dir: Option<&Path>) ->
         })),
         Interfaces::Auto | Interfaces::Off => {
             // Which of them are used depends on virtual servers and members.
-            let hardware =
-                links.iter().filter(|link| link.is_up && !link.is_loopback && link.kind.is_empty());
+            let hardware = links.iter().filter(|link| {
+                link.is_up && !link.is_loopback && !link.lacks_ethernet && link.kind.is_empty()
+            });
             findings.extend(hardware.map(|link| device(link, driver)));
         }
     }
@@ -144,6 +146,9 @@ fn missing(name: &str) -> Finding {
 
 fn device(link: &Link, driver: Driver) -> Finding {
     let what = format!("device {}", link.name);
+    if link.lacks_ethernet {
+        return finding(what, Grade::Impossible, NO_ETHERNET, None);
+    }
     if let Some(id) = link.xdp_program {
         let found = format!("an XDP program runs there already (number {id})");
         let remedy = "where it is not this node's own, take it away or name other devices in kernel.interfaces";

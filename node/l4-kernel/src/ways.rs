@@ -20,6 +20,8 @@ pub(crate) struct Way {
     pub(crate) next: IpAddr,
     /// Whether the address itself is on the link.
     pub(crate) is_on_link: bool,
+    /// Whether the program can send by the device.
+    pub(crate) is_ethernet: bool,
     /// The node's address towards it.
     pub(crate) source: Option<IpAddr>,
     /// Largest packet, in bytes.
@@ -59,6 +61,7 @@ impl Ways {
                 interface: route.interface,
                 next: route.gateway.unwrap_or(address),
                 is_on_link: route.gateway.is_none(),
+                is_ethernet: link.is_none_or(|link| !link.lacks_ethernet),
                 source: route.source,
                 mtu: mtu.map_or(USUAL_MTU, |mtu| u16::try_from(mtu).unwrap_or(u16::MAX)),
             }

@@ -93,6 +93,7 @@ impl Site {
         let listen: SocketAddr = LISTEN.parse().unwrap();
         let server =
             VirtualServerSpec { mode, ..VirtualServerSpec::new(Protocol::Tcp, listen, "pool") };
+        let server = VirtualServerSpec { translate_port: !mode.answers_directly(), ..server };
         let edits = [
             Edit::put(AnyDraft::Pool(Draft::new("pool", pool)), "pool uid"),
             Edit::put(AnyDraft::VirtualServer(Draft::new("shop", server)), "shop uid"),
@@ -218,6 +219,43 @@ fn no_driver_runs_the_program_while_one_device_can_not() {
     expect(KernelDriver::Native, "", " xdp ");
     site.runtime.block_on(plane.shutdown(false));
     assert_eq!(pinned(&site.pins()), Vec::<String>::new());
+}
+
+#[test]
+fn members_behind_a_device_without_ethernet_are_left_to_workers_or_get_nobody() {
+    let mut site = Site::new();
+    ip("tuntap add vpn mode tun");
+    ip("link set vpn up");
+    let plane = site.start_at(&["v0", "vpn"], None, false);
+    let expect = |by: ServedBy| {
+        eventually(&plane, by.as_str(), |status| {
+            status.available && status.virtual_servers.iter().any(|it| it.served_by == by)
+        });
+        let status = plane.status();
+        let why = status.virtual_servers[0].reason.as_deref();
+        assert_eq!(
+            why.is_some_and(|it| it.contains("behind vpn")),
+            by != ServedBy::Kernel,
+            "{why:?}"
+        );
+        assert_eq!(status.interfaces[0].driver, KernelDriver::Native, "{status:#?}");
+    };
+    site.declare(Mode::Nat);
+    site.apply(&plane);
+    expect(ServedBy::Kernel);
+    ip("route add 10.77.0.3 dev vpn");
+    expect(ServedBy::Workers);
+    assert_eq!(plane.explain(&tuple(1_000)).unwrap().fate, PacketFate::Passed);
+
+    site.declare(Mode::Tunnel);
+    site.apply(&plane);
+    expect(ServedBy::Kernel);
+    assert!((1_000..1_032).all(|port| member(&plane, port).contains("10.77.0.2")));
+    ip("route add 10.77.0.2 dev vpn");
+    expect(ServedBy::Nobody);
+    ip("route flush dev vpn");
+    expect(ServedBy::Kernel);
+    site.runtime.block_on(plane.shutdown(false));
 }
 
 #[test]

@@ -27,6 +27,8 @@ pub struct Link {
     pub kind: String,
     /// The device that it is on top of, as those of kind `vlan` and `macvlan` are.
     pub parent: Option<u32>,
+    /// The bond or bridge that it is a part of.
+    pub master: Option<u32>,
     /// For kind `vlan`: what stands in front of its packets on the device below (IEEE 802.1Q), in the order of the
     /// network.
     pub vlan_tag: Option<[u8; 4]>,
@@ -38,6 +40,8 @@ pub struct Link {
     pub is_up: bool,
     /// Whether it is the loopback device.
     pub is_loopback: bool,
+    /// Whether its packets have no Ethernet header, as those of WireGuard, PPP and IP tunnels.
+    pub lacks_ethernet: bool,
     /// Number of the XDP program that runs on it.
     pub xdp_program: Option<u32>,
 }
@@ -60,7 +64,9 @@ fn link(body: &[u8]) -> Option<Link> {
         return None;
     }
     let flags = decode::read_u32(body, 8)?.cast_signed();
+    let hardware = u16::from_ne_bytes(*body.get(2..)?.first_chunk()?);
     let mut link = Link {
+        lacks_ethernet: !matches!(hardware, libc::ARPHRD_ETHER | libc::ARPHRD_LOOPBACK),
         index: decode::read_u32(body, 4)?,
         is_up: flags & libc::IFF_UP != 0,
         is_loopback: flags & libc::IFF_LOOPBACK != 0,
@@ -73,6 +79,7 @@ fn link(body: &[u8]) -> Option<Link> {
             libc::IFLA_ADDRESS => link.mac = value.try_into().unwrap_or_default(),
             libc::IFLA_MTU => link.mtu = decode::read_u32(value, 0).unwrap_or(0),
             libc::IFLA_LINK => parent = decode::read_u32(value, 0),
+            libc::IFLA_MASTER => link.master = decode::read_u32(value, 0),
             libc::IFLA_LINKINFO => {
                 for (kind, value) in decode::attributes(value) {
                     match kind {

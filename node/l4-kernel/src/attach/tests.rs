@@ -81,6 +81,26 @@ fn frames_of_a_vlan_have_its_tags() {
 }
 
 #[test]
+fn a_device_that_hides_the_tags_of_a_vlan_in_use_gets_no_program() {
+    let vlan = |index, name, parent| Link {
+        vlan_tag: Some([0x81, 0, 0, 7]),
+        ..link(index, name, "vlan", Some(parent))
+    };
+    let links = [
+        link(2, "eth0", "", None),
+        vlan(3, "eth0.7", 2),
+        link(4, "eth1", "", None),
+        vlan(5, "eth1.7", 4),
+    ];
+    let network =
+        Network { links: &links, devices: &[], served: &[], used: &[3, 4], elsewhere: &[] };
+    let mut places = Places::wanted(&Interfaces::Auto, network);
+    places.prepare_vlans(network, |link, _| Err(format!("{} can't", link.name)));
+    assert_eq!(places.interfaces, BTreeSet::from([4]));
+    assert_eq!(places.refused, BTreeMap::from([("eth0".to_owned(), "eth0 can't".to_owned())]));
+}
+
+#[test]
 fn a_foreign_program_is_named_with_what_to_do() {
     let taken = Link { xdp_program: Some(42), ..link(2, "eth0", "", None) };
     let text = why(&taken, &io::Error::from_raw_os_error(libc::EBUSY));

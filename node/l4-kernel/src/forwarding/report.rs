@@ -43,6 +43,10 @@ impl Forwarding {
                     served_by: ServedBy::Kernel,
                     ..KernelVirtualServer::default()
                 });
+            if served.obstacle.is_some() {
+                server.served_by = instead(&served.resource.spec);
+                server.reason.clone_from(&served.obstacle);
+            }
             let counts = services.get(served.place as usize).copied().unwrap_or_default();
             server.open_flows += open_flows(served, &self.image, &self.tally, &counts, &members);
             self.add(server, served, &counts, drops.get(served.place as usize));

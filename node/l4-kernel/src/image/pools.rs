@@ -47,7 +47,8 @@ impl Reach {
     /// Whether a member can be reached; what is not known yet can.
     fn has(self, address: std::net::IpAddr, ways: &Ways) -> bool {
         let way = ways.to(address);
-        let is_there = way != Reached::Never;
+        let is_there =
+            way != Reached::Never && !matches!(way, Reached::By(way) if !way.is_ethernet);
         match self {
             Self::Anywhere => is_there,
             Self::Family { is_ipv4 } => is_there && address.is_ipv4() == is_ipv4,

@@ -1,0 +1,65 @@
+//! Has network cards leave VLAN tags in their frames. Most take them off unless they are told not to, and the program
+//! would send answers into another VLAN.
+//!
+//! Invariant: no other setting of a card is changed.
+#![expect(unsafe_code, reason = "settings of cards are reached by ioctl(2)")]
+
+use std::io;
+use std::os::fd::AsRawFd;
+
+use ballast_netlink::Link;
+use rustix::net::{AddressFamily, SocketType, socket};
+
+/// Commands, and the flag that `ethtool` calls `rxvlan` (linux/ethtool.h).
+const GET_FLAGS: u32 = 0x25;
+const SET_FLAGS: u32 = 0x26;
+const TAKES_TAGS_OFF: u32 = 1 << 8;
+
+/// Has a program at this device see tags; or says why it can't, and what to do.
+pub(crate) fn show_tags(device: &Link, links: &[Link]) -> Result<(), String> {
+    let cards = match device.kind.as_str() {
+        "bridge" => {
+            return Err("a bridge hides the tags of its VLANs from the program: put the VLAN on the network card, and \
+                        the bridge on the VLAN"
+                .to_owned());
+        }
+        "bond" | "team" => links.iter().filter(|link| link.master == Some(device.index)).collect(),
+        _ => vec![device],
+    };
+    cards.into_iter().try_for_each(|Link { name, .. }| {
+        leave_tags(name).map_err(|error| {
+            format!("{name} hides VLAN tags from the program, and refuses `ethtool -K {name} rxvlan off`: {error}")
+        })
+    })
+}
+
+fn leave_tags(card: &str) -> io::Result<()> {
+    let flags = ethtool(card, GET_FLAGS, 0)?;
+    if flags & TAKES_TAGS_OFF == 0 {
+        return Ok(());
+    }
+    ethtool(card, SET_FLAGS, flags & !TAKES_TAGS_OFF)?;
+    // Drivers may keep a setting without an error.
+    if ethtool(card, GET_FLAGS, 0)? & TAKES_TAGS_OFF != 0 {
+        return Err(io::ErrorKind::Unsupported.into());
+    }
+    tracing::info!(device = card, "the card now leaves VLAN tags in frames (rxvlan off)");
+    Ok(())
+}
+
+/// Gives a card a command with one number (`struct ethtool_value`); returns the number that it answers.
+fn ethtool(card: &str, command: u32, number: u32) -> io::Result<u32> {
+    let socket = socket(AddressFamily::INET, SocketType::DGRAM, None)?;
+    let mut value = [command, number];
+    let mut ifr_name = [0; libc::IFNAMSIZ];
+    for (place, byte) in ifr_name[..libc::IFNAMSIZ - 1].iter_mut().zip(card.bytes()) {
+        *place = byte as libc::c_char;
+    }
+    let ifr_ifru = libc::__c_anonymous_ifr_ifru { ifru_data: value.as_mut_ptr().cast() };
+    let mut request = libc::ifreq { ifr_name, ifr_ifru };
+    // SAFETY: the name ends in 0. Both commands read and write the two numbers of `value`, which outlives the call.
+    if unsafe { libc::ioctl(socket.as_raw_fd(), libc::SIOCETHTOOL as _, &raw mut request) } < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    Ok(value[1])
+}

@@ -23,6 +23,7 @@ mod setup;
 mod stamp;
 mod sweep;
 mod test;
+mod vm;
 mod wasm;
 mod workspace;
 mod xdp;
@@ -89,6 +90,12 @@ enum Task {
         /// Passed on to nextest, e.g. a filter.
         #[arg(last = true)]
         nextest: Vec<String>,
+    },
+    /// Try layer 4 under the distribution's own kernel, in QEMU: real drivers, VLANs, bonds and tunnels.
+    Vm {
+        /// Another kernel's package, such as linux-image-6.12.122+deb12-amd64.
+        #[arg(long)]
+        kernel: Option<String>,
     },
     /// Read-only checks: format, lints, tidiness, licences, OpenAPI drift, dead links.
     Check,
@@ -181,6 +188,7 @@ fn perform(task: Task) -> Result<()> {
         }
         Task::Demo { check, loopback } => demo::run(check, loopback),
         Task::Test { nextest } => test::run(&nextest),
+        Task::Vm { kernel } => vm::run(kernel.as_deref()),
         Task::Check => check::run(),
         Task::Fix => check::fix(),
         Task::Bench { name, rounds, json, check, more } => {

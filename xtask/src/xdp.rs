@@ -1,7 +1,8 @@
 //! Builds the program for the kernel into `node/l4-kernel/program`, which is committed: whoever builds `ballastd` needs no
 //! compiler for eBPF.
 //!
-//! Nothing is built while the sources are those that the committed program was built from.
+//! Nothing is built while the sources are those that the committed program was built from. A new program gets its stamp
+//! only after the distribution's kernel has run it: older verifiers refuse what newer ones accept.
 
 use std::fs;
 use std::process::Command;
@@ -13,6 +14,7 @@ use crate::fnv::Fnv;
 use crate::process::{self, Step};
 use crate::setup;
 use crate::stamp;
+use crate::vm;
 use crate::workspace;
 
 /// The program, and what it is made of.
@@ -67,9 +69,11 @@ pub(crate) fn build() -> Result<()> {
             .arg(target.join(TARGET).join("release/ballast"))
             .arg(committed.join("ballast.bpf.o")),
     )?;
+    step.done();
+    vm::run(None)
+        .context("the program does not count as built before Debian's kernel has run it")?;
     stamp::write(&committed, &sources)?;
     eprintln!("  commit {INTO} with what you changed");
-    step.done();
     Ok(())
 }
 

@@ -90,6 +90,14 @@ const PACKAGES: &[Package] = &[
         purpose: Purpose::Test,
         probe: Probe::File("/usr/share/fonts/opentype/noto/NotoSansCJK-Regular.ttc"),
     },
+    program("qemu-system-x86", Purpose::All, "qemu-system-x86_64"),
+    program("kmod", Purpose::All, "modprobe"),
+    // The package `busybox` has the same program, which needs libraries.
+    Package {
+        name: "busybox-static",
+        purpose: Purpose::All,
+        probe: Probe::File("/var/lib/dpkg/info/busybox-static.list"),
+    },
 ];
 
 /// A daemon that its package starts at once and at every boot; the suites start their own.

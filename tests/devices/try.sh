@@ -7,7 +7,7 @@
 set -euo pipefail
 grep -qw ballast_vm /proc/cmdline || { echo "this changes all network devices: run it by cargo xtask vm" >&2; exit 2; }
 checkout=$(dirname "$(readlink -f "$0")")/../..
-PATH=$BALLAST_BIN_DIR:$PATH
+PATH=$BALLAST_BIN_DIR:$PATH:/usr/sbin:/sbin
 HOME=$(mktemp -d)
 export HOME
 cd "$HOME"
@@ -56,7 +56,6 @@ name_cards() {
 
 # A member keeps what it is sent, and says whom it sees.
 start_members() {
-  head -c 200000 /dev/urandom >sent
   for name in near far; do
     cat >"$name.conf" <<END
 user root; pid $HOME/$name.pid; events {}
@@ -74,8 +73,7 @@ follow_manual() {
     is_sh { block = block $0 "\n" }' "$checkout/docs/packets.md" |
     sed 's/192.0.2.10/198.51.100.10/; s/2001:db8::10/2001:db8:9::10/; s/10.0.0.21/192.0.2.21/; s/2001:db8:1::21/2001:db8::21/' \
       >commands
-  test -s commands
-  on near sh -e commands >/dev/null
+  test -s commands && on near sh -e commands >/dev/null
 }
 
 # With the rights that the package's service has, and that to read the programs.
@@ -114,6 +112,7 @@ virtual_servers:
   - {name: nat, spec: {mode: nat, protocol: tcp, addresses: [192.0.2.1], ports: [80], pool: far}}
   - {name: cookies, spec: {mode: nat, protocol: tcp, addresses: [192.0.2.1], ports: [81], pool: far,
       packets: {syn_cookies: always}}}
+  - {name: tagged, spec: {mode: nat, protocol: tcp, addresses: [203.0.113.1], ports: [82], pool: far}}
   - {name: ip4, spec: {$tunnel, ports: [80], pool: near4}}
   - {name: ip6, spec: {$tunnel, ports: [81], pool: near6}}
   - {name: gue4, spec: {$tunnel, ports: [82], pool: near4, packets: {tunnel: gue}}}
@@ -125,7 +124,8 @@ END
 # A file goes to a member and comes back. The member sees the client, or the address that ends in $2.
 exchanges() {
   local curl=(on client curl --silent --show-error --fail --max-time 8)
-  "${curl[@]}" --upload-file sent "http://$1/file"
+  head -c 200000 /dev/urandom >sent
+  "${curl[@]}" --upload-file sent "http://$1/file" || return
   [[ $("${curl[@]}" --output got --write-out '%header{seen}' "http://$1/file") =~ [.:]${2:-31}$ ]] && cmp sent got
 }
 
@@ -174,7 +174,7 @@ expect_nat() {
 
 expect_workers() {
   expect "$1: the status says why workers serve" says "is behind $2" ballastctl status
-  expect "$1: the program is at the other card alone" is_attached outside:native
+  expect "$1: the program is at ${3:-outside:native}" is_attached "${3:-outside:native}"
   expect "$1: nat by workers" exchanges 192.0.2.1 1
 }
 
@@ -206,6 +206,15 @@ ip link add link plain name plain.7 type vlan id 7
 inside plain.7 far.7
 expect_nat "a VLAN on it" "outside:generic plain:generic"
 expect "the card leaves tags in frames" says "rx-vlan-offload: off" ethtool -k plain
+
+# Answers to clients need the tags that their packets came with.
+ip link add link plain name plain.8 up type vlan id 8
+ip address add 203.0.113.1/24 dev plain.8
+on far ip link add link far name visitor up netns client type vlan id 8
+on client ip address add 203.0.113.31/24 dev visitor
+expect "clients on a VLAN: nat" exchanges 203.0.113.1:82
+ip link delete plain.8
+ballastctl delete virtual-server tagged >/dev/null
 ip link delete plain.7
 ip link set plain down
 
@@ -215,8 +224,16 @@ inside bridge0
 expect_nat "a bridge" "bridge0:generic outside:generic"
 ip link add link bridge0 name bridge0.7 type vlan id 7
 inside bridge0.7 far.7
-expect_workers "a VLAN on a bridge" bridge0
+expect_workers "a VLAN on a bridge" bridge0.7 "bridge0:generic outside:generic"
 ip link delete bridge0
+
+# Its packets come without checksums, as those of containers do.
+ip link add containers type bridge
+ip link add port up master containers type veth peer name container netns far
+on far ip link set container up
+inside containers container
+expect_workers "a bridge of containers" containers
+ip link delete containers
 
 ip link add bond0 type bond mode active-backup miimon 100
 ip link set inside1 down master bond0

@@ -89,15 +89,23 @@ struct Kernel {
 
 impl Kernel {
     fn of(package: Option<&str>) -> Result<Self> {
-        let package = package.map_or_else(default_package, |name| Ok(name.to_owned()))?;
-        let version = package
-            .strip_prefix("linux-image-")
-            .context("a kernel's package is named linux-image-VERSION")?;
-        let kernel =
-            Self { folder: workspace::tools_dir()?.join(&package), version: version.to_owned() };
-        if !kernel.folder.join(format!("lib/modules/{version}/modules.dep")).is_file() {
-            kernel.fetch(&package)?;
+        let named = || -> Result<(String, Self)> {
+            let package = package.map_or_else(default_package, |name| Ok(name.to_owned()))?;
+            let version = package.strip_prefix("linux-image-");
+            let version =
+                version.context("a kernel's package is named linux-image-VERSION")?.to_owned();
+            let folder = workspace::tools_dir()?.join(&package);
+            Ok((package, Self { folder, version }))
+        };
+        if let Ok((_, kernel)) = named()
+            && kernel.folder.join(format!("lib/modules/{}/modules.dep", kernel.version)).is_file()
+        {
+            return Ok(kernel);
         }
+        // Mirrors drop the kernels that old lists name.
+        debian::update_lists();
+        let (package, kernel) = named()?;
+        kernel.fetch(&package)?;
         Ok(kernel)
     }
 

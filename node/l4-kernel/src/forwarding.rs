@@ -24,7 +24,7 @@ use crate::maps::{ByMember, Maps};
 use crate::network::Network;
 use crate::obstacles::Obstacles;
 use crate::options::KernelOptions;
-use crate::pins::Pins;
+use crate::pins::{Hook, Pins};
 use crate::program::Program;
 use crate::store::{FlowStore, monotonic_s};
 use crate::tally::Tally;
@@ -285,7 +285,7 @@ impl Forwarding {
 
     /// Attaches the program where it should be.
     fn attach(&mut self, order: Order<'_>) {
-        let Order { options, snapshot, .. } = order;
+        let (Order { options, snapshot, .. }, began) = (order, Instant::now());
         let (used, elsewhere) = (self.network.used(), self.network.elsewhere());
         let servers = snapshot.state.config.virtual_servers.iter();
         let served = servers.filter(|it| it.spec.enabled && it.spec.mode.forwards_packets());
@@ -297,17 +297,21 @@ impl Forwarding {
             used: &used,
             elsewhere: &elsewhere,
         };
-        let mut places = Places::wanted(&options.interfaces, network);
-        places.prepare_vlans(network, vlan::show_tags);
-        let how = (options.driver, self.pins.as_ref());
-        self.attachments.follow(&places, self.program.entry(), how, &self.network.links);
+        let places = Places::wanted(&options.interfaces, network);
+        let hidden = vlan::show_all(network, &places);
+        let (program, pins) = (self.program.entry(), self.pins.as_ref());
+        let means = attach::Means { program, driver: options.driver, pins };
+        self.attachments.follow(&places, means, network.links);
         let missing = self.attachments.missing();
         // The process before may hold the interfaces for a moment still.
-        let is_waiting = options.is_successor && !missing.is_empty();
-        self.due.attach = Instant::now() + if is_waiting { LOOK_INTERVAL } else { ATTACH_INTERVAL };
-        let obstacles = Obstacles::new(missing, &self.network.links, &self.network.ways);
+        let is_waiting = options.is_successor && missing.len() > places.refused.len();
+        let mut obstacles = Obstacles::new(network, &self.network.ways);
+        obstacles.note_hidden(&hidden);
+        obstacles.note_missing(missing, self.attachments.has(Hook::Native));
         let changes = self.image.obstruct(&obstacles);
         self.write_and_tell(&changes);
+        let soon = (began.elapsed() * LOOK_SHARE).clamp(LOOK_INTERVAL, ATTACH_INTERVAL);
+        self.due.attach = Instant::now() + if is_waiting { soon } else { ATTACH_INTERVAL };
     }
 
     /// Has packets of clients left to the workers that have them.

@@ -34,7 +34,7 @@ use pools::{Conditions, Found, Pools, Wanted};
 use services::{Part, Standing};
 use sources::{Sources, port_share};
 
-use crate::obstacles::Obstacles;
+use crate::obstacles::{Obstacle, Obstacles};
 
 /// What the maps should hold, and as far as changes were told, do.
 #[derive(Debug)]
@@ -65,8 +65,8 @@ pub(crate) struct Served {
     /// As it was told last.
     told: Option<Service>,
     pub(crate) standing: Standing,
-    /// Why the program can't serve it. New clients are left to the workers, if those listen for it.
-    pub(crate) obstacle: Option<String>,
+    /// What keeps the program from serving it.
+    pub(crate) obstacle: Option<Obstacle>,
     entries: Vec<Entry>,
     /// The round of ageing in which it left, where it has.
     pub(crate) left: Option<u64>,
@@ -167,7 +167,7 @@ impl Image {
         changes
     }
 
-    /// Notes which virtual servers have their members behind devices without the program.
+    /// Notes which virtual servers have devices in their way.
     pub(crate) fn obstruct(&mut self, obstacles: &Obstacles<'_>) -> Changes {
         for served in self.served.values_mut() {
             let members = served.pools.iter().flat_map(|uid| self.pools.members_of(uid));
@@ -461,7 +461,7 @@ impl Served {
     /// What `SERVICES` has of it.
     pub(crate) fn element(&self) -> Service {
         let mut service = self.standing.apply(self.declared);
-        if self.left.is_some() || self.obstacle.is_some() && self.resource.spec.is_listened_for() {
+        if self.left.is_some() || self.obstacle.as_ref().is_some_and(|it| it.is_left_to_workers) {
             service.flags |= service_flags::LEAVING;
         }
         service

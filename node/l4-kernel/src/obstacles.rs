@@ -1,57 +1,103 @@
-//! Virtual servers whose members are behind a device at which the program does not run.
+//! Virtual servers whose packets would pass a device at which the program can't do its work.
 //!
-//! Invariant: no virtual server is said to be served by the kernel while such a device takes all its packets, or hides
-//! its members' answers from the program.
+//! Invariant: new clients are left to the workers only where those can get their packets.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 
 use ballast_model::status::KernelInterface;
 use ballast_model::{Mode, VirtualServerSpec};
-use ballast_netlink::Link;
 
-use crate::attach::below;
+use crate::attach::{Network, below};
 use crate::ways::{Reached, Ways};
 
-/// The devices that should have the program and have not.
+/// Why the kernel does not serve a virtual server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Obstacle {
+    pub(crate) why: String,
+    /// Whether workers serve it; else nobody does.
+    pub(crate) is_left_to_workers: bool,
+}
+
+/// What is wrong with a device.
+struct Fault<'a> {
+    device: &'a str,
+    why: &'a str,
+    /// Whether the program can send by it all the same. That is enough for members that answer clients themselves.
+    sends: bool,
+    /// Whether the program gets packets of clients there, and would answer them into another VLAN.
+    misleads: bool,
+}
+
+/// The devices that are in the way.
 pub(crate) struct Obstacles<'a> {
+    network: Network<'a>,
     ways: &'a Ways,
     /// By the number of an interface that routes name.
-    devices: HashMap<u32, &'a KernelInterface>,
+    faults: HashMap<u32, Fault<'a>>,
 }
 
 impl<'a> Obstacles<'a> {
-    pub(crate) fn new(missing: &'a [KernelInterface], links: &[Link], ways: &'a Ways) -> Self {
-        let devices = links.iter().filter(|_| !missing.is_empty()).filter_map(|link| {
-            let below = below(link.index, links)?;
-            Some((link.index, missing.iter().find(|device| device.name == below.name)?))
-        });
-        Self { ways, devices: devices.collect() }
+    /// There are none yet.
+    pub(crate) fn new(network: Network<'a>, ways: &'a Ways) -> Self {
+        Self { network, ways, faults: HashMap::new() }
     }
 
-    /// Why the kernel can't serve a virtual server with these members. Workers reach all members, so one is enough to leave
-    /// `nat` to them. Where nobody else would serve, the kernel goes on with the other members.
+    /// Notes devices that should have the program and have not. `is_native`: it runs in drivers at the others.
+    pub(crate) fn note_missing(&mut self, missing: &'a [KernelInterface], is_native: bool) {
+        let links = self.network.links;
+        let faults = links.iter().filter(|_| !missing.is_empty()).filter_map(|link| {
+            let below = below(link.index, links)?;
+            let why = missing.iter().find(|it| it.name == below.name)?.error.as_deref()?;
+            let sends = !below.lacks_ethernet && (!is_native || below.xdp_program.is_some());
+            Some((link.index, Fault { device: &below.name, why, sends, misleads: false }))
+        });
+        self.faults.extend(faults);
+    }
+
+    /// Notes VLANs whose tags the program does not see, with the reasons.
+    pub(crate) fn note_hidden(&mut self, vlans: &'a HashMap<u32, String>) {
+        let faults = self.network.links.iter().filter_map(|link| {
+            let why = vlans.get(&link.index)?;
+            Some((link.index, Fault { device: &link.name, why, sends: true, misleads: true }))
+        });
+        self.faults.extend(faults);
+    }
+
+    /// What keeps the kernel from serving a virtual server with these members. Workers reach all members, so one is enough
+    /// to leave it to them. Where nobody else would serve, the kernel goes on while it has any other member.
     pub(crate) fn of(
         &self,
         spec: &VirtualServerSpec,
         mut members: impl Iterator<Item = IpAddr>,
-    ) -> Option<String> {
-        if self.devices.is_empty() {
+    ) -> Option<Obstacle> {
+        if self.faults.is_empty() {
             return None;
         }
-        let hindered = |member: IpAddr| {
+        let is_nat = spec.mode == Mode::Nat;
+        let of_address = |address: &IpAddr| {
+            let fault = self.faults.get(&self.network.device_for(*address)?)?;
+            (is_nat && fault.misleads)
+                .then(|| format!("{address} is on {}: {}", fault.device, fault.why))
+        };
+        let of_member = |member: IpAddr| {
             let Reached::By(way) = self.ways.to(member) else { return None };
-            // To send packets it needs no program there. To see answers it does.
-            let matters = spec.mode == Mode::Nat || !way.is_ethernet;
-            Some((member, *self.devices.get(&way.interface).filter(|_| matters)?))
+            let Fault { device, why, sends, .. } = self.faults.get(&way.interface)?;
+            (is_nat || !sends).then(|| format!("member {member} is behind {device}: {why}"))
         };
-        let (member, device) = if spec.is_listened_for() {
-            members.find_map(hindered)?
-        } else {
-            let first = hindered(members.next()?)?;
-            members.all(|member| hindered(member).is_some()).then_some(first)?
-        };
-        let why = device.error.as_deref().unwrap_or_default();
-        Some(format!("member {member} is behind {}: {why}", device.name))
+        // The network stack gives workers no packets for an address that is only routed here.
+        let is_near = |address: &IpAddr| self.network.near(*address).next().is_some();
+        let is_left_to_workers = spec.is_listened_for() && spec.addresses.iter().all(is_near);
+        let why = spec.addresses.iter().find_map(of_address).or_else(|| {
+            if is_left_to_workers {
+                return members.find_map(of_member);
+            }
+            let first = of_member(members.next()?)?;
+            members.all(|member| of_member(member).is_some()).then_some(first)
+        })?;
+        Some(Obstacle { why, is_left_to_workers })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! PIN_DIR/v1/NAME    maps of that version of their layout
-//! PIN_DIR/native_7   what joins the program and interface 7, in its driver; `generic_7`: in the network stack
+//! PIN_DIR/native_7   what joins the program and interface 7, named by its [`Hook`]
 //! ```
 //! Invariant: one process at a time has it; the next one waits.
 
@@ -16,8 +16,29 @@ use rustix::mount::{MountFlags, mount};
 
 /// What statfs(2) says of a BPF file system.
 pub(crate) const BPF_FS_MAGIC: u64 = 0xcafe_4a11;
-const NATIVE_PREFIX: &str = "native_";
-const GENERIC_PREFIX: &str = "generic_";
+
+/// Where the program runs at an interface.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hook {
+    /// In its driver.
+    Native,
+    /// In the network stack.
+    Generic,
+    /// There too, but only because it does so at another interface.
+    Following,
+}
+
+impl Hook {
+    const ALL: [Self; 3] = [Self::Native, Self::Generic, Self::Following];
+
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Native => "native_",
+            Self::Generic => "generic_",
+            Self::Following => "following_",
+        }
+    }
+}
 
 /// The directory, for as long as this process has it.
 #[derive(Debug)]
@@ -76,20 +97,18 @@ impl Pins {
     }
 
     /// Where the link of an interface is, by how the program runs there.
-    pub(crate) fn link(&self, interface: u32, is_native: bool) -> PathBuf {
+    pub(crate) fn link(&self, interface: u32, hook: Hook) -> PathBuf {
         // Names of interfaces have dots, which the file system keeps for itself.
-        let prefix = if is_native { NATIVE_PREFIX } else { GENERIC_PREFIX };
-        self.directory.join(format!("{prefix}{interface}"))
+        self.directory.join(format!("{}{interface}", hook.prefix()))
     }
 
-    /// The interfaces that have a link, and whether the program runs in their driver.
-    pub(crate) fn linked(&self) -> Vec<(u32, bool)> {
+    /// The interfaces that have a link, and where the program runs at each.
+    pub(crate) fn linked(&self) -> Vec<(u32, Hook)> {
         let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
         let linked = entries.filter_map(|entry| {
             let name = entry.file_name().into_string().ok()?;
-            let numbered = |prefix| name.strip_prefix(prefix)?.parse::<u32>().ok();
-            let native = numbered(NATIVE_PREFIX).map(|interface| (interface, true));
-            native.or_else(|| numbered(GENERIC_PREFIX).map(|interface| (interface, false)))
+            let number = |hook: Hook| name.strip_prefix(hook.prefix())?.parse().ok();
+            Hook::ALL.into_iter().find_map(|hook| Some((number(hook)?, hook)))
         });
         linked.collect()
     }

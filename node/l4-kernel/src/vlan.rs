@@ -4,19 +4,34 @@
 //! Invariant: no other setting of a card is changed.
 #![expect(unsafe_code, reason = "settings of cards are reached by ioctl(2)")]
 
+use std::collections::HashMap;
 use std::io;
 use std::os::fd::AsRawFd;
 
 use ballast_netlink::Link;
 use rustix::net::{AddressFamily, SocketType, socket};
 
+use crate::attach::{Network, Places};
+
 /// Commands, and the flag that `ethtool` calls `rxvlan` (linux/ethtool.h).
 const GET_FLAGS: u32 = 0x25;
 const SET_FLAGS: u32 = 0x26;
 const TAKES_TAGS_OFF: u32 = 1 << 8;
 
+/// Has the program see the tags of the VLANs that virtual servers use. Returns those of which it can't, with the reason.
+pub(crate) fn show_all(network: Network<'_>, places: &Places) -> HashMap<u32, String> {
+    let mut shown = HashMap::new();
+    let vlans = network.vlans().into_iter().filter(|(_, below)| places.interfaces.contains(below));
+    let hidden = vlans.filter_map(|(vlan, below)| {
+        let device = network.links.iter().find(|link| link.index == below)?;
+        let shown = shown.entry(below).or_insert_with(|| show_tags(device, network.links));
+        Some((vlan, shown.clone().err()?))
+    });
+    hidden.collect()
+}
+
 /// Has a program at this device see tags; or says why it can't, and what to do.
-pub(crate) fn show_tags(device: &Link, links: &[Link]) -> Result<(), String> {
+fn show_tags(device: &Link, links: &[Link]) -> Result<(), String> {
     let cards = match device.kind.as_str() {
         "bridge" => {
             return Err("a bridge hides the tags of its VLANs from the program: put the VLAN on the network card, and \

@@ -23,6 +23,7 @@ use tokio::runtime::Runtime;
 
 /// The kernel proves each program before it takes it, which takes seconds of a core.
 const PATIENCE: Duration = Duration::from_secs(240);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const LISTEN: &str = "10.77.0.10:80";
 
 /// A machine with one device, whose members are behind it.
@@ -138,7 +139,7 @@ fn eventually(plane: &KernelPlane, what: &str, mut is_so: impl FnMut(&KernelStat
             return;
         }
         assert!(Instant::now() < until, "{what}: {status:#?}");
-        std::thread::yield_now();
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
@@ -198,11 +199,10 @@ fn the_program_comes_with_a_virtual_server_and_goes_with_it() {
 #[test]
 fn no_driver_runs_the_program_while_one_device_can_not() {
     let mut site = Site::new();
-    let plane = site.start_at(&["v0", "bridge0"], Some(site.pins()), false);
+    ip("link add bridge0 type bridge");
     site.declare(Mode::Nat);
-    site.apply(&plane);
-    let expect = |driver: KernelDriver, said: &str, flag: &str| {
-        eventually(&plane, flag, |status| {
+    let expect = |plane: &KernelPlane, driver: KernelDriver, said: &str, flag: &str| {
+        eventually(plane, flag, |status| {
             let Some(v0) = status.interfaces.iter().find(|it| it.name == "v0") else {
                 return false;
             };
@@ -212,12 +212,18 @@ fn no_driver_runs_the_program_while_one_device_can_not() {
         });
         assert!(ip("link show v0").contains(flag));
     };
-    expect(KernelDriver::Native, "", " xdp ");
-    ip("link add bridge0 type bridge");
-    expect(KernelDriver::Generic, "at bridge0", " xdpgeneric ");
+    let start = |is_successor| {
+        let plane = site.start_at(&["v0", "bridge0"], Some(site.pins()), is_successor);
+        site.apply(&plane);
+        expect(&plane, KernelDriver::Generic, "at bridge0", " xdpgeneric ");
+        plane
+    };
+    let old = start(false);
+    site.runtime.block_on(old.shutdown(true));
+    let new = start(true);
     ip("link delete bridge0");
-    expect(KernelDriver::Native, "", " xdp ");
-    site.runtime.block_on(plane.shutdown(false));
+    expect(&new, KernelDriver::Native, "", " xdp ");
+    site.runtime.block_on(new.shutdown(false));
     assert_eq!(pinned(&site.pins()), Vec::<String>::new());
 }
 

@@ -135,12 +135,16 @@ fn install_missing(is_wanted: impl Fn(&Package) -> bool) -> Result<()> {
     install_packages(&missing.map(|package| package.name).collect::<Vec<_>>())
 }
 
+/// Fetches the lists of packages, where that is possible.
+pub(crate) fn update_lists() -> Option<()> {
+    let log = workspace::root().join("target/xtask/apt-update.log");
+    process::run_logged(apt(privilege()?).args(["-q", "update"]), &log).ok()
+}
+
 /// The first of these packages that the distribution offers.
 pub(crate) fn first_known(packages: &[String]) -> Option<&str> {
-    let prefix = privilege()?;
     // Machines without a list of packages know none.
-    let log = workspace::root().join("target/xtask/apt-update.log");
-    process::run_logged(apt(prefix).args(["-q", "update"]), &log).ok()?;
+    update_lists()?;
     let is_known = |package: &&String| {
         process::succeeds(Command::new("apt-cache").args(["show", "--quiet", package]))
     };

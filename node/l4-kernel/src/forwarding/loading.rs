@@ -175,8 +175,8 @@ pub(crate) fn sweep(directory: &Path) {
         return;
     }
     if let Ok(pins) = Pins::open(directory) {
-        for (interface, is_native) in pins.linked() {
-            if let Err(error) = fs::remove_file(pins.link(interface, is_native)) {
+        for (interface, hook) in pins.linked() {
+            if let Err(error) = fs::remove_file(pins.link(interface, hook)) {
                 tracing::warn!(interface, %error, "a program of the process before stays attached");
             }
         }

@@ -43,9 +43,10 @@ impl Forwarding {
                     served_by: ServedBy::Kernel,
                     ..KernelVirtualServer::default()
                 });
-            if served.obstacle.is_some() {
-                server.served_by = instead(&served.resource.spec);
-                server.reason.clone_from(&served.obstacle);
+            if let Some(obstacle) = &served.obstacle {
+                let by_workers = obstacle.is_left_to_workers;
+                server.served_by = if by_workers { ServedBy::Workers } else { ServedBy::Nobody };
+                server.reason = Some(obstacle.why.clone());
             }
             let counts = services.get(served.place as usize).copied().unwrap_or_default();
             server.open_flows += open_flows(served, &self.image, &self.tally, &counts, &members);

@@ -1,0 +1,177 @@
+//! Which devices should have the program, and what their frames look like.
+//!
+//! Invariant: it follows from addresses, routes and devices alone, and changes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ballast_l4_packet::layout;
+use ballast_netlink::{Device, Link};
+
+use crate::options::Interfaces;
+
+/// Why such a device never gets the program.
+pub(crate) const NO_ETHERNET: &str =
+    "it is no Ethernet device, and the program forwards Ethernet frames alone";
+
+/// Where the program should be: numbers of interfaces, and names of those that can't have it, with the reason.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Places {
+    pub(crate) interfaces: BTreeSet<u32>,
+    pub(crate) refused: BTreeMap<String, String>,
+}
+
+/// Where packets come and go.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Network<'a> {
+    pub(crate) links: &'a [Link],
+    pub(crate) devices: &'a [Device],
+    /// Addresses of virtual servers.
+    pub(crate) served: &'a [IpAddr],
+    /// Interfaces on the ways to members.
+    pub(crate) used: &'a [u32],
+    /// Those on the way to everybody else: packets for addresses that no device has come by them.
+    pub(crate) elsewhere: &'a [u32],
+}
+
+impl Network<'_> {
+    /// The device that is on the network of an address. No frame comes by a dummy device.
+    pub(crate) fn device_for(self, address: IpAddr) -> Option<u32> {
+        let is_dummy = |index| self.links.iter().any(|it| it.index == index && it.kind == "dummy");
+        let mut near = self.near(address).filter(|it| !it.loopback && !is_dummy(it.index));
+        near.next().map(|device| device.index)
+    }
+
+    /// The devices that have an address in the same network.
+    pub(crate) fn near(&self, address: IpAddr) -> impl Iterator<Item = &Device> {
+        self.devices.iter().filter(move |device| {
+            device.addresses.iter().any(|own| shares(own.address, own.prefix_length, address))
+        })
+    }
+
+    /// The interfaces that packets of virtual servers come and go by.
+    fn carrying(self) -> BTreeSet<u32> {
+        let mut wanted: BTreeSet<u32> = self.used.iter().copied().collect();
+        for address in self.served {
+            match self.device_for(*address) {
+                Some(device) => wanted.extend([device]),
+                None => wanted.extend(self.elsewhere),
+            }
+        }
+        wanted
+    }
+
+    /// Those of them that are VLANs, each with the device that its frames pass.
+    pub(crate) fn vlans(self) -> Vec<(u32, u32)> {
+        let mut frames = frames(self.links);
+        frames.retain(|(_, frame)| frame.tags[0] != 0);
+        let carrying = if frames.is_empty() { BTreeSet::new() } else { self.carrying() };
+        frames.retain(|(index, _)| carrying.contains(index));
+        frames.into_iter().map(|(index, frame)| (index, frame.interface)).collect()
+    }
+}
+
+impl Places {
+    /// Those that were declared, or follow from the addresses.
+    pub(crate) fn wanted(interfaces: &Interfaces, network: Network<'_>) -> Self {
+        match interfaces {
+            Interfaces::Off => Self::default(),
+            Interfaces::Named(names) => {
+                let mut places = Self::default();
+                for name in names {
+                    match network.links.iter().find(|link| link.name == *name) {
+                        Some(link) => places.add(link),
+                        None => {
+                            let why = "there is no such device".to_owned();
+                            places.refused.insert(name.clone(), why);
+                        }
+                    }
+                }
+                places
+            }
+            Interfaces::Auto => Self::found(network),
+        }
+    }
+
+    fn found(network: Network<'_>) -> Self {
+        let mut places = Self::default();
+        for index in network.carrying() {
+            let Some(link) = below(index, network.links).filter(|link| !link.is_loopback) else {
+                continue;
+            };
+            if link.kind == "veth" {
+                let why = "it is a veth device: what is sent there arrives only if the device at its other end has an \
+                           XDP program too; where it has, name this one in kernel.interfaces";
+                places.refused.insert(link.name.clone(), why.to_owned());
+            } else if link.kind == "bridge" && !leads_out(link, network.links) {
+                let why = "it is a bridge for this machine's own containers or guests, whose packets come without \
+                           checksums; where they have them, name it in kernel.interfaces";
+                places.refused.insert(link.name.clone(), why.to_owned());
+            } else {
+                places.add(link);
+            }
+        }
+        places
+    }
+
+    fn add(&mut self, link: &Link) {
+        if link.lacks_ethernet {
+            self.refused.insert(link.name.clone(), NO_ETHERNET.to_owned());
+        } else {
+            self.interfaces.insert(link.index);
+        }
+    }
+}
+
+/// Whether a bridge has a port that leads to other machines.
+fn leads_out(bridge: &Link, links: &[Link]) -> bool {
+    let mut ports = links.iter().filter(|link| link.master == Some(bridge.index));
+    ports.any(|port| !matches!(port.kind.as_str(), "veth" | "tun" | "dummy"))
+}
+
+/// Whether two addresses share their first bits.
+fn shares(one: IpAddr, bits: u8, other: IpAddr) -> bool {
+    let (one, other) = (layout::Address::from(one), layout::Address::from(other));
+    one.is_ipv4() == other.is_ipv4() && one.network(bits) == other.network(bits)
+}
+
+/// The device that frames of another one come by.
+pub(crate) fn below(index: u32, links: &[Link]) -> Option<&Link> {
+    let mut link = links.iter().find(|link| link.index == index)?;
+    // A VLAN may be on top of another one.
+    for _ in 0..4 {
+        let is_on_top = matches!(link.kind.as_str(), "vlan" | "macvlan" | "ipvlan");
+        let parent = link.parent.filter(|_| is_on_top);
+        match parent.and_then(|parent| links.iter().find(|link| link.index == parent)) {
+            Some(parent) => link = parent,
+            None => break,
+        }
+    }
+    Some(link)
+}
+
+/// What frames of each device look like on the wire.
+pub(crate) fn frames(links: &[Link]) -> Vec<(u32, layout::Link)> {
+    let frames = links.iter().filter(|link| !link.is_loopback).filter_map(|link| {
+        let mut tags = Vec::new();
+        let mut at = link;
+        while let Some(parent) =
+            at.parent.filter(|_| matches!(at.kind.as_str(), "vlan" | "macvlan"))
+        {
+            tags.extend(at.vlan_tag);
+            at = links.iter().find(|link| link.index == parent)?;
+            if tags.len() > 2 {
+                return None;
+            }
+        }
+        // The outer one first.
+        tags.reverse();
+        let mut tags = tags.into_iter().map(u32::from_ne_bytes);
+        let tags = [tags.next().unwrap_or(0), tags.next().unwrap_or(0)];
+        Some((link.index, layout::Link { interface: at.index, tags, mtu: link.mtu }))
+    });
+    frames.take(layout::LINK_MAX_COUNT as usize).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,108 @@
+use ballast_netlink::DeviceAddress;
+
+use super::*;
+
+fn link(index: u32, name: &str, kind: &str, parent: Option<u32>) -> Link {
+    Link {
+        index,
+        name: name.to_owned(),
+        kind: kind.to_owned(),
+        parent,
+        mtu: 1_500,
+        ..Link::default()
+    }
+}
+
+fn device(index: u32, address: &str, prefix_length: u8) -> Device {
+    Device {
+        index,
+        name: format!("eth{index}"),
+        mac: [0; 6],
+        up: true,
+        multicast: true,
+        loopback: false,
+        addresses: vec![DeviceAddress {
+            address: address.parse().unwrap(),
+            prefix_length,
+            leased: false,
+        }],
+        macvlan: None,
+    }
+}
+
+#[test]
+fn the_program_goes_where_addresses_are_and_members_behind() {
+    let links = [
+        Link { is_loopback: true, ..link(1, "lo", "", None) },
+        link(2, "eth0", "", None),
+        link(3, "eth0.10", "vlan", Some(2)),
+        link(4, "eth1", "", None),
+        link(5, "v0", "veth", None),
+        link(6, "eth2", "", None),
+    ];
+    let devices = [device(3, "192.0.2.1", 24), device(6, "203.0.113.1", 24)];
+    let served = ["192.0.2.10".parse().unwrap()];
+    let network = Network {
+        links: &links,
+        devices: &devices,
+        served: &served,
+        used: &[4, 5, 1],
+        elsewhere: &[6],
+    };
+    let places = Places::wanted(&Interfaces::Auto, network);
+    assert_eq!(places.interfaces, BTreeSet::from([2, 4]));
+    let routed = ["198.51.100.1".parse().unwrap()];
+    let places_of_routed =
+        Places::wanted(&Interfaces::Auto, Network { served: &routed, ..network });
+    assert_eq!(places_of_routed.interfaces, BTreeSet::from([4, 6]));
+    assert_eq!(places.refused.keys().collect::<Vec<_>>(), ["v0"]);
+    let named = Interfaces::Named(vec!["v0".to_owned(), "eth9".to_owned()]);
+    let places = Places::wanted(&named, network);
+    assert_eq!(places.interfaces, BTreeSet::from([5]));
+    assert_eq!(places.refused["eth9"], "there is no such device");
+    assert_eq!(Places::wanted(&Interfaces::Off, network), Places::default());
+}
+
+#[test]
+fn frames_of_a_vlan_have_its_tags() {
+    let tagged = |link: Link, id: u8| Link { vlan_tag: Some([0x81, 0, 0, id]), ..link };
+    let links = [
+        link(2, "eth0", "", None),
+        tagged(link(3, "eth0.10", "vlan", Some(2)), 10),
+        tagged(link(4, "eth0.10.20", "vlan", Some(3)), 20),
+        link(5, "floating", "macvlan", Some(3)),
+    ];
+    let tag = |id: u8| u32::from_ne_bytes([0x81, 0, 0, id]);
+    let frames = frames(&links);
+    let expected = [(2, [0, 0]), (3, [tag(10), 0]), (4, [tag(10), tag(20)]), (5, [tag(10), 0])];
+    let found: Vec<_> = frames.iter().map(|(index, link)| (*index, link.tags)).collect();
+    assert_eq!(found, expected);
+    assert!(frames.iter().all(|(_, link)| link.interface == 2));
+}
+
+#[test]
+fn dummies_tunnels_and_bridges_of_containers_get_no_program() {
+    let port =
+        |index, kind, bridge| Link { master: Some(bridge), ..link(index, "port", kind, None) };
+    let links = [
+        link(2, "eth0", "", None),
+        link(3, "anycast", "dummy", None),
+        Link { lacks_ethernet: true, ..link(4, "wg0", "wireguard", None) },
+        link(5, "docker0", "bridge", None),
+        link(6, "br0", "bridge", None),
+        port(7, "veth", 5),
+        port(8, "tun", 6),
+        port(9, "", 6),
+    ];
+    let (devices, served) = ([device(3, "192.0.2.10", 32)], ["192.0.2.10".parse().unwrap()]);
+    let network = Network {
+        links: &links,
+        devices: &devices,
+        served: &served,
+        used: &[4, 5, 6],
+        elsewhere: &[2],
+    };
+    let places = Places::wanted(&Interfaces::Auto, network);
+    assert_eq!(places.interfaces, BTreeSet::from([2, 6]));
+    assert_eq!(places.refused.keys().collect::<Vec<_>>(), ["docker0", "wg0"]);
+}

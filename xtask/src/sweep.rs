@@ -5,10 +5,14 @@ use std::process::Command;
 
 use anyhow::{Result, bail};
 
+use crate::build;
 use crate::fuzz;
 use crate::process::{self, Step};
 use crate::test;
 
+/// What users and `bench` build by itself. Beside the others a package may use features that it does not ask for.
+const BUILT_ALONE: [&str; 5] =
+    ["ballast-model", "ballast-client", "ballast-cli", "ballastd", "ballast-perf"];
 /// Cases of a property that has no number of its own; 256 in `test`.
 const CASE_COUNT: &str = "20000";
 /// Rounds in which stores alone are killed, for each of whole nodes: they take a tenth of the time.
@@ -34,6 +38,9 @@ const PROPERTIES: &[&str] = &[
 pub(crate) fn run(minutes: u32, kill_rounds: u32) -> Result<()> {
     test::build(&[])?;
     let mut failed = Vec::new();
+    let step = Step::start("packages that are built without the others");
+    let alone = |package: &&str| process::run(build::cargo("check").args(["--package", package]));
+    note(&mut failed, "packages alone", step, BUILT_ALONE.iter().try_for_each(alone));
     let step = Step::start(format!("soak of {minutes} minutes"));
     let mut soak = patient_nextest("test(/^soak::/)");
     soak.env("BALLAST_SOAK_S", (minutes * 60).to_string());

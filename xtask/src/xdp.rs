@@ -50,7 +50,7 @@ pub(crate) fn build() -> Result<()> {
     Ok(())
 }
 
-/// Builds the program from its sources and compares the result with the committed object.
+/// Builds the XDP program from its sources and compares the result with the committed object.
 pub(crate) fn reproduce() -> Result<()> {
     let fresh = workspace::root().join("target/xdp/fresh");
     compile(&fresh)?;

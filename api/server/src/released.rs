@@ -93,7 +93,7 @@ impl Release {
         });
         let body = match view.await? {
             Some(view) => Body::from(view),
-            // A write that was carried out must not look refused.
+            // A write that was applied must not look refused.
             None if is_write || schema == "Problem" => Body::from(bytes),
             None => {
                 let version = self.version;

@@ -63,7 +63,7 @@ pub enum HookEvent {
     Lost,
 }
 
-/// What a hook is told.
+/// The event that a hook receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HookCall {
     /// What happened.

@@ -28,7 +28,7 @@ pub(crate) use places::{NO_ETHERNET, Network, Places, Spare, below, frames};
 /// cards, and routes lead elsewhere for some seconds while a card is reset.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 
-/// Why a device does not have the program yet.
+/// Why a device does not have the XDP program yet.
 pub(crate) const QUEUED: &str = "attaching the XDP program can reset the NIC, so this node waits until the other nodes have attached theirs";
 
 /// The interfaces that have the program, or should.
@@ -41,7 +41,7 @@ pub(crate) struct Attachments {
     unsettled_since: Option<Instant>,
     /// Devices with a native program whose driver cannot exchange packets with the others, and why.
     limited: BTreeMap<u32, String>,
-    /// Devices that have refused the program. They are retried without a turn, which would block the other nodes.
+    /// Devices that have refused the XDP program. They are retried without a turn, which would block the other nodes.
     refused: BTreeSet<u32>,
     /// Whether a device that is needed waits for this node's turn.
     is_queued: bool,
@@ -98,7 +98,7 @@ impl Attachments {
         gone.for_each(|(interface, it)| remove(&pins.link(interface, it.hook)));
     }
 
-    /// Attaches the program where it should be. `may_reset` asks for the turn to make a change that can reset a NIC.
+    /// Attaches the XDP program where it should be. `may_reset` asks for the turn to make a change that can reset a NIC.
     pub(crate) fn follow(
         &mut self,
         (places, spare): (&Places, &Spare),
@@ -144,7 +144,7 @@ impl Attachments {
         }
     }
 
-    /// Attaches the program natively to devices that may be needed later. A refusal is no fault.
+    /// Attaches the XDP program natively to devices that may be needed later. A refusal is no fault.
     fn add_spare(
         &mut self,
         spare: &Spare,
@@ -221,7 +221,7 @@ impl Attachments {
         self.attached.get(&interface).map(|attached| attached.hook)
     }
 
-    /// Whether a device runs the program as generic XDP.
+    /// Whether a device runs the XDP program as generic XDP.
     pub(crate) fn is_generic(&self, interface: u32) -> bool {
         self.hook(interface).is_some_and(|hook| hook != Hook::Native)
     }
@@ -240,7 +240,7 @@ impl Attachments {
         faults.collect()
     }
 
-    /// Attaches the program as generic XDP because of a limit of the driver.
+    /// Attaches the XDP program as generic XDP because of a limit of the driver.
     fn put_generic(&mut self, link: &Link, means: Means<'_>, limit: String) {
         self.put(link, Means { driver: Driver::Generic, ..means }, false);
         if let Some(attached) = self.attached.get_mut(&link.index) {

@@ -146,7 +146,7 @@ impl Engine {
         *self.vitals.lock().unwrap_or_else(PoisonError::into_inner) = vitals;
     }
 
-    /// Whether the program is to run even without virtual servers.
+    /// Whether the XDP program is to run even without virtual servers.
     fn stays_attached(&self) -> bool {
         let KernelOptions { interfaces, attach_at_start, pin_dir, .. } = &self.options;
         *interfaces != Interfaces::Off

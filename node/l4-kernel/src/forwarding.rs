@@ -68,7 +68,7 @@ pub(crate) struct Forwarding {
     attachments: Attachments,
     /// Set while this node's links come back from a reset.
     recovery: Option<Recovery>,
-    /// Why devices that have the program lose packets.
+    /// Why devices that have the XDP program lose packets.
     device_errors: Vec<String>,
     sysctls: Sysctls,
     needed_sysctls: Needs,

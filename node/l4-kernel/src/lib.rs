@@ -154,7 +154,7 @@ impl KernelPlane {
         self.0.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Whether the program is loaded, which it can be without any virtual server.
+    /// Whether the XDP program is loaded, which it can be without any virtual server.
     pub fn is_loaded(&self) -> bool {
         self.0.vitals.lock().unwrap_or_else(PoisonError::into_inner).is_loaded
     }

@@ -32,7 +32,7 @@ use flows::Flows;
 use loads::Loads;
 use raw::{BATCH_COUNT, RawMap};
 
-/// The maps that one process takes over from another, where they are pinned. The array of the program's parts and
+/// The maps that one process takes over from another, where they are pinned. The array of the XDP program's parts and
 /// `EXPLAINED` are not among them: each program has its own.
 pub(crate) const MAP_NAMES: &[&str] = &[
     program::SETTINGS,

@@ -9,7 +9,7 @@ pub struct KernelOptions {
     pub interfaces: Interfaces,
     /// How it runs there.
     pub driver: Driver,
-    /// Whether the program is attached before any virtual server needs it.
+    /// Whether the XDP program is attached before any virtual server needs it.
     pub attach_at_start: bool,
     /// A directory on a BPF file system (bpffs) where program and maps outlive the process; it is made, and the file
     /// system mounted, where that is allowed. None: they go with the process.

@@ -11,7 +11,7 @@
 //!    │                 │── ACK ─────────────────────▶│
 //!    │── data ────────▶│── data ────────────────────▶│
 //! ```
-//! The program can turn the SYN-ACK into one packet only. The node sends the ACK to the member, see [`acknowledge`].
+//! The XDP program can turn the SYN-ACK into one packet only. The node sends the ACK to the member, see [`acknowledge`].
 
 use crate::bytes::{set_half, set_word};
 use crate::carry::{Scene, counted, served, to_client, to_member};

@@ -102,7 +102,7 @@ fn explain<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     }
 }
 
-/// What the previous part of the program noted.
+/// What the previous part of the XDP program noted.
 #[inline(always)]
 fn note() -> Option<Note> {
     // SAFETY: only this CPU writes its element.

@@ -42,7 +42,7 @@ pub struct Copies {
     pub flow: Flow,
 }
 
-/// What one part of the program tells the next one: the numbers of its verdict.
+/// What one part of the XDP program tells the next one: the numbers of its verdict.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct Note {

@@ -45,7 +45,7 @@ pub(crate) struct KernelConfig {
     pub interfaces: Interfaces,
     /// How the program runs there.
     pub driver: Driver,
-    /// Whether the program is attached before any virtual server needs it.
+    /// Whether the XDP program is attached before any virtual server needs it.
     pub attach_at_start: bool,
     /// Below it the program outlives the process. None: it goes with it.
     pub pin_dir: Option<PathBuf>,

@@ -124,7 +124,7 @@ impl Peer {
         match self.phase {
             Some(AttachPhase::Waiting) => self.rank < own,
             Some(_) => true,
-            // It may still be loading the program, and ask for its turn afterwards.
+            // It may still be loading the XDP program, and ask for its turn afterwards.
             None => self.rank < own && self.applied_index < index,
         }
     }

@@ -24,7 +24,7 @@ impl Tagged {
     /// Looks at every file in and below `folder`.
     ///
     /// # Errors
-    /// Where a file has tags and it can't be told which resources they belong to.
+    /// If a file has tags that can't be attributed to its resources.
     pub(crate) fn find(folder: &Path) -> Result<Self, Failure> {
         let mut tagged = Self::default();
         for source in files::read_folder(folder)? {

@@ -42,7 +42,7 @@ pub fn read_draft(kind: Kind, value: Value, pointer: &str) -> Result<AnyDraft, F
     Ok(draft)
 }
 
-/// As [`read_draft`], but goes on after an error: the value at fault is taken out and the rest is read again.
+/// As [`read_draft`], but continues after an error: the invalid value is removed and the rest is read again.
 ///
 /// # Errors
 /// Every type error, up to 20.

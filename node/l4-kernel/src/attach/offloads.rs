@@ -1,7 +1,7 @@
-//! Turns receive offloads off on the devices below one that runs the program as generic XDP.
+//! Turns receive offloads off on the devices below one that runs the XDP program as generic XDP.
 //!
 //! Linux skips GRO only on the device that has the generic program. The ports of a bridge or bond keep merging TCP
-//! segments, and the program would drop the merged packets as too large.
+//! segments, and the XDP program would drop the merged packets as too large.
 //!
 //! Invariant: offloads are never turned back on, because that can reset a NIC.
 

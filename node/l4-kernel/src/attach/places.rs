@@ -21,7 +21,7 @@ pub(crate) struct Places {
     pub(crate) refused: BTreeMap<String, String>,
 }
 
-/// Where the program runs although no virtual server needs it there, so that NICs are not reset later.
+/// Where the XDP program runs although no virtual server needs it there, so that NICs are not reset later.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Spare {
     /// Whether a native program stays on any device. If devices are named, it runs only on those.

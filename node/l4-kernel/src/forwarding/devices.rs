@@ -1,4 +1,4 @@
-//! Keeps the program attached to the right devices, one node at a time, and those devices fit for it.
+//! Keeps the XDP program attached to the right devices, one node at a time, and those devices fit for it.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use crate::obstacles::Obstacles;
 use crate::pins::Hook;
 use crate::vlan;
 
-/// How often the program is attached anew where it could not be.
+/// How often the XDP program is attached again where it could not be.
 const ATTACH_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the ports of bridges and bonds are checked for receive offloads.
 const OFFLOAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub(super) struct Recovery {
 }
 
 impl Forwarding {
-    /// Attaches the program where it should be.
+    /// Attaches the XDP program where it should be.
     pub(super) fn attach(&mut self, order: Order<'_>) {
         let (Order { options, snapshot, turn, .. }, began) = (order, Instant::now());
         let (used, elsewhere) = (self.network.used(), self.network.elsewhere());
@@ -100,7 +100,7 @@ impl Forwarding {
         }
     }
 
-    /// Whether removing the program would reset a NIC, or it is to stay for another reason.
+    /// Whether removing the XDP program would reset a NIC, or it is to stay for another reason.
     pub(crate) fn stays_attached(&self, order: Order<'_>) -> bool {
         order.options.attach_at_start || self.attachments.has(Hook::Native)
     }
@@ -120,7 +120,7 @@ impl Forwarding {
         }
     }
 
-    /// Why packets are lost on devices that have the program, and whether any of them has ports to watch.
+    /// Why packets are lost on devices that have the XDP program, and whether any of them has ports to watch.
     fn check_devices(&self) -> (HashMap<u32, String>, bool) {
         let generic =
             self.network.links.iter().filter(|link| self.attachments.is_generic(link.index));

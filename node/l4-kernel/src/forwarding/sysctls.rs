@@ -22,7 +22,7 @@ pub(crate) enum Family {
 /// What the current virtual servers need.
 #[derive(Debug, Default)]
 pub(crate) struct Needs {
-    /// Families in which the program looks up routes.
+    /// Families in which the XDP program looks up routes.
     pub(crate) lookups: BTreeSet<Family>,
     /// Interfaces on which the node is the members' gateway.
     pub(crate) gateways: BTreeSet<(Family, String)>,

@@ -17,7 +17,7 @@ const OFFSET: u16 = 0x1fff;
 const FRAGMENT_HEADER: u8 = 44;
 const FRAGMENT_HEADER_BYTES: usize = 8;
 
-/// Identifications for the outer packets of tunnels, which the program sends without one.
+/// Identifications for the outer packets of tunnels, which the XDP program sends without one.
 pub(super) struct Ids(u32);
 
 impl Ids {

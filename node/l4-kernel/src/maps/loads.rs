@@ -1,6 +1,6 @@
 //! Each member's active connections, by which least connections selects.
 //!
-//! Invariant: the program changes the same numbers, so the node only ever adds to them.
+//! Invariant: the XDP program changes the same numbers, so the node only ever adds to them.
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;

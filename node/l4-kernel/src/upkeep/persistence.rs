@@ -200,7 +200,7 @@ impl Sweep {
                 Outcome::Keep => {}
                 Outcome::Renew(renewed) => renew(table, store, &key, &client, &renewed)?,
                 Outcome::Expire => match table.take(&key)? {
-                    // The client came back after it was read. Where this fails, the program has entered it again.
+                    // The client came back after it was read. Where this fails, the XDP program has entered it again.
                     Some(newer) if newer != client => _ = table.set(&key, &newer, NO_EXIST),
                     _ => continue,
                 },
@@ -271,7 +271,7 @@ fn outcome(
     Outcome::Keep
 }
 
-/// Rewrites an entry unless the program has changed it since it was read, and syncs it.
+/// Rewrites an entry unless the XDP program has changed it since it was read, and syncs it.
 fn renew(
     table: &Table,
     store: &FlowStore,

@@ -141,7 +141,7 @@ fn members_hear_of_clients_who_sent_their_cookie_back() {
         assert_eq!((update.flags, update.sequence, update.acknowledgement), (ACK, cookie + 1, 101));
         assert_eq!(update.window, 502 >> 7);
         assert_eq!(update.times(), (offer.times().0, 1001));
-        // The node acknowledges the first one, and the program any retransmission, with the same frame.
+        // The node acknowledges the first one, and the XDP program any retransmission, with the same frame.
         let [(event, copy)] = site.model.take_handed_over().try_into().expect("one frame");
         let mut acknowledged = Wire::new(copy, event.interface);
         ballast_l4_packet::acknowledge(&mut acknowledged).expect("a SYN-ACK");

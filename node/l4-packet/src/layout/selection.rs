@@ -55,7 +55,7 @@ pub struct ClientKey {
     pub prefix_bits: u32,
 }
 
-/// Value of `CLIENTS`. The node expires entries; the program uses any entry whose member is available.
+/// Value of `CLIENTS`. The node expires entries; the XDP program uses any entry whose member is available.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Client {

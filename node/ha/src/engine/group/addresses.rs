@@ -28,7 +28,7 @@ impl Running {
         ours.any(|floating| floating == address) && !(is_held && self.home(address) == Some(device))
     }
 
-    /// Brings up virtual MAC devices that hold addresses, if somebody set them down or they were made again.
+    /// Brings up virtual MAC devices that hold addresses, if they were set down or recreated.
     pub(crate) fn restore_virtual_macs(&mut self, devices: &[Device], shell: &mut Shell) {
         let is_up = |index: &u32| {
             let there = devices.iter().find(|device| device.index == *index);

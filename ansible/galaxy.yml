@@ -1,7 +1,7 @@
 ---
 namespace: ballast
 name: lb
-version: 0.2.0
+version: 0.3.0
 readme: README.md
 authors:
   - Ballast (https://github.com/ballast-lb)

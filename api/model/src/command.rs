@@ -298,6 +298,14 @@ pub enum Precondition {
     Exists,
     /// It was last changed by this Raft index (`If-Match`).
     Revision(u64),
+    /// No resource of its kind was created or changed after this Raft index. For checks that only the proposer can
+    /// make, and that depend on those resources. Since format 6.
+    KindUnchanged {
+        /// The index that the proposer checked.
+        since: u64,
+        /// Whether the resource existed then.
+        exists: bool,
+    },
 }
 
 /// Who asked for a command, for the audit trail.
@@ -383,6 +391,9 @@ pub enum Rejection {
         /// The certificate.
         resource: ResourceRef,
     },
+    /// [`Precondition::KindUnchanged`] does not hold: the proposer checks again.
+    #[error("too many changes at once; nothing was changed, try again")]
+    Outdated,
     /// Another key was made meanwhile.
     #[error("the key of session tickets was changed by somebody else meanwhile")]
     TicketKeyChanged,

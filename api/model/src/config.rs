@@ -300,6 +300,13 @@ macro_rules! kinds {
                 }
             }
 
+            /// Whether a resource of this kind was created or changed after index `since`.
+            fn has_changed(&self, kind: Kind, since: u64) -> bool {
+                match kind {
+                    $( Kind::$Variant => self.$field.iter().any(|r| r.revision > since), )*
+                }
+            }
+
             fn put(&mut self, draft: AnyDraft, stamp: Stamp<'_>) {
                 match draft { $( AnyDraft::$Variant(draft) => self.$field.put(draft, stamp), )* }
             }
@@ -525,6 +532,11 @@ impl Config {
                 Err(Rejection::RevisionMismatch { resource, wanted: *wanted, found })
             }
             (Precondition::Exists, None) => Err(Rejection::NotFound { resource }),
+            (Precondition::KindUnchanged { since, exists }, found)
+                if found.is_some() != *exists || self.has_changed(edit.kind, *since) =>
+            {
+                Err(Rejection::Outdated)
+            }
             _ => Ok(()),
         }
     }

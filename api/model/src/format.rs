@@ -210,6 +210,11 @@ impl State {
         self.keeps_history() && self.do_all_read(OPERATIONS)
     }
 
+    /// Whether every node reads [`Precondition::KindUnchanged`](crate::Precondition::KindUnchanged).
+    pub fn knows_kind_preconditions(&self) -> bool {
+        self.do_all_read(OPERATIONS)
+    }
+
     /// Whether every node reads that what operators want of members stands apart.
     pub fn keeps_member_states_apart(&self) -> bool {
         self.do_all_read(MEMBER_STATES_APART)

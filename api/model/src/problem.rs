@@ -123,6 +123,7 @@ impl From<Rejection> for Problem {
             Rejection::OrderChanged { .. } => {
                 Self::new(409, "order_changed", "The order has changed meanwhile", detail)
             }
+            Rejection::Outdated => Self::new(503, "busy", "Too much at once", detail),
             Rejection::TicketKeyChanged => {
                 Self::new(409, "ticket_key_changed", "The key has changed meanwhile", detail)
             }

@@ -200,7 +200,7 @@ fn check_after(
 
 /// Makes edits depend on the resources being as they were when [`check`] looked at them. Members' states are left
 /// alone: they change neither labels nor references.
-pub(crate) fn pin(scope: &Scope, before: &Config, body: &mut CommandBody) {
+pub(crate) fn pin(scope: &Scope, before: &Snapshot, body: &mut CommandBody) {
     let (CommandBody::Edit { edits } | CommandBody::ProvisionalEdit { edits, .. }) = body else {
         return;
     };
@@ -210,12 +210,13 @@ pub(crate) fn pin(scope: &Scope, before: &Config, body: &mut CommandBody) {
     for edit in edits.iter_mut() {
         let is_open = matches!(edit.precondition, Precondition::Any | Precondition::Exists);
         if is_open && !matches!(edit.action, EditAction::SetMember { .. }) {
-            edit.precondition = match before.resource(edit.kind, &edit.name) {
+            edit.precondition = match before.state.config.resource(edit.kind, &edit.name) {
                 Some(resource) => Precondition::Revision(resource.revision()),
                 None => Precondition::Absent,
             };
         }
     }
+    listeners::pin(before, edits);
 }
 
 /// Takes the names of others' resources out of a failure.

@@ -20,6 +20,7 @@ use ballast_raft_store::Proposal;
 
 use crate::app::{App, INLINE_MAX_BYTES, heavy};
 use crate::call::Call;
+use crate::contention::Retries;
 use crate::dispatch::INDEX_HEADER;
 use crate::failure::{Answer, Failure};
 use crate::{released, scope, wait};
@@ -94,16 +95,41 @@ pub(crate) async fn commit_declared(
     let command = Arc::new(call.command(provisional(call, body)?)?);
     let is_provisional = matches!(command.body, CommandBody::ProvisionalEdit { .. });
     let app = &call.app;
+    let mut retries = Retries::new();
+    let mut done = loop {
+        match attempt(call, &command, &faults, wishes.dry_run).await? {
+            Some(done) => break done,
+            None => retries.back_off().await?,
+        }
+    };
+    done.is_provisional = is_provisional && done.is_stored();
+    if let Some(timeout) = wishes.wait.filter(|_| !wishes.dry_run) {
+        call.release_work();
+        let snapshot = app.snapshot();
+        let index = done.index;
+        done.not_applied = wait::until_applied(app, &snapshot, index, declared, timeout).await;
+    }
+    Ok(done)
+}
+
+/// Checks the command and proposes it. None if what it was checked against changed before it was applied.
+async fn attempt(
+    call: &Call,
+    command: &Arc<Command>,
+    faults: &[FieldError],
+    dry_run: bool,
+) -> Answer<Option<Done>> {
+    let app = &call.app;
     // A way back may be long where what asks for it is short.
     let bytes = call.body.len().max(command.body.edits().len() * EDIT_BYTES);
     let preparing = async {
-        match wishes.dry_run || bytes <= INLINE_MAX_BYTES {
+        match dry_run || bytes <= INLINE_MAX_BYTES {
             true => None,
             // Meanwhile, since most of a large command's time goes by with one or the other.
-            false => Some(Proposal::prepare(Arc::clone(&command)).await),
+            false => Some(Proposal::prepare(Arc::clone(command)).await),
         }
     };
-    let (rehearsed, prepared) = tokio::join!(rehearse(app, bytes, &command), preparing);
+    let (rehearsed, prepared) = tokio::join!(rehearse(app, bytes, command), preparing);
     let (snapshot, rehearsal) = rehearsed?;
     let (scope, config) = (call.scope(), &snapshot.state.config);
     let after = match &rehearsal {
@@ -117,12 +143,12 @@ pub(crate) async fn commit_declared(
     if let Some(after) = after {
         released::check_write(call, command.body.edits(), config, after)?;
     }
-    let mut done = match rehearsal {
+    let done = match rehearsal {
         Rehearsal::Refused(rejection) => {
-            return Err(scope::without_others(scope, config, refused(rejection, faults)));
+            return Err(scope::without_others(scope, config, refused(rejection, faults.to_vec())));
         }
-        _ if !faults.is_empty() => return Err(Problem::invalid(faults).into()),
-        Rehearsal::Changes(state) if wishes.dry_run => {
+        _ if !faults.is_empty() => return Err(Problem::invalid(faults.to_vec()).into()),
+        Rehearsal::Changes(state) if dry_run => {
             let index = snapshot.index;
             Done { compared_with: Some(snapshot), ..Done::unwritten(state, index) }
         }
@@ -137,24 +163,17 @@ pub(crate) async fn commit_declared(
             let prepared = match prepared {
                 Some(prepared) if scope.is_unlimited() => prepared,
                 _ => {
-                    let mut command = Arc::unwrap_or_clone(command);
-                    scope::pin(scope, config, &mut command.body);
+                    let mut command = Command::clone(command);
+                    scope::pin(scope, &snapshot, &mut command.body);
                     Proposal::prepare(Arc::new(command)).await
                 }
             };
             let prepared = prepared.map_err(|rejection| refused(rejection, Vec::new()))?;
             let proposed = propose(app, prepared.rehearsed_on(Arc::clone(&snapshot))).await;
-            proposed.map_err(|failure| scope::without_others(scope, config, failure))?
+            return proposed.map_err(|failure| scope::without_others(scope, config, failure));
         }
     };
-    done.is_provisional = is_provisional && done.is_stored();
-    if let Some(timeout) = wishes.wait.filter(|_| !wishes.dry_run) {
-        call.release_work();
-        let snapshot = app.snapshot();
-        let index = done.index;
-        done.not_applied = wait::until_applied(app, &snapshot, index, declared, timeout).await;
-    }
-    Ok(done)
+    Ok(Some(done))
 }
 
 impl Done {
@@ -299,11 +318,15 @@ fn rehearsed(snapshot: &Snapshot, command: &Command) -> Rehearsal {
     }
 }
 
-async fn propose(app: &App, proposal: Proposal) -> Answer<Done> {
+async fn propose(app: &App, proposal: Proposal) -> Answer<Option<Done>> {
     match app.store.propose_prepared(proposal).await? {
-        Outcome::Applied { index, .. } => Ok(Done::at(&*caught_up(app, index).await, index)),
+        Outcome::Applied { index, .. } => Ok(Some(Done::at(&*caught_up(app, index).await, index))),
         Outcome::Replayed { index } => {
-            Ok(Done { replayed: true, ..Done::at(&*caught_up(app, index).await, index) })
+            Ok(Some(Done { replayed: true, ..Done::at(&*caught_up(app, index).await, index) }))
+        }
+        Outcome::Rejected { rejection: Rejection::Outdated } => {
+            app.fresh_snapshot().await?;
+            Ok(None)
         }
         Outcome::Rejected { rejection } => Err(refused(rejection, Vec::new())),
     }

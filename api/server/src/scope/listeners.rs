@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ballast_model::{
-    AnyDraft, Config, Edit, EditAction, FieldErrors, Kind, Scope, State, Transport,
-    VirtualServerSpec,
+    AnyDraft, Config, Edit, EditAction, FieldErrors, Kind, Precondition, Scope, Snapshot, State,
+    Transport, VirtualServerSpec,
 };
 
 use crate::failure::{Answer, Failure};
@@ -39,6 +39,26 @@ pub(super) fn check(scope: &Scope, before: &State, edits: &[Edit], after: &Confi
         });
     }
     if errors.is_empty() { Ok(()) } else { Err(Failure::invalid(errors)) }
+}
+
+/// Makes edits that change listeners depend on all virtual servers being as [`check`] saw them. Otherwise two teams that
+/// write at the same time could both pass it.
+pub(super) fn pin(before: &Snapshot, edits: &mut [Edit]) {
+    if !before.state.knows_kind_preconditions() {
+        return;
+    }
+    // One is enough: a command is applied whole or not at all.
+    let first = edits.iter_mut().find_map(|edit| {
+        let EditAction::Put { draft, .. } = &edit.action else { return None };
+        let AnyDraft::VirtualServer(draft) = &**draft else { return None };
+        let was = before.state.config.virtual_servers.get(&edit.name).map(|it| &it.spec);
+        let is_same =
+            was.is_some_and(|was| was.enabled && was.socket_spans().eq(draft.spec.socket_spans()));
+        (draft.spec.enabled && !is_same).then_some((edit, was.is_some()))
+    });
+    if let Some((edit, exists)) = first {
+        edit.precondition = Precondition::KindUnchanged { since: before.index, exists };
+    }
 }
 
 /// The addresses that a set of ports is recorded for.

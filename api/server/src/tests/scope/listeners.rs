@@ -105,3 +105,36 @@ async fn an_administrator_is_told_which_virtual_server_loses_clients() {
         assert!(matches!(&plan.warnings[..], [only] if only.starts_with(expected)), "{plan:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_teams_that_write_at_once_only_one_gets_the_port() {
+    let (node, admin, web) = teams().await;
+    let (db, plain) = (team_db(&node, &admin).await, json!({}));
+    for round in 0..10 {
+        let port = 8_000 + round * 3;
+        let at_once = async |ours, theirs| {
+            let (ours, theirs) = tokio::join!(
+                node.put(&web, WEB, listening("web", "192.0.2.1", ours, &plain)),
+                node.put(&db, DB, listening("db", "0.0.0.0", theirs, &plain)),
+            );
+            let mut statuses = [ours.status, theirs.status].map(|it| it.as_u16().max(201));
+            statuses.sort_unstable();
+            statuses
+        };
+        assert_eq!(at_once(port, port).await, [201, 422], "round {round}");
+        assert_eq!(at_once(port + 1, port + 2).await, [201, 201], "round {round}");
+    }
+}
+
+#[tokio::test]
+async fn a_team_does_not_forward_the_ssh_port_of_a_node() {
+    let (node, admin, web) = teams().await;
+    let own = json!({ "spec": { "interfaces": [{ "network": "front", "device": "eth0", "ipv4": "192.0.2.11" }] } });
+    let nodes = node.get(&admin, "/api/v1/nodes").await.expect(200).json();
+    let path = format!("/api/v1/nodes/{}", nodes["items"][0]["name"].as_str().unwrap());
+    node.send(&admin, Method::PATCH, &path, &[], Some(own)).await.expect(200);
+    let (dry_run, nat) = (format!("{WEB}?dry_run=true"), json!({ "mode": "nat" }));
+    let refused = node.put(&web, &dry_run, listening("web", "192.0.2.11", 22, &nat)).await;
+    assert_eq!(refused.expect_problem(422, "invalid")["errors"][0]["code"], "address_conflict");
+    node.put(&web, &dry_run, listening("web", "192.0.2.80", 22, &nat)).await.expect(201);
+}

@@ -359,6 +359,13 @@ impl Declared {
         }
         for draft in &mut drafts {
             state.complete_for_older_nodes(draft);
+            for node in state.omit_dropped_nodes(draft) {
+                let (kind, name) = (draft.kind(), draft.name());
+                let message = format!(
+                    "traffic group {name} is applied without node {node}, which was dropped: apply it again after the node rejoins"
+                );
+                self.warnings.push(plan::Warning::new("dropped_node_omitted", kind, name, message));
+            }
             prepare(&call.app, &state.config, draft, &mut errors).await?;
         }
         Ok((drafts, errors.into_vec()))

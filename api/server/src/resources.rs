@@ -121,7 +121,9 @@ pub(crate) async fn change(
         let resource = find(&snapshot, kind, call.name())?;
         let draft = change(&resource)?;
         let precondition = match precondition {
-            Precondition::Revision(_) | Precondition::Absent => precondition,
+            Precondition::Revision(_)
+            | Precondition::Absent
+            | Precondition::KindUnchanged { .. } => precondition,
             Precondition::Any | Precondition::Exists => Precondition::Revision(resource.revision()),
         };
         match put_draft(call, draft, precondition).await {
@@ -212,7 +214,7 @@ fn pinned(
 fn is_as_wished(snapshot: &Snapshot, kind: Kind, name: &str, wished: Precondition) -> bool {
     let seen = revision(snapshot, kind, name);
     match wished {
-        Precondition::Any | Precondition::Exists => true,
+        Precondition::Any | Precondition::Exists | Precondition::KindUnchanged { .. } => true,
         Precondition::Absent => seen.is_none(),
         Precondition::Revision(wanted) => seen == Some(wanted),
     }
@@ -230,6 +232,7 @@ async fn put_once(
 ) -> Answer {
     let (kind, name) = (draft.kind(), draft.name().to_owned());
     let mut errors = FieldErrors::default();
+    before.state.omit_dropped_nodes(&mut draft);
     let secret = prepare(&call.app, &before.state.config, &mut draft, &mut errors).await?;
     let uid = app::random_id();
     let edit = Edit::put(draft, &uid).only_if(precondition);

@@ -101,7 +101,7 @@ impl World {
             }},
             "ballast": {
                 "hosts": {"lb1": host(11), "lb2": host(12), "lb3": witness},
-                "vars": {"shop_address": SHOP},
+                "vars": {"shop_address": SHOP, "ballast_rejoin": "{{ lookup('env', 'REJOIN') == 'yes' }}"},
             },
             "app": {"hosts": {"app1": host(21), "app2": host(22)}},
         });
@@ -201,6 +201,23 @@ async fn deploy_broken(
     Ok(())
 }
 
+/// The first node continues alone, and the playbook brings the others back.
+async fn rejoin(world: &World, ctl: &Ctl) -> Result<()> {
+    // A machine has a PID namespace of its own.
+    let stop = "pids=$(pgrep --exact ballastd); kill -KILL $pids";
+    for machine in &world.machines[1..] {
+        machine.run(stop).await?;
+    }
+    let info = ctl.json(&["cluster", "status"]).await?;
+    let name = info["name"].as_str().with_context(|| format!("{info:#}"))?;
+    let continued = async || ctl.run(["cluster", "continue-alone", "--cluster-name", name]).await;
+    wait_for("the node to continue alone", PLAY_LIMIT, async || continued().await.is_ok()).await?;
+    world.play("site", &[("REJOIN", "yes")]).await?;
+    let info = ctl.json(&["cluster", "status"]).await?;
+    ensure!(info["nodes"].as_array().map(Vec::len) == Some(3), "{info:#}");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn playbooks_form_a_cluster_then_deploy_and_upgrade_unnoticed() -> Result<()> {
     let (world, mut servers) = World::start().await?;
@@ -242,5 +259,5 @@ async fn playbooks_form_a_cluster_then_deploy_and_upgrade_unnoticed() -> Result<
     deploy_broken(&world, &servers, &deployer).await.context("a broken release")?;
     let report = load.stop().await?;
     ensure!(report.ok > 0 && report.failed_count() == 0, "{report}");
-    Ok(())
+    rejoin(&world, &ctl).await.context("rejoining")
 }

@@ -49,6 +49,7 @@ async fn a_pair_drains_continues_alone_rejoins_and_fails_over_again() -> Result<
     let ctl = world.cluster.ctl().clone();
     ctl.run(["member", "drain", "web", "origin-1", "--wait"]).await?;
     expect_only_second_origin(&world, vip).await?;
+    let declared = ctl.run(["export", "-o", "json"]).await?;
     let pool = client.get::<PoolSpec>("web").await?;
     ensure!(pool.spec.members[0].admin_state == AdminState::Draining);
     ensure!(has_problem(&client, "member_change_pending").await);
@@ -75,6 +76,11 @@ async fn a_pair_drains_continues_alone_rejoins_and_fails_over_again() -> Result<
     }
     ensure!(has_problem(&client, "node_dropped").await);
     ensure!(!has_problem(&client, "member_change_pending").await);
+    // The pipeline's files still list both nodes.
+    let file = world.cluster.nodes[survivor].config().with_file_name("declared.json");
+    std::fs::write(&file, declared)?;
+    let applied = ctl.run(["apply", "-f", &file.to_string_lossy(), "-o", "json"]).await?;
+    ensure!(applied.contains("dropped_node_omitted"), "{applied}");
 
     // The lease of its address may not have run out yet.
     world.wait_for_holder(vip, survivor).await?;

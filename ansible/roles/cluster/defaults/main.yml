@@ -13,6 +13,8 @@ ballast_token: ""
 ballast_standby: true
 # Whether a machine without a node gets the place of the dead node that had its name.
 ballast_replace: false
+# Whether a stopped node that was dropped by "continue alone" rejoins.
+ballast_rejoin: false
 # How long a node may take until it works with the others, in seconds.
 ballast_wait_timeout: 300
 

@@ -34,6 +34,10 @@ argument_specs:
         description: Whether a machine without a node takes the place of the dead node of its name.
         type: bool
         default: false
+      ballast_rejoin:
+        description: Whether a stopped node that was dropped when the cluster continued alone rejoins it.
+        type: bool
+        default: false
       ballast_wait_timeout:
         description: How long a node may take until it works with the others, in seconds.
         type: int

@@ -22,6 +22,15 @@
   ansible.builtin.include_tasks: join.yml
   when: not ballast_machine.is_member
 
+- name: Rejoin the cluster that continued without this node
+  ansible.builtin.command:
+    argv: [ballastd, rejoin]
+    removes: "{{ ballast_state_dir }}"
+  when:
+    - ballast_rejoin | bool
+    - ballast_machine.is_member
+    - not ballast_machine.is_running
+
 - name: Run it
   ansible.builtin.include_role:
     name: ballast.lb.node

@@ -63,6 +63,15 @@ impl State {
         nodes.find(|node| node.spec.node_id == node_id)
     }
 
+    /// Removes dropped nodes from a declared traffic group and returns their names, so that configuration files written
+    /// for the whole cluster keep working until the nodes rejoin.
+    pub fn omit_dropped_nodes(&self, draft: &mut AnyDraft) -> Vec<String> {
+        let AnyDraft::TrafficGroup(group) = draft else { return Vec::new() };
+        let is_dropped =
+            |name: &mut String| self.cluster.dropped.iter().any(|it| it.node.name == *name);
+        group.spec.nodes.extract_if(.., is_dropped).collect()
+    }
+
     /// Forgets the dropped node of that name, and returns it.
     pub(super) fn take_dropped(&mut self, name: &str) -> Option<DroppedNode> {
         let position = self.cluster.dropped.iter().position(|it| it.node.name == name)?;

@@ -19,7 +19,6 @@ use std::time::Duration;
 use ballast_api::AuditExport;
 use ballast_clock::now_ms;
 use ballast_model::history::AuditEntry;
-use ballast_model::limits::HISTORY_MAX_COUNT;
 use ballast_model::{Command, CommandBody, Origin};
 use ballast_raft_store::{History, Store};
 use ballast_telemetry::Metrics;
@@ -48,6 +47,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 const UNSURE: Duration = Duration::from_millis(ACK_TIMEOUT_MS as u64 + 2_000);
 /// How far back an export without a checkpoint starts, in ms.
 const REPEATED_MS: u64 = 60_000;
+/// How long the status reports lost entries, in ms.
+const LOSS_REPORTED_MS: u64 = 24 * 60 * 60 * 1_000;
+/// The action of the message that tells the receiver about lost entries.
+const ENTRIES_LOST: &str = "entries_lost";
 /// Longest message, in bytes: daemons take 8 KiB by default.
 const MESSAGE_MAX_BYTES: usize = 8 * 1024;
 /// Facility "log audit" (RFC 5424 §6.2.1) with the severities "notice" and "warning".
@@ -75,6 +78,7 @@ impl ExportStatus {
         };
         write(families::AUDIT_EXPORT_FAILING, |export| export.error.is_some().into());
         write(families::AUDIT_EXPORT_PENDING, |export| export.pending_count);
+        write(families::AUDIT_EXPORT_LOST, |export| export.lost.is_some().into());
         write(families::AUDIT_EXPORT_LAG, |export| export.lag_s);
     }
 }
@@ -86,7 +90,7 @@ pub(crate) async fn follow(
     status: ExportStatus,
     stop: CancellationToken,
 ) {
-    let exporter = Exporter { store, receiver, status };
+    let exporter = Exporter { store, receiver, status, loss: Mutex::default() };
     // Cancel-safe: the next leader resumes from the checkpoint.
     stop.run_until_cancelled(async {
         loop {
@@ -101,6 +105,15 @@ struct Exporter {
     store: Store,
     receiver: SyslogReceiver,
     status: ExportStatus,
+    loss: Mutex<Option<Loss>>,
+}
+
+/// Entries that were removed from the history before they were sent.
+#[derive(Clone, Copy)]
+struct Loss {
+    first_index: u64,
+    last_index: u64,
+    seen_at_ms: u64,
 }
 
 impl Exporter {
@@ -146,7 +159,10 @@ impl Exporter {
                     "the audit trail can't be sent to syslog; trying again"
                 );
             }
-            self.publish(&*self.store.history().await, progress.sent, Some(error));
+            let history = self.store.history().await;
+            self.check_loss(&history, progress.sent);
+            self.publish(&history, progress.sent, Some(error));
+            drop(history);
             if started.elapsed() > SEND_LIMIT + PAUSE_MAX {
                 pause = PAUSE_MIN;
             }
@@ -160,12 +176,9 @@ impl Exporter {
         let mut connection = timeout(SEND_LIMIT, Connection::open(&self.receiver)).await??;
         while self.leads() {
             let history = self.store.history().await;
-            if has_lost_entries(&history, progress.sent) {
-                let after_index = progress.sent;
-                tracing::error!(
-                    after_index,
-                    "audit entries left the history before they reached syslog"
-                );
+            if let Some(loss) = self.check_loss(&history, progress.sent) {
+                let message = message(loss.entry(self.store.node_name()), self.store.node_name());
+                timeout(SEND_LIMIT, connection.send(&message)).await??;
             }
             for (index, entries) in entries_after(&history, progress.sent) {
                 for entry in entries {
@@ -182,6 +195,20 @@ impl Exporter {
             self.save_if_due(progress).await;
         }
         Ok(())
+    }
+
+    /// The entries after `sent` that the history has removed, if any. The status reports them from now on.
+    fn check_loss(&self, history: &History, sent: u64) -> Option<Loss> {
+        let last_index = Some(history.dropped_index()).filter(|index| *index > sent)?;
+        let loss = Loss { first_index: sent + 1, last_index, seen_at_ms: now_ms() };
+        let known = self.loss.lock().unwrap_or_else(PoisonError::into_inner).replace(loss);
+        if known.is_none_or(|known| known.first_index != loss.first_index) {
+            tracing::error!(
+                after_index = sent,
+                "audit entries left the history before they reached syslog"
+            );
+        }
+        Some(loss)
     }
 
     fn leads(&self) -> bool {
@@ -219,19 +246,38 @@ impl Exporter {
 
     /// Reports the entries after `index` as pending.
     fn publish(&self, history: &History, index: u64, error: Option<String>) {
-        let pending = || history.records().chain(history.refusals()).filter(|it| it.index > index);
+        let pending = || history.trail().filter(|it| it.index > index);
         let oldest_ms = pending().map(|record| record.at_ms).min();
         let SyslogReceiver { host, port, .. } = &self.receiver;
+        let loss = *self.loss.lock().unwrap_or_else(PoisonError::into_inner);
+        let loss = loss.filter(|loss| now_ms() < loss.seen_at_ms + LOSS_REPORTED_MS);
         let export = AuditExport {
+            lost: loss.map(|loss| (loss.first_index, loss.last_index)),
             receiver: match host.contains(':') {
                 true => format!("[{host}]:{port}"),
                 false => format!("{host}:{port}"),
             },
-            pending_count: pending().map(|record| record.refused.len().max(1) as u64).sum(),
+            pending_count: pending()
+                .map(|record| (record.refused.len() + record.accessed.len()).max(1) as u64)
+                .sum(),
             lag_s: oldest_ms.map_or(0, |at_ms| now_ms().saturating_sub(at_ms) / 1_000),
             error,
         };
         *self.status.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(export);
+    }
+}
+
+impl Loss {
+    /// The notice for the receiver. It is not part of the trail, and has the index of the last lost entry.
+    fn entry(self, node: &str) -> AuditEntry {
+        AuditEntry {
+            index: self.last_index,
+            at_ms: self.seen_at_ms,
+            origin: Origin { actor: format!("node/{node}"), ..Origin::default() },
+            action: ENTRIES_LOST.to_owned(),
+            subject: format!("{}-{}", self.first_index, self.last_index),
+            ..AuditEntry::default()
+        }
     }
 }
 
@@ -275,7 +321,7 @@ impl Progress {
 
 /// The entry after which an export without a checkpoint starts: the last one that is older than a minute.
 fn first_index(history: &History, now_ms: u64) -> u64 {
-    let records = || history.records().chain(history.refusals());
+    let records = || history.trail();
     // Clocks differ: whatever follows the first one that may be new is sent, too.
     let new = records().filter(|record| record.at_ms.saturating_add(REPEATED_MS) >= now_ms);
     match new.map(|record| record.index).min() {
@@ -284,16 +330,9 @@ fn first_index(history: &History, now_ms: u64) -> u64 {
     }
 }
 
-/// Whether the history is full, and has dropped changes after entry `index`.
-fn has_lost_entries(history: &History, index: u64) -> bool {
-    history.oldest().is_some_and(|oldest| oldest > index)
-        && history.records().next().is_some_and(|first| first.index > index)
-        && history.records().count() >= HISTORY_MAX_COUNT
-}
-
 /// What is in the trail after entry `index`, in order.
 fn entries_after(history: &History, index: u64) -> Vec<(u64, Vec<AuditEntry>)> {
-    let records = history.records().chain(history.refusals());
+    let records = history.trail();
     let newer = records.filter(|record| record.index > index);
     let mut found: Vec<_> = newer.map(|record| (record.index, record.audit_entries())).collect();
     found.sort_by_key(|(index, _)| *index);
@@ -302,7 +341,8 @@ fn entries_after(history: &History, index: u64) -> Vec<(u64, Vec<AuditEntry>)> {
 
 /// One entry as RFC 5424 has it, with JSON as its text. Of very many resources only the first are named.
 fn message(mut entry: AuditEntry, node: &str) -> String {
-    let priority = if entry.refusal.is_some() { REFUSED_PRIORITY } else { DONE_PRIORITY };
+    let is_warning = entry.refusal.is_some() || entry.action == ENTRIES_LOST;
+    let priority = if is_warning { REFUSED_PRIORITY } else { DONE_PRIORITY };
     let at = i64::try_from(entry.at_ms).ok().and_then(DateTime::from_timestamp_millis);
     let at = at.unwrap_or_default().to_rfc3339_opts(SecondsFormat::Millis, true);
     let head = format!("<{priority}>1 {at} {node} ballastd {} audit - ", std::process::id());

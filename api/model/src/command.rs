@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{AnyDraft, Kind};
 use crate::format::{ACME, CONTROL_PLANE, MEMBER_STATES_APART};
-use crate::history::{GroupMove, Refusal};
+use crate::history::{Access, GroupMove, Refusal};
 use crate::issuance::IssuanceStep;
 use crate::key_change::{KeyStep, NewKeys, Resealed};
 use crate::resource::ResourceRef;
@@ -146,6 +146,22 @@ pub enum CommandBody {
         edits: Vec<Edit>,
         /// How long it waits, in ms.
         confirm_within_ms: u64,
+    },
+    /// Records a member state change that was made without a quorum and is not merged; changes nothing. Since format 6.
+    RecordMemberChange {
+        /// The pool's name.
+        pool: String,
+        /// The pool's uid.
+        pool_uid: String,
+        /// The member's name.
+        member: String,
+        /// The state that the operator set.
+        state: MemberState,
+    },
+    /// Adds sign-ins and downloads to the audit trail; changes nothing. Since format 6.
+    RecordAccesses {
+        /// Those that a node has served since its last such command.
+        accesses: Vec<Access>,
     },
     /// Enters into the history which traffic groups somebody has moved; changes nothing. Since format 3.
     RecordMoves {
@@ -488,7 +504,7 @@ impl CommandBody {
     /// Whether it changes nothing that is declared: it only sets what an operator wants of members, or brings the next
     /// certificate of an authority.
     pub fn is_operation(&self) -> bool {
-        if matches!(self, Self::NoteIssuance { .. }) {
+        if matches!(self, Self::NoteIssuance { .. } | Self::RecordMemberChange { .. }) {
             return true;
         }
         let mut edits = self.edits().iter();
@@ -501,7 +517,8 @@ impl CommandBody {
         match self {
             Self::MoveNode { .. } => 1,
             Self::NoteIssuance { .. } => ACME,
-            Self::NoteAuditExport { .. } => crate::format::OPERATIONS,
+            Self::RecordMemberChange { .. } => crate::format::OPERATIONS,
+            Self::RecordAccesses { .. } | Self::NoteAuditExport { .. } => crate::format::OPERATIONS,
             Self::BeginKeyChange
             | Self::Confirm { .. }
             | Self::CreateReplacementTicket { .. }

@@ -7,11 +7,14 @@ use crate::issuance::IssuanceStep;
 use crate::plan::PlanItem;
 use crate::resource::ResourceRef;
 use crate::spec::user::Role;
+use crate::state::State;
 
 /// Most moves of traffic groups in one command: each group has a VRID of its own.
 pub const MOVE_MAX_COUNT: usize = 255;
 /// Moves that the history names of one command.
 const MOVES_TOLD_MAX_COUNT: usize = 8;
+/// The action of a record that holds [`Access`]es. Each of them is an audit entry with an action of its own.
+pub const ACCESSED: &str = "accessed";
 
 /// One change of the configuration, or of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -76,7 +79,7 @@ pub struct RollbackRequest {
     pub note: Option<String>,
 }
 
-/// One line of the audit trail: a change, or a try that was refused.
+/// One line of the audit trail: a change, a sign-in or download, or a request that was refused.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditEntry {
@@ -103,6 +106,9 @@ pub struct AuditEntry {
     /// What was refused, where something was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<Refusal>,
+    /// The sign-in or download, if it is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<Access>,
     /// SHA-256 in hexadecimal over this entry and the one before it in its chain.
     pub sha256: String,
 }
@@ -119,6 +125,30 @@ pub struct AuditedResource {
     /// SHA-256 of its document after; absent where there is none, or only the states of members changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_sha256: Option<String>,
+    /// `create`, `update` or `delete`; absent where only the states of members changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operation: Option<String>,
+}
+
+/// A successful sign-in or download. Repetitions that are recorded together are one entry with a count.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[non_exhaustive]
+pub struct Access {
+    /// `sign_in`, `download_backup` or `download_support_bundle`.
+    pub action: String,
+    /// The node that served it.
+    pub node: String,
+    /// The user or token, and the client's address.
+    pub origin: Origin,
+    /// The role that the account had.
+    pub role: Role,
+    /// How often.
+    pub count: u64,
+    /// The first time, in ms since the Unix epoch.
+    pub first_at_ms: u64,
+    /// The last time, in ms since the Unix epoch.
+    pub last_at_ms: u64,
 }
 
 /// Tries that were refused, the same as one.
@@ -186,7 +216,7 @@ pub struct AuditNode {
     pub unreachable: Option<String>,
 }
 
-/// The ends of both chains: whoever keeps them elsewhere can prove later that nothing before them was rewritten.
+/// The ends of the chains. A copy that is kept elsewhere proves later that nothing before them was rewritten.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditHeads {
@@ -198,6 +228,9 @@ pub struct AuditHeads {
     pub refusals_index: u64,
     /// Their SHA-256.
     pub refusals_sha256: String,
+    /// The SHA-256 of the newest sign-ins and downloads; absent where there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accesses_sha256: Option<String>,
 }
 
 /// An entry of the audit trail that does not fit.
@@ -210,9 +243,18 @@ pub struct AuditFault {
     pub why: String,
 }
 
+impl State {
+    /// Whether every node reads [`CommandBody::RecordAccesses`].
+    pub fn keeps_accesses(&self) -> bool {
+        self.keeps_audit_export()
+    }
+}
+
 impl CommandBody {
     /// What the history calls it, and what it is done with where that is no resource; none for what nodes do by
     /// themselves to keep the cluster going.
+    ///
+    /// Every node hashes both into its audit chain, so they must not change for a released command.
     pub fn named(&self) -> Option<(&'static str, String)> {
         Some(match self {
             Self::NoteIssuance { step: IssuanceStep::Obtain(_), .. } => {
@@ -229,6 +271,10 @@ impl CommandBody {
             | Self::SetNewKeys { .. }
             | Self::UseOnce { .. } => return None,
             Self::BeginKeyChange => ("change_keys", String::new()),
+            Self::RecordMemberChange { pool, member, state, .. } => {
+                ("set_member_state", format!("{pool}/{member} {}", state.admin_state.as_str()))
+            }
+            Self::RecordAccesses { .. } => (ACCESSED, String::new()),
             Self::RecordMoves { moves } => ("fail_over", moved(moves)),
             Self::RecordRefusals { .. } => ("refused", String::new()),
             Self::Bootstrap { cluster_name, .. } => ("make_cluster", cluster_name.clone()),

@@ -251,5 +251,9 @@ limits! {
         pub const REFUSALS_KEPT_MAX_COUNT: usize = 500;
         /// Most refused tries that enter the audit trail at once, the same tries as one.
         pub const REFUSAL_MAX_COUNT: usize = 100;
+        /// Most sign-ins and downloads that the audit trail keeps; the oldest are removed first.
+        pub const ACCESSES_KEPT_MAX_COUNT: usize = 5_000;
+        /// Most distinct sign-ins and downloads that a node holds until they enter the audit trail.
+        pub const ACCESS_MAX_COUNT: usize = 500;
     }
 }

@@ -14,7 +14,7 @@ use crate::history::MOVE_MAX_COUNT;
 use crate::issuance::Issuances;
 use crate::key_change::KeyChange;
 use crate::limits::{
-    EDIT_MAX_COUNT, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_MAX_COUNT, REFUSAL_MAX_COUNT,
+    ACCESS_MAX_COUNT, EDIT_MAX_COUNT, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_MAX_COUNT, REFUSAL_MAX_COUNT,
 };
 use crate::resource::ResourceRef;
 use crate::spec::certificate::Sealed;
@@ -33,7 +33,7 @@ mod roles;
 mod signing_in;
 
 pub use alone::{DroppedNode, DroppedNodes};
-pub use pending::{PendingChange, PendingVerdict};
+pub use pending::{DownMembers, PendingChange, PendingVerdict};
 pub use provisional::{ProvisionalChange, UndoneChange};
 
 /// The whole configuration as of one Raft index; immutable, the only thing that data planes read.
@@ -248,7 +248,12 @@ impl State {
                 Ok(Vec::new())
             }
             CommandBody::NoteIssuance { .. } => self.note_issuance(rules, index, command),
-            CommandBody::RecordMoves { .. } | CommandBody::RecordRefusals { .. } => {
+            CommandBody::RecordMemberChange { pool, pool_uid, .. } => {
+                Ok(self.recorded_pool(pool, pool_uid))
+            }
+            CommandBody::RecordAccesses { .. }
+            | CommandBody::RecordMoves { .. }
+            | CommandBody::RecordRefusals { .. } => {
                 check_record(rules, &command.body).map(|()| Vec::new())
             }
         }
@@ -385,6 +390,9 @@ fn check_record(rules: Rules, body: &CommandBody) -> Result<(), Rejection> {
         return Ok(());
     }
     match body {
+        CommandBody::RecordAccesses { accesses } => {
+            bounded(accesses.len(), ACCESS_MAX_COUNT + 1, "accesses in one command")
+        }
         CommandBody::RecordMoves { moves } => {
             bounded(moves.len(), MOVE_MAX_COUNT + 1, "moves in one command")
         }

@@ -14,7 +14,7 @@ use ballast_model::api::{
 };
 use ballast_model::{
     AnyDraft, CommandBody, Draft, Edit, FieldErrors, Outcome, Precondition, Problem, Resource,
-    Role, SecondFactor, UserSpec,
+    Role, SecondFactor, TokenSpec, UserSpec,
 };
 
 use crate::app::{random_id, sha256_hex};
@@ -142,9 +142,27 @@ fn show_rules(call: &Call) -> Answer {
 
 async fn set_rules(call: &Call) -> Answer {
     let rules: AccountRules = call.json()?;
+    check_not_weakened(call, rules.second_factor_role).await?;
     let body = CommandBody::RequireSecondFactor { role: rules.second_factor_role };
     let done = write::commit(call, body, Vec::new()).await?;
     Ok(done.note(failure::json(StatusCode::OK, &rules)?))
+}
+
+/// A token that expires or is limited to networks can't lift 2FA from anyone, just as it can't for a single user.
+async fn check_not_weakened(call: &Call, wanted: Option<Role>) -> Answer<()> {
+    let unlimited = TokenSpec { role: Role::Admin, ..TokenSpec::default() };
+    let token = call.caller.as_ref().and_then(|caller| caller.token.as_ref());
+    if token.is_none_or(|token| token.includes(&unlimited)) {
+        return Ok(());
+    }
+    let present = call.app.fresh_snapshot().await?.state.cluster.second_factor_role;
+    if present.is_none_or(|present| wanted.is_some_and(|wanted| wanted <= present)) {
+        return Ok(());
+    }
+    let mut errors = FieldErrors::default();
+    let why = "can't be weakened with a token that expires or is limited to networks";
+    errors.push("second_factor_role", "not_allowed", why);
+    Err(Failure::invalid(errors))
 }
 
 async fn change_password(call: &Call) -> Answer {
@@ -164,7 +182,7 @@ async fn change_password(call: &Call) -> Answer {
     let mut draft = AnyDraft::User(draft);
     let snapshot = call.app.snapshot();
     prepare(&call.app, &snapshot.state.config, &mut draft, &mut errors).await?;
-    store(call, &user, draft).await?;
+    store(call, &user, draft, "changed the password").await?;
     let snapshot = call.app.snapshot();
     let stored = snapshot.state.config.users.get(&user.name);
     let hash = stored.and_then(|user| user.spec.password_hash.as_deref()).unwrap_or("");
@@ -228,7 +246,7 @@ async fn confirm_factor(call: &Call) -> Answer {
         secret_sealed: Some(call.app.store.keys().seal(&secret)),
         recovery_hashes: hashes.collect(),
     });
-    store(call, &user, AnyDraft::User(draft)).await?;
+    store(call, &user, AnyDraft::User(draft), "enabled 2FA").await?;
     failure::json(StatusCode::OK, &RecoveryCodes { recovery_codes: codes })
 }
 
@@ -241,7 +259,7 @@ async fn disable_factor(call: &Call) -> Answer {
     let user = own_user(call)?;
     let mut draft = user.to_draft();
     draft.spec.second_factor = Some(SecondFactor::default());
-    store(call, &user, AnyDraft::User(draft)).await?;
+    store(call, &user, AnyDraft::User(draft), "disabled 2FA").await?;
     Ok(failure::no_content())
 }
 
@@ -256,7 +274,7 @@ async fn end_sessions(call: &Call, name: &str) -> Answer {
     let Some(ending) = session::end_all(name, &snapshot.state, now_ms()) else {
         return Err(Failure::not_found(format!("users/{name}")));
     };
-    propose(call, name, ending).await?;
+    propose(call, name, ending, "ended all sessions").await?;
     Ok(failure::no_content())
 }
 
@@ -285,14 +303,19 @@ async fn check_password(call: &Call, user: &User, password: &str) -> Answer<()> 
 }
 
 /// Stores a user as long as nobody else has changed it.
-async fn store(call: &Call, user: &User, draft: AnyDraft) -> Answer<()> {
+async fn store(call: &Call, user: &User, draft: AnyDraft, what: &str) -> Answer<()> {
     let edit = Edit::put(draft, random_id()).only_if(Precondition::Revision(user.revision));
-    propose(call, &user.name, CommandBody::Edit { edits: vec![edit] }).await
+    propose(call, &user.name, CommandBody::Edit { edits: vec![edit] }, what).await
 }
 
-/// Does what the caller's role and labels don't matter for: it is the caller's own account.
-async fn propose(call: &Call, user: &str, body: CommandBody) -> Answer<()> {
+/// Does what the caller's role and labels don't matter for: it is the caller's own account. `what` begins the
+/// note of an edit, whose secrets the audit trail does not show.
+async fn propose(call: &Call, user: &str, body: CommandBody, what: &str) -> Answer<()> {
     let mut command = call.command(body)?;
+    if matches!(command.body, CommandBody::Edit { .. }) {
+        let note = command.note.take();
+        command.note = Some(note.map_or_else(|| what.to_owned(), |note| format!("{what}: {note}")));
+    }
     // What is good once can't be repeated under a key.
     command.idempotency = None;
     if command.origin.actor.is_empty() {

@@ -17,6 +17,7 @@ use crate::auth::throttle::Throttle;
 use crate::contention::WriteLocks;
 use crate::events::Hub;
 use crate::failure::Failure;
+use crate::history::accesses::Accesses;
 use crate::identity::Identities;
 use crate::openapi::DocumentText;
 use crate::recent::Recent;
@@ -30,6 +31,8 @@ const LARGE_WORK_MAX_COUNT: usize = 2;
 pub(crate) const BODIES_MAX_BYTES: usize = 96 * 1024 * 1024;
 /// Bodies up to this size are worked on at once, larger ones on a thread that may take its time.
 pub(crate) const INLINE_MAX_BYTES: usize = 64 * 1024;
+/// Most sign-outs that wait for a quorum.
+const PENDING_SIGN_OUT_MAX_COUNT: usize = 1_000;
 /// Most event streams at once.
 const EVENT_STREAM_MAX_COUNT: usize = 256;
 
@@ -46,6 +49,9 @@ pub(crate) struct App {
     pub(crate) recent: Recent,
     pub(crate) history_labels: LabelCache,
     pub(crate) refusals: Refusals,
+    pub(crate) accesses: Accesses,
+    /// Places for sign-outs that wait for a quorum.
+    pub(crate) pending_sign_outs: Arc<Semaphore>,
     /// Declarations to apply; those who may only plan can't keep them out.
     pub(crate) applies: Bodies,
     /// Declarations to plan.
@@ -79,6 +85,8 @@ impl App {
             recent: Recent::new(&store),
             history_labels: LabelCache::default(),
             refusals: Refusals::default(),
+            accesses: Accesses::default(),
+            pending_sign_outs: Arc::new(Semaphore::new(PENDING_SIGN_OUT_MAX_COUNT)),
             applies: Bodies::default(),
             plans: Bodies::default(),
             changes: Bodies::default(),

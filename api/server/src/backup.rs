@@ -25,7 +25,7 @@ use crate::app::heavy;
 use crate::call::{self, Call};
 use crate::declaration::planned_edits;
 use crate::failure::{self, Answer, Failure};
-use crate::history;
+use crate::history::{self, accesses};
 use crate::openapi::schema;
 use crate::peer::BACKUPS;
 use crate::prepare::prepare;
@@ -36,6 +36,7 @@ use crate::warnings::warnings;
 use crate::write;
 
 mod account_rules;
+mod credentials;
 
 /// How long another node may take to tell of its backups.
 const PEER_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -156,6 +157,7 @@ async fn make(call: &Call) -> Answer {
         }
         other => Failure::internal(other),
     })?;
+    accesses::downloaded(call, accesses::BACKUP).await;
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, "attachment; filename=\"ballast-backup.age\""),
@@ -240,6 +242,7 @@ async fn restore(call: &Call) -> Answer {
     let snapshot = call.app.fresh_snapshot().await?;
     check_unchanged(call, &snapshot)?;
     let rules = account_rules::decide(&backup, &choice, snapshot.state.cluster.second_factor_role);
+    let is_same_cluster = backup.cluster_uid == snapshot.state.cluster.uid;
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
     let restored = heavy(call.body.len(), move || {
         let seal = |secret: &[u8], present| seal_again(&keys, secret, present);
@@ -249,7 +252,9 @@ async fn restore(call: &Call) -> Answer {
 
     let mut faults = FieldErrors::default();
     let mut drafts = Vec::with_capacity(restored.drafts.len());
+    let mut revived = Vec::new();
     for (mut draft, is_sealed) in restored.drafts {
+        revived.extend(credentials::reconcile(&mut draft, &snapshot.state.config, is_same_cluster));
         snapshot.state.complete_for_older_nodes(&mut draft);
         // What only the server makes, such as hashes of passwords, is there already.
         if draft.kind().is_declarable() && !is_sealed {
@@ -262,6 +267,7 @@ async fn restore(call: &Call) -> Answer {
         let config = &snapshot.state.config;
         let mut plan = plan::plan(config, snapshot.index, &drafts, &options);
         let usual = plan.take_warnings();
+        plan.warn(revived);
         plan.warn(notes.into_iter().map(|note| plan::Warning::general("restore_note", note)));
         plan.warn(usual);
         let edits = planned_edits(config, &plan, drafts);

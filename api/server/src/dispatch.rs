@@ -15,6 +15,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter};
 use axum::{RequestExt, Router};
 use ballast_model::Role;
+use ballast_model::limits::NAME_MAX_CHARS;
 use ballast_raft_store::ProposeError;
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
@@ -127,7 +128,7 @@ async fn handle(app: Arc<App>, route: Arc<Route>, request: Request) -> Response 
     let release = release.map(|release| (release, request.uri().query().unwrap_or("").to_owned()));
     let answer = match admit(Arc::clone(&app), Arc::clone(&route), request).await {
         Ok(call) if call.route.is_write() => write(&app, call).await,
-        Ok(call) => run(call).await,
+        Ok(call) => read(&app, call).await,
         Err(failure) => Err(failure),
     };
     let response =
@@ -136,6 +137,18 @@ async fn handle(app: Arc<App>, route: Arc<Route>, request: Request) -> Response 
         Some((release, query)) => release.response(&route, &query, response).await,
         None => response,
     }
+}
+
+/// Runs a call that changes nothing. Only a lack of permission is audited.
+async fn read(app: &App, call: Call) -> Answer {
+    let audit = (!call.scope().is_unlimited()).then(|| Audit::of(&call));
+    let answer = run(call).await;
+    if let (Some(audit), Err(failure)) = (audit, &answer)
+        && failure.problem.status == 403
+    {
+        audit.note_refusal(&app.refusals, failure);
+    }
+    answer
 }
 
 /// Has a write done and written down, in a task of its own: a client that hangs up ends neither.
@@ -158,7 +171,7 @@ async fn write(app: &App, call: Call) -> Answer {
 async fn admit(app: Arc<App>, route: Arc<Route>, mut request: Request) -> Answer<Call> {
     let source = request.extensions().get::<Source>().map(|source| source.0.ip().to_string());
     let request_id = request.extensions().get::<RequestId>().map(|id| id.0.clone());
-    let path = match request.extract_parts::<RawPathParams>().await {
+    let path: Vec<_> = match request.extract_parts::<RawPathParams>().await {
         Ok(parameters) => parameters.iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect(),
         Err(_) => return Err(Failure::new(400, "malformed_path", "The path can't be read", "")),
     };
@@ -175,11 +188,17 @@ async fn admit(app: Arc<App>, route: Arc<Route>, mut request: Request) -> Answer
                 code = failure.code(),
                 "refused"
             );
+        }
+        // A browser that is not signed in, or whose cookie has expired, reads all the time.
+        let has_tried =
+            failure.problem.status == 403 || parts.headers.contains_key(header::AUTHORIZATION);
+        if route.is_write() || has_tried {
             let caller = auth::authenticate(&app, &parts.headers, from).ok().flatten();
             app.refusals.note(&Try {
                 actor: caller.as_ref().map_or("", |caller| &caller.actor),
-                source: source.as_deref().unwrap_or(""),
+                source: from,
                 request: format!("{} {}", route.method, route.path),
+                target: caller.as_ref().and_then(|_| named_request(&route, &path)),
                 code: failure.code(),
             });
         }
@@ -342,6 +361,8 @@ struct Audit {
     tried_as: String,
     /// Method and path without what varies in it.
     request: String,
+    /// The same with its names, if the caller is known.
+    named_request: Option<String>,
     is_dry_run: bool,
 }
 
@@ -356,6 +377,10 @@ impl Audit {
             target: call.target.clone(),
             tried_as: signs_in_as(call).unwrap_or_else(|| call.actor().to_owned()),
             request: format!("{} {}", call.route.method, call.route.path),
+            named_request: call
+                .caller
+                .as_ref()
+                .and_then(|_| named_request(&call.route, &call.path)),
             is_dry_run: matches!(call.flag("dry_run"), Ok(true)),
         }
     }
@@ -363,11 +388,12 @@ impl Audit {
     /// Has a try that was refused enter the audit trail; what could not be read or found was none.
     fn note_refusal(&self, refusals: &Refusals, failure: &Failure) {
         let is_refusal = matches!(failure.problem.status, 401 | 403 | 409 | 412 | 422 | 429);
-        if is_refusal && !self.is_dry_run {
+        if (is_refusal || failure.code() == "no_quorum") && !self.is_dry_run {
             refusals.note(&Try {
-                actor: &self.tried_as,
+                actor: failure.actor.as_ref().unwrap_or(&self.tried_as),
                 source: &self.source,
                 request: self.request.clone(),
+                target: self.named_request.clone(),
                 code: failure.code(),
             });
         }
@@ -383,6 +409,18 @@ impl Audit {
             target: "audit", actor, role, source, request_id, %method, path = target, status, code
         );
     }
+}
+
+/// Method and path with its parameters filled in. None if one of them does not look like a name: it may be a secret.
+fn named_request(route: &Route, parameters: &[(String, String)]) -> Option<String> {
+    let mut path = route.path.clone();
+    for (key, value) in parameters {
+        let is_name = value.len() <= NAME_MAX_CHARS
+            && !value.starts_with(auth::TOKEN_PREFIX)
+            && value.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-:@[]".contains(&b));
+        path = path.replace(&format!("{{{key}}}"), is_name.then_some(value)?);
+    }
+    Some(format!("{} {path}", route.method))
 }
 
 /// The user as whom the caller wants to sign in. Names that nobody has are not told: they may be passwords.

@@ -15,6 +15,8 @@ use ballast_raft_store::ProposeError;
 pub(crate) struct Failure {
     pub(crate) problem: Box<Problem>,
     retry_after_s: Option<u64>,
+    /// For the audit trail: who was refused, if the call itself established that.
+    pub(crate) actor: Option<String>,
 }
 
 /// What an operation comes to.
@@ -95,7 +97,7 @@ impl Failure {
 
 impl From<Problem> for Failure {
     fn from(problem: Problem) -> Self {
-        Self { problem: Box::new(problem), retry_after_s: None }
+        Self { problem: Box::new(problem), retry_after_s: None, actor: None }
     }
 }
 
@@ -109,7 +111,7 @@ impl From<ProposeError> for Failure {
     fn from(error: ProposeError) -> Self {
         let detail = error.to_string();
         match error {
-            ProposeError::NoQuorum { .. } => {
+            ProposeError::NoQuorum { .. } | ProposeError::StoreFailed { .. } => {
                 Self::new(503, "no_quorum", "The configuration is read-only", detail).retry_after(2)
             }
             ProposeError::QuorumAtRisk { .. } => {

@@ -1,5 +1,6 @@
 //! Past changes: who made them, what differs since, and the way back.
 
+pub(crate) mod accesses;
 mod audit;
 mod routes;
 

@@ -29,6 +29,7 @@ use crate::app::{App, sha256_hex};
 use crate::auth::session::FromProvider;
 use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
+use crate::history::accesses;
 use crate::openapi::schema;
 use crate::route::{Access, Route};
 use crate::routes::PUBLIC_BODY_MAX_BYTES;
@@ -147,7 +148,7 @@ pub(crate) fn routes() -> Vec<Route> {
         .ignoring_others()
         .answers_with("303", "The way to the console; the session's cookie is set", None),
         Route::new(Method::POST, "/api/v1/sessions/ticket", Access::Public, async |call| {
-            redeem(&call)
+            redeem(&call).await
         })
         .described("redeem_ticket", "Opens the session that a browser has signed in for")
         .reads(PUBLIC_BODY_MAX_BYTES)
@@ -239,7 +240,7 @@ pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Opt
                     call.app.throttle.take_back(&entry_key(dn), &call.source);
                 }
                 let vouched = vouch(provider, &person, snapshot.index)?;
-                return begin_session(call, &vouched).map(Some);
+                return begin_session(call, &vouched).await.map(Some);
             }
             Err(Refusal::Unknown) => {}
             Err(Refusal::Credentials) => {
@@ -313,9 +314,11 @@ fn vouch(
     }
     let user = format!("{name}@{}", provider.name);
     let Some((role, scope)) = provider.spec.access_of(groups) else {
-        return Err(refused(format!(
+        let mut failure = refused(format!(
             "none of the groups of {user} has a role; an administrator can give one to a group"
-        )));
+        ));
+        failure.actor = Some(user);
+        return Err(failure);
     };
     let subject = match subject.len() {
         0..=SUBJECT_MAX_BYTES => subject.clone(),
@@ -327,7 +330,7 @@ fn vouch(
 }
 
 /// Opens a session: what it is, and its value.
-fn session(call: &Call, vouched: &Vouched) -> (SessionInfo, String) {
+async fn session(call: &Call, vouched: &Vouched) -> (SessionInfo, String) {
     let Vouched { user, from, lifetime_s } = vouched;
     let expires_at_ms = now_ms() + u64::from(*lifetime_s) * 1_000;
     let (claims, value) = call.app.sessions.open_from(user, from.clone(), expires_at_ms);
@@ -339,24 +342,25 @@ fn session(call: &Call, vouched: &Vouched) -> (SessionInfo, String) {
     };
     let (role, source) = (from.role.as_str(), call.source.as_str());
     tracing::info!(target: "audit", user, role, source, "signed in with an identity provider");
+    accesses::signed_in(call, user, from.role).await;
     (info, value)
 }
 
-fn begin_session(call: &Call, vouched: &Vouched) -> Answer {
-    let (info, value) = session(call, vouched);
+async fn begin_session(call: &Call, vouched: &Vouched) -> Answer {
+    let (info, value) = session(call, vouched).await;
     let mut response = failure::json(StatusCode::CREATED, &info)?;
     keep(call, &mut response, &value)?;
     Ok(response)
 }
 
 /// `POST /sessions/ticket`.
-fn redeem(call: &Call) -> Answer {
+async fn redeem(call: &Call) -> Answer {
     let request: TicketRequest = call.json()?;
     let vouched = oidc::redeemed(call, &request).ok_or_else(|| {
         let detail = "it is not known, was used, or came more than a minute late: sign in again";
         Failure::new(401, "ticket_invalid", "The ticket opens no session", detail)
     })?;
-    begin_session(call, &vouched)
+    begin_session(call, &vouched).await
 }
 
 /// `POST /identity-providers/{name}/test`.
@@ -373,7 +377,11 @@ async fn test(call: &Call) -> Answer {
     if let Some(settings) = &provider.spec.ldap {
         let Some(username) = request.username.as_deref().map(str::trim) else {
             let mut errors = FieldErrors::default();
-            errors.push("username", "required", "says whom to look up in the directory");
+            errors.push(
+                "username",
+                "required",
+                "is required to test a directory; with ballastctl, pass --user",
+            );
             return Err(Failure::invalid(errors));
         };
         let secret = secret_of(&call.app, &provider.spec).map_err(Failure::internal)?;

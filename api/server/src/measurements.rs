@@ -28,7 +28,7 @@ use crate::failure::{self, Answer, Failure};
 use crate::openapi::schema;
 use crate::peer;
 use crate::route::{Access, ParameterText, Route};
-use crate::scope;
+use crate::scope::{self, history::View};
 use crate::status::chain;
 
 mod marks;
@@ -103,12 +103,16 @@ async fn show(call: &Call) -> Answer {
         Subject::VirtualServer { .. } => related.pools(),
         _ => Vec::new(),
     };
+    let history = call.app.store.history().await;
+    let view = View::of(call, &snapshot, &history).await?;
+    let since_ms = resource.as_ref().map_or(0, |it| view.sees_since_ms(it, &history));
     let ask = &Ask { of, health_of, grid };
     let asked = nodes(call, config)?.into_iter().map(|(name, id)| async move {
         let measured = measured_by(&call.app, id, ask).await;
         (name, measured)
     });
-    let (mut sum, mut marks, mut missing) = (Sum::new(grid), Vec::new(), Vec::new());
+    let (mut sum, mut marks, mut missing) =
+        (Sum::new(steps_since(grid, since_ms)), Vec::new(), Vec::new());
     for (node, measured) in join_all(asked).await {
         match measured {
             Ok(Measured { columns, marks: seen, lost_bytes }) => {
@@ -125,7 +129,6 @@ async fn show(call: &Call) -> Answer {
     if sum.is_empty() && missing.is_empty() && !is_there(config, &ask.of) {
         return Err(nothing_known(&ask.of));
     }
-    let history = call.app.store.history().await;
     let is_member = matches!(ask.of, Subject::Member { .. });
     let answer = Measurements {
         since_ms: grid.start_s * 1_000,
@@ -133,10 +136,18 @@ async fn show(call: &Call) -> Answer {
         step_ms: u64::from(grid.step_s) * 1_000,
         points: sum.points(is_member),
         total: sum.total(is_member),
-        marks: related.marks(call.scope(), config, &history, &grid, marks),
+        marks: related.marks(call.scope(), config, (&view, &history), &grid, marks),
         missing,
     };
     failure::json(StatusCode::OK, &answer)
+}
+
+/// The steps of `grid` that begin at `since_ms` or later.
+fn steps_since(grid: Grid, since_ms: u64) -> Grid {
+    let earlier = grid.starts().take_while(|start_s| start_s * 1_000 < since_ms).count();
+    let earlier = u32::try_from(earlier).unwrap_or(grid.count);
+    let start_s = grid.start_s + u64::from(earlier) * u64::from(grid.step_s);
+    Grid { start_s, count: grid.count - earlier, ..grid }
 }
 
 /// What the caller asks for.

@@ -15,12 +15,13 @@ use ballast_model::{Command, CommandBody, Origin, Outcome};
 use ballast_raft_store::source::network;
 
 use crate::app::App;
+use crate::history::accesses;
 
 /// How soon refused tries enter the trail, and how late where they don't end.
 const SOONEST: Duration = Duration::from_secs(10);
 const LATEST: Duration = Duration::from_secs(80);
 /// Stands for all tries beyond those that are told one by one.
-const OTHERS: &str = "(others)";
+pub(crate) const OTHERS: &str = "(others)";
 
 /// What has been refused since the last time that it was told.
 #[derive(Default)]
@@ -36,6 +37,8 @@ pub(crate) struct Try<'a> {
     pub(crate) source: &'a str,
     /// Method and path, without what varies in it.
     pub(crate) request: String,
+    /// Method and path with the names in it. It replaces `request` while there is room, since names vary freely.
+    pub(crate) target: Option<String>,
     pub(crate) code: &'a str,
 }
 
@@ -43,7 +46,7 @@ impl Refusals {
     pub(crate) fn note(&self, refused: &Try<'_>) {
         let now_ms = now_ms();
         let (actor, source, code) = (refused.actor, refused.source, refused.code);
-        self.add(Refusal {
+        let mut refusal = Refusal {
             node: String::new(),
             actor: actor.to_owned(),
             source: source.to_owned(),
@@ -52,7 +55,15 @@ impl Refusals {
             count: 1,
             first_at_ms: now_ms,
             last_at_ms: now_ms,
-        });
+        };
+        if let Some(target) = &refused.target {
+            let named = Refusal { request: target.clone(), ..refusal.clone() };
+            let kept = self.kept();
+            if kept.len() < REFUSAL_MAX_COUNT / 2 || kept.contains_key(&key(&named)) {
+                refusal = named;
+            }
+        }
+        self.add(refusal);
     }
 
     fn kept(&self) -> MutexGuard<'_, HashMap<Key, Refusal>> {
@@ -91,26 +102,31 @@ impl Refusals {
 
 fn key(refusal: &Refusal) -> Key {
     let Refusal { actor, source, request, code, .. } = refusal;
-    let address = source.parse::<IpAddr>();
-    let network = address.map_or_else(|_| source.clone(), |it| network(it).to_string());
-    (actor.clone(), network, request.clone(), code.clone())
+    (actor.clone(), network_of(source), request.clone(), code.clone())
 }
 
-/// Enters what was refused on this node into the audit trail, until the API stops.
+/// The network of a client's address, within which it can choose any other.
+pub(crate) fn network_of(source: &str) -> String {
+    source.parse::<IpAddr>().map_or_else(|_| source.to_owned(), |it| network(it).to_string())
+}
+
+/// Enters this node's refusals and its pending [`accesses`] into the audit trail, until the API stops.
 pub(crate) async fn report(app: Arc<App>) {
+    let refusals = in_batches(|| app.refusals.kept().is_empty(), || enter(&app));
+    let accesses = in_batches(|| app.accesses.is_empty(), || accesses::commit(&app));
+    app.shutdown.run_until_cancelled(async { tokio::join!(refusals, accesses) }).await;
+}
+
+/// Calls `commit` whenever something is pending, less often the longer that lasts. Never returns.
+async fn in_batches<F: Future<Output = ()>>(is_idle: impl Fn() -> bool, commit: impl Fn() -> F) {
     let mut pause = SOONEST;
     loop {
-        tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            () = app.shutdown.cancelled() => return,
-        }
-        let is_idle = app.refusals.kept().is_empty();
-        pause = if is_idle { SOONEST } else { (pause * 2).min(LATEST) };
-        if !is_idle {
-            tokio::select! {
-                () = enter(&app) => {}
-                () = app.shutdown.cancelled() => return,
-            }
+        tokio::time::sleep(pause).await;
+        if is_idle() {
+            pause = SOONEST;
+        } else {
+            pause = (pause * 2).min(LATEST);
+            commit().await;
         }
     }
 }

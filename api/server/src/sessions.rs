@@ -1,28 +1,34 @@
 //! Signing in and out, and the first administrator.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use ballast_clock::now_ms;
 use ballast_model::api::{Credentials, SessionInfo, SetupRequest, SetupState};
 use ballast_model::limits::NAME_MAX_CHARS;
 use ballast_model::{
-    AnyDraft, CommandBody, Draft, Edit, FieldErrors, Outcome, Rejection, Role, SecondFactor,
-    UserSpec,
+    AnyDraft, Command, CommandBody, Draft, Edit, FieldErrors, Origin, Outcome, Rejection, Role,
+    SecondFactor, UserSpec,
 };
 use ballast_raft_store::ProposeError;
 use ballast_raft_store::identity::setup_code_hash;
 
 use crate::account::check_code;
-use crate::app::{equal_in_constant_time, random_id};
+use crate::app::{App, equal_in_constant_time, random_id};
 use crate::auth::session::{Claims, SESSION_LIFETIME_MS};
 use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
+use crate::history::accesses;
 use crate::{identity, recovery, write};
 
 /// Under which name attempts at the setup code are counted: no user can be called so.
 const SETUP_ATTEMPTS: &str = "(setup)";
 /// How often the end of a session is computed anew because somebody else changed something meanwhile.
 const END_ATTEMPT_COUNT: usize = 10;
+/// How often a pending sign-out checks for a quorum.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) fn setup_state(call: &Call) -> Answer {
     let required = call.app.snapshot().state.cluster.setup_code_hash.is_some()
@@ -89,7 +95,9 @@ pub(crate) async fn log_in(call: &Call) -> Answer {
     };
     check_code(call, user, credentials.code.as_deref()).await?;
     call.app.throttle.succeeded(name, &call.source);
-    open(call, name, hash.unwrap_or(""), StatusCode::CREATED)
+    let response = open(call, name, hash.unwrap_or(""), StatusCode::CREATED)?;
+    accesses::signed_in(call, name, user.spec.role).await;
+    Ok(response)
 }
 
 /// `GET /sessions/current`.
@@ -105,21 +113,27 @@ pub(crate) fn current(call: &Call) -> Answer {
     failure::json(StatusCode::OK, &info)
 }
 
-/// `DELETE /sessions/current`. On this node the session ends at once; on the others with the write,
-/// which may fail: then it ends there by its time. Where the write is refused, the caller is told.
+/// `DELETE /sessions/current`. The session ends at once on this node, and on the others when that is committed,
+/// which is retried until there is a quorum. If it is rejected or can't be retried, the caller gets the error.
 pub(crate) async fn log_out(call: &Call) -> Answer {
     let mut response = failure::no_content();
     let Some(claims) = call.caller.as_ref().and_then(|caller| caller.session.as_ref()) else {
         return Err(no_session());
     };
     call.app.sessions.revoke(claims, now_ms());
-    match end(call, claims).await? {
+    let ending = call.app.sessions.ending(claims, &call.app.snapshot().state, now_ms());
+    match end(&call.app, claims, call.command(ending)?).await {
         Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => {}
         Ok(Outcome::Rejected { rejection }) => {
             tracing::warn!(%rejection, "a session was ended on this node only");
             response = Failure::from(rejection).into_response();
         }
-        Err(error) => tracing::warn!(%error, "a session was ended on this node only"),
+        Err(error) => {
+            tracing::warn!(%error, "a session was ended on this node only");
+            if !end_later(call, claims) {
+                response = Failure::from(error).into_response();
+            }
+        }
     }
     keep(call, &mut response, "")?;
     Ok(response)
@@ -133,26 +147,62 @@ pub(crate) fn no_session() -> Failure {
 
 /// Ends a session on all nodes; again from the start if somebody else was quicker to change what that
 /// depends on.
-async fn end(call: &Call, claims: &Claims) -> Answer<Result<Outcome, ProposeError>> {
-    let mut snapshot = call.app.snapshot();
-    for attempt in 1.. {
-        let ending = call.app.sessions.ending(claims, &snapshot.state, now_ms());
-        let outcome = call.app.store.propose(call.command(ending)?).await;
+async fn end(app: &App, claims: &Claims, mut command: Command) -> Result<Outcome, ProposeError> {
+    let mut attempt_count = 0;
+    loop {
+        let outcome = app.store.propose(command.clone()).await?;
+        attempt_count += 1;
         let is_outdated = matches!(
             outcome,
-            Ok(Outcome::Rejected {
+            Outcome::Rejected {
                 rejection: Rejection::RevisionMismatch { .. } | Rejection::TooMany { .. }
-            })
+            }
         );
-        if !is_outdated || attempt == END_ATTEMPT_COUNT {
+        if !is_outdated || attempt_count == END_ATTEMPT_COUNT {
             return Ok(outcome);
         }
-        match call.app.fresh_snapshot().await {
-            Ok(fresh) => snapshot = fresh,
-            Err(error) => return Ok(Err(error)),
+        let snapshot = app.fresh_snapshot().await?;
+        command.body = app.sessions.ending(claims, &snapshot.state, now_ms());
+    }
+}
+
+/// Ends a session on all nodes as soon as there is a quorum. False if too many sign-outs wait already.
+fn end_later(call: &Call, claims: &Claims) -> bool {
+    let Ok(place) = Arc::clone(&call.app.pending_sign_outs).try_acquire_owned() else {
+        return false;
+    };
+    let (app, claims, origin) = (Arc::clone(&call.app), claims.clone(), call.origin());
+    call.app.writes.spawn(async move {
+        let ending = end_with_quorum(&app, &claims, &origin);
+        if app.shutdown.run_until_cancelled(ending).await.is_none() {
+            let user = claims.user;
+            tracing::warn!(
+                user,
+                "stopping with a sign-out that was not committed: end this user's sessions"
+            );
+        }
+        drop(place);
+    });
+    true
+}
+
+async fn end_with_quorum(app: &App, claims: &Claims, origin: &Origin) {
+    while claims.expires_at_ms > now_ms() {
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        if !app.store.status().has_quorum {
+            continue;
+        }
+        let ending = app.sessions.ending(claims, &app.snapshot().state, now_ms());
+        let note = Some(format!("signed out on {} without a quorum", app.store.node_name()));
+        let command = Command { note, ..Command::new(origin.clone(), now_ms(), ending) };
+        match end(app, claims, command).await {
+            Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => return,
+            Ok(Outcome::Rejected { rejection }) => {
+                return tracing::warn!(%rejection, "a session was ended on this node only");
+            }
+            Err(error) => tracing::debug!(%error, "committing a sign-out failed; will retry"),
         }
     }
-    Err(Failure::internal("counting ended"))
 }
 
 /// Opens a session on the strength of the password with that hash: it ends where the user has another one by

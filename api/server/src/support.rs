@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use crate::app::App;
 use crate::call::Call;
 use crate::failure::{Answer, Failure};
+use crate::history::accesses;
 use crate::peer::FACTS;
 use crate::route::{Access, Route};
 use crate::status::{chain, gather};
@@ -61,6 +62,7 @@ async fn bundle(call: &Call) -> Answer {
     let gathered = gather_all(&call.app).await?;
     let packed = tokio::task::spawn_blocking(move || pack(files(gathered)));
     let bytes = packed.await.map_err(Failure::internal)?.map_err(Failure::internal)?;
+    accesses::downloaded(call, accesses::SUPPORT_BUNDLE).await;
     let headers = [
         (header::CONTENT_TYPE, "application/gzip"),
         (header::CONTENT_DISPOSITION, "attachment; filename=\"ballast-support.tar.gz\""),

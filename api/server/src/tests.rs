@@ -31,3 +31,4 @@ mod support;
 mod tail;
 mod unconfirmed;
 mod unread;
+mod warnings;

@@ -194,6 +194,41 @@ async fn a_new_leader_resumes_from_the_checkpoint_however_old_the_backlog_is() {
     store.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entries_that_were_removed_before_the_export_are_reported_to_status_and_receiver() {
+    use ballast_model::history::Access;
+    use ballast_model::limits::{ACCESS_MAX_COUNT, ACCESSES_KEPT_MAX_COUNT};
+
+    let directory = TempDir::new().unwrap();
+    let store = store(&directory).await;
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let receiver = receiver(SyslogTransport::Tcp, socket.local_addr().unwrap().port());
+    assert_eq!(export_until_error(&store, receiver.clone()).await.lost, None);
+    let mut access = Access::default();
+    access.action = "sign_in".to_owned();
+    for _ in 0..=ACCESSES_KEPT_MAX_COUNT / ACCESS_MAX_COUNT {
+        let body = CommandBody::RecordAccesses { accesses: vec![access.clone(); ACCESS_MAX_COUNT] };
+        store.propose(Command::new(Origin::default(), now_ms(), body)).await.unwrap();
+    }
+    let (first, last) = export_until_error(&store, receiver.clone()).await.lost.unwrap();
+    assert_eq!(last, store.history().await.dropped_index());
+
+    let listener = socket.listen(8).unwrap();
+    let receiving = async {
+        let (mut stream, mut start) = (listener.accept().await.unwrap().0, [0; 2_048]);
+        stream.read_exact(&mut start).await.unwrap();
+        String::from_utf8_lossy(&start).into_owned()
+    };
+    let text = tokio::select! {
+        () = follow(store.clone(), receiver, ExportStatus::default(), CancellationToken::new()) => unreachable!(),
+        text = timeout(LIMIT, receiving) => text.unwrap(),
+    };
+    let notice = format!(r#""action":"entries_lost","subject":"{first}-{last}""#);
+    assert!(text.contains(&notice) && text.contains(r#""action":"sign_in""#), "{text}");
+    store.shutdown().await;
+}
+
 #[test]
 fn an_entry_is_delivered_only_once_the_connection_has_outlasted_it() {
     let (mut progress, start) = (Progress::new(3), Instant::now());
@@ -237,6 +272,7 @@ fn a_message_fits_whatever_a_change_has_touched() {
         },
         before_sha256: None,
         after_sha256: None,
+        operation: None,
     };
     let changed: Vec<_> = (0..100).map(resource).collect();
     let entry = AuditEntry { changed, changed_count: 100, at_ms: 1_000, ..AuditEntry::default() };

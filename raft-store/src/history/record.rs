@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::io::{self, Read};
 
-use ballast_model::history::{AuditEntry, AuditedResource, Refusal};
+use ballast_model::history::{Access, AuditEntry, AuditedResource, Refusal};
 use ballast_model::{AnyDraft, AnyResource, Config, Origin, ResourceRef};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -46,6 +46,9 @@ pub struct Record {
     /// What was refused, where that is what it tells.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<Refusal>,
+    /// Sign-ins and downloads, where that is what it records.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accessed: Vec<Access>,
     /// The hash of the record before it in its chain.
     pub previous_sha256: Digest,
     /// The hash over that and this record.
@@ -93,12 +96,24 @@ struct Hashed<'a> {
     subject: &'a str,
     changed: Digest,
     refused: &'a [Refusal],
+    /// Left out when empty, so that all versions compute the same hash for the other records.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    accessed: &'a [Access],
 }
 
 impl Changed {
     /// Whether nothing that is declared has changed: only what operators want of members, or how a secret is sealed.
     pub fn is_operation(&self) -> bool {
         self.before.is_none() && self.after.is_none()
+    }
+
+    fn operation(&self) -> Option<&'static str> {
+        match (self.before, self.after) {
+            (None, None) => None,
+            (None, Some(_)) => Some("create"),
+            (Some(_), Some(_)) => Some("update"),
+            (Some(_), None) => Some("delete"),
+        }
     }
 }
 
@@ -146,28 +161,43 @@ impl Record {
             subject: &self.subject,
             changed: self.changed_sha256,
             refused: &self.refused,
+            accessed: &self.accessed,
         })
     }
 
-    /// Its lines in the audit trail: one for a change, one for each kind of refused try.
+    /// Its lines in the audit trail: one for a change, one for each access or kind of refused try.
     pub fn audit_entries(&self) -> Vec<AuditEntry> {
         let changed = self.changed.iter().take(NAMED_MAX_COUNT).map(|it| AuditedResource {
             resource: it.resource.clone(),
             before_sha256: it.before.map(String::from),
             after_sha256: it.after.map(String::from),
+            operation: it.operation().map(str::to_owned),
         });
+        // The record's own subject is hashed, and stays as released versions make it.
+        let is_switched_off = self.action == "require_second_factor" && self.subject.is_empty();
         let entry = AuditEntry {
             index: self.index,
             at_ms: self.at_ms,
             origin: self.origin.clone(),
             note: self.note.clone(),
             action: self.action.clone(),
-            subject: self.subject.clone(),
+            subject: if is_switched_off { "off".to_owned() } else { self.subject.clone() },
             changed: changed.collect(),
             changed_count: self.changed_count,
             refusal: None,
+            access: None,
             sha256: self.sha256.to_string(),
         };
+        if !self.accessed.is_empty() {
+            let accessed = self.accessed.iter().map(|access| AuditEntry {
+                at_ms: access.first_at_ms,
+                origin: access.origin.clone(),
+                action: access.action.clone(),
+                access: Some(access.clone()),
+                ..entry.clone()
+            });
+            return accessed.collect();
+        }
         if self.refused.is_empty() {
             return vec![entry];
         }
@@ -195,7 +225,18 @@ impl Record {
         let Self { origin, note, action, subject, refused, .. } = self;
         let (origin, note, action) = (origin.clone(), note.clone(), action.clone());
         let (subject, refused) = (subject.clone(), refused.clone());
-        Some(Self { origin, note, action, subject, refused, changed, documents: None, ..*self })
+        let accessed = self.accessed.clone();
+        Some(Self {
+            origin,
+            note,
+            action,
+            subject,
+            refused,
+            accessed,
+            changed,
+            documents: None,
+            ..*self
+        })
     }
 
     /// The documents before, each in the place that its resource has in `changed`.

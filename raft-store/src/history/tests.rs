@@ -258,6 +258,29 @@ fn the_oldest_are_forgotten_first_and_the_way_back_ends_there() {
 }
 
 #[test]
+fn sign_ins_are_bounded_and_neither_displace_nor_are_displaced() {
+    use ballast_model::history::Access;
+    use ballast_model::limits::{ACCESS_MAX_COUNT, ACCESSES_KEPT_MAX_COUNT};
+
+    let mut log = Log::begun();
+    let changed = log.edit(vec![pool("web", &[80])]);
+    let accesses = vec![Access::default(); ACCESS_MAX_COUNT];
+    let first = log.apply(CommandBody::RecordAccesses { accesses: accesses.clone() });
+    assert_eq!(log.history.dropped_index(), 0);
+    for _ in 0..ACCESSES_KEPT_MAX_COUNT / ACCESS_MAX_COUNT {
+        log.apply(CommandBody::RecordAccesses { accesses: accesses.clone() });
+    }
+    assert_eq!(log.history.dropped_index(), first);
+    for _ in 0..=REFUSALS_KEPT_MAX_COUNT {
+        log.refuse();
+    }
+    let kept = log.history.accesses().flat_map(|record| record.audit_entries());
+    assert_eq!(kept.count(), ACCESSES_KEPT_MAX_COUNT);
+    assert_eq!(log.history.records().next_back().unwrap().index, changed);
+    log.history.verify().unwrap();
+}
+
+#[test]
 fn refused_tries_displace_no_changes() {
     let mut log = Log::begun();
     let changed = log.edit(vec![pool("web", &[80])]);

@@ -64,8 +64,7 @@ impl Store {
         let _turn = TURNS.acquire().await;
         let history = self.history().await;
         let checking = tokio::task::spawn_blocking(move || {
-            let records = history.records().chain(history.refusals());
-            let records = records.filter(|record| record.index <= until);
+            let records = history.trail().filter(|record| record.index <= until);
             let hashes = records.map(|record| (record.index, record.sha256.to_string()));
             let hashes: BTreeMap<u64, String> = hashes.collect();
             (history.verify().err(), history.heads(until), hashes)

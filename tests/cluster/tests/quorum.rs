@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ballast_client::WriteOptions;
+use ballast_client::{HistoryQuery, Trust, WriteOptions};
 use ballast_model::status::Health;
 use ballast_model::{Draft, MemberSpec, PoolSpec, Protocol, VirtualServerSpec};
 use ballast_test_support::{Lab, Load, LoadOptions, Topology};
@@ -71,6 +71,34 @@ async fn without_a_quorum_traffic_goes_on_and_writes_say_why_not() -> Result<()>
     wait_writable(&clients).await?;
     let report = load.stop().await?;
     ensure!(report.failed_count() == 0, "{report}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sign_in_and_a_sign_out_without_a_quorum_are_committed_when_it_returns() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut cluster = ballast_test_support::Cluster::three_nodes(&lab).await?;
+    let clients = sign_in(&cluster).await?;
+    let (cut_off, elsewhere) =
+        (cluster.nodes[0].client(Trust::Insecure)?, cluster.nodes[1].client(Trust::Insecure)?);
+    cluster.nodes[1].sigkill()?;
+    cluster.nodes[2].sigkill()?;
+    refusal(&clients[0]).await?;
+    let index = clients[0].status().await?.index;
+    cut_off.log_in("admin", cluster.password()).await?;
+    elsewhere.set_bearer(cut_off.bearer());
+    cut_off.log_out().await?;
+
+    cluster.start_all().await?;
+    let limit = Duration::from_secs(120);
+    ballast_test_support::wait::wait_for_some("both in the audit trail", limit, async || {
+        let entries = clients[1].audit(&HistoryQuery::default()).await.ok()?.items;
+        let has = |action| entries.iter().any(|it| it.action == action && it.index > index);
+        (has("sign_in") && has("end_session")).then_some(())
+    })
+    .await?;
+    let refused = elsewhere.session().await.err().and_then(|error| error.status());
+    ensure!(refused == Some(401), "the session is still valid on another node: {refused:?}");
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use crate::times;
 /// Most lines that are asked for at once.
 const PAGE_MAX_COUNT: u32 = 500;
 
-/// Print who changed what, and which tries were refused, the newest first
+/// Print changes, sign-ins, downloads and refused requests, the newest first
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Audit {
@@ -83,17 +83,22 @@ impl Audit {
 pub(super) fn render(entries: &[AuditEntry], colours: bool) -> String {
     let mut table = Table::new(&["INDEX", "TIME", "BY", "FROM", "WHAT", "NOTE"]);
     for entry in entries {
-        let done = match &entry.refusal {
-            Some(refusal) => {
-                let times = match refusal.count {
-                    1 => String::new(),
-                    count => format!(" ({count} times)"),
-                };
+        let done = match (&entry.refusal, &entry.access) {
+            (Some(refusal), _) => {
+                let times = repetitions(refusal.count);
                 let text = format!("refused {}: {}{times}", refusal.request, refusal.code);
                 Field::toned(text, Tone::Bad)
             }
-            None => {
-                let changed = entry.changed.iter().map(|it| it.resource.to_string());
+            (None, Some(access)) => {
+                let subject = format!("as {} on {}", access.role.as_str(), access.node);
+                (what(&entry.action, &subject, &[], 0) + &repetitions(access.count)).into()
+            }
+            (None, None) => {
+                let changed = entry.changed.iter().map(|it| match it.operation.as_deref() {
+                    Some("create") => format!("{} (created)", it.resource),
+                    Some("delete") => format!("{} (deleted)", it.resource),
+                    _ => it.resource.to_string(),
+                });
                 let changed: Vec<String> = changed.collect();
                 what(&entry.action, &entry.subject, &changed, entry.changed_count).into()
             }
@@ -110,8 +115,12 @@ pub(super) fn render(entries: &[AuditEntry], colours: bool) -> String {
     table.render(colours)
 }
 
+fn repetitions(count: u64) -> String {
+    if count == 1 { String::new() } else { format!(" ({count} times)") }
+}
+
 fn render_report(report: &AuditReport, colours: bool) -> String {
-    let mut table = Table::new(&["NODE", "CHANGE", "SHA-256", "REFUSALS", "SHA-256"]);
+    let mut table = Table::new(&["NODE", "CHANGE", "SHA-256", "REFUSALS", "SHA-256", "ACCESSES"]);
     for node in &report.nodes {
         let name = node.node.as_str().into();
         table.row(match &node.heads {
@@ -121,6 +130,7 @@ fn render_report(report: &AuditReport, colours: bool) -> String {
                 heads.sha256.as_str().into(),
                 heads.refusals_index.into(),
                 heads.refusals_sha256.as_str().into(),
+                heads.accesses_sha256.as_deref().unwrap_or("").into(),
             ],
             None => vec![name, Field::toned("no answer", Tone::Between)],
         });

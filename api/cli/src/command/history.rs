@@ -140,7 +140,10 @@ pub(super) fn render(entries: &[HistoryEntry], colours: bool) -> String {
 
 /// What was done, in a few words.
 pub(super) fn what(action: &str, subject: &str, changed: &[String], count: usize) -> String {
-    let mut text = action.replace('_', " ");
+    if action == "require_second_factor" && matches!(subject, "" | "off") {
+        return "stop requiring a second factor".to_owned();
+    }
+    let mut text = action.replace("go_on_alone", "continued alone").replace('_', " ");
     if !subject.is_empty() {
         return format!("{text} {subject}");
     }

@@ -1,17 +1,18 @@
-//! Warns of policy rules that never run.
+//! Warns of policy rules that never run, and of JWT and deny rules that requests can get around.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
 use crate::config::{Config, Kind};
-use crate::spec::policy::reach::{Analysis, Outline};
+use crate::spec::policy::reach::{Analysis, Bypass, Cause, Outline};
 use crate::spec::policy::{PolicyRule, PolicySpec};
 
 const CODE: &str = "rule_unreachable";
+const BYPASSED: &str = "guard_bypassed";
 /// Most rules that are named for one policy or virtual server.
 const NAMED_MAX_COUNT: usize = 20;
 
-/// Rules that an earlier rule of the same policy covers.
+/// Rules that an earlier rule of the same policy covers, and guards that another of its rules bypasses.
 pub fn unreachable_in_policy(name: &str, policy: &PolicySpec) -> Vec<Warning> {
     let outlines: Vec<_> = policy.rules.iter().map(Outline::from).collect();
     let mut found: Vec<_> = Analysis::default().unreachable(&outlines).into_iter().collect();
@@ -24,10 +25,20 @@ pub fn unreachable_in_policy(name: &str, policy: &PolicySpec) -> Vec<Warning> {
             .with("covered_by", format!("{name}/{earlier}"))
     };
     let named = found.iter().take(NAMED_MAX_COUNT).map(warning);
-    named.chain(more(Kind::Policy, "policy", name, found.len())).collect()
+    let rules: Vec<_> = policy.rules.iter().collect();
+    let bypasses = bypasses(&rules, None, &mut Analysis::default());
+    let bypassed = bypasses.iter().take(NAMED_MAX_COUNT).map(|it| {
+        let (guard, by) = (&rules[it.guard].name, &rules[it.by].name);
+        let message = format!("policy {name}: {}", bypass_sentence(it.cause, guard, by));
+        Warning::new(BYPASSED, Kind::Policy, name, message)
+            .with("rule", format!("{name}/{guard}"))
+            .with("bypassed_by", format!("{name}/{by}"))
+    });
+    named.chain(more(Kind::Policy, "policy", name, found.len())).chain(bypassed).collect()
 }
 
-/// Rules that a rule of an earlier policy covers, on virtual servers that are in `servers` or use one of `policies`.
+/// Unreachable rules and bypassed guards that no single policy shows, on
+/// virtual servers that are in `servers` or use one of `policies`.
 pub fn unreachable_across_policies(
     config: &Config,
     servers: &BTreeSet<&str>,
@@ -35,12 +46,13 @@ pub fn unreachable_across_policies(
 ) -> Vec<Warning> {
     let affected = config.virtual_servers.iter().filter(|server| {
         let used = &server.spec.policies;
-        used.len() > 1
+        !used.is_empty()
             && (servers.contains(server.name.as_str())
                 || used.iter().any(|name| policies.contains(name.as_str())))
     });
     let mut analysis = Analysis::default();
     let mut known = BTreeMap::new();
+    let (mut bypass_analysis, mut known_bypasses) = (Analysis::default(), BTreeMap::new());
     let mut warnings = Vec::new();
     for server in affected {
         let (name, used) = (&server.name, &server.spec.policies);
@@ -55,6 +67,20 @@ pub fn unreachable_across_policies(
             warnings.push(warning.with("rule", later).with("covered_by", earlier));
         }
         warnings.extend(more(Kind::VirtualServer, "virtual server", name, found.len()));
+        let pool = Some(server.spec.pool.as_str()).filter(|pool| !pool.is_empty());
+        let found = known_bypasses
+            .entry((used, pool))
+            .or_insert_with(|| bypasses_across(config, used, pool, &mut bypass_analysis));
+        for (cause, (policy, guard), (by_policy, by)) in found.iter().take(NAMED_MAX_COUNT) {
+            let (guard, by) =
+                (format!("{policy}/{}", guard.name), format!("{by_policy}/{}", by.name));
+            let message =
+                format!("virtual server {name}: {}", bypass_sentence(*cause, &guard, &by));
+            let warning = Warning::new(BYPASSED, Kind::VirtualServer, name, message)
+                .naming(Kind::Policy, policy)
+                .naming(Kind::Policy, by_policy);
+            warnings.push(warning.with("rule", guard).with("bypassed_by", by));
+        }
     }
     warnings
 }
@@ -68,17 +94,68 @@ fn across<'a>(
     names: &[String],
     analysis: &mut Analysis,
 ) -> Vec<(Placed<'a>, Placed<'a>)> {
-    if analysis.is_exhausted() {
+    if analysis.is_exhausted() || names.len() < 2 {
         return Vec::new();
     }
-    let policies = names.iter().filter_map(|name| config.policies.get(name));
-    let rules: Vec<Placed<'a>> =
-        policies.flat_map(|it| it.spec.rules.iter().map(|rule| (it.name.as_str(), rule))).collect();
+    let rules = placed(config, names);
     let outlines: Vec<_> = rules.iter().map(|(_, rule)| Outline::from(*rule)).collect();
     let pairs = analysis.unreachable(&outlines).into_iter().map(|(at, by)| (rules[at], rules[by]));
     let mut found: Vec<_> = pairs.filter(|(later, earlier)| later.0 != earlier.0).collect();
     found.sort_by_key(|((_, rule), _)| !rule.is_guard());
     found
+}
+
+fn placed<'a>(config: &'a Config, names: &[String]) -> Vec<Placed<'a>> {
+    let policies = names.iter().filter_map(|name| config.policies.get(name));
+    policies.flat_map(|it| it.spec.rules.iter().map(|rule| (it.name.as_str(), rule))).collect()
+}
+
+/// Bypasses of guards that run at all: the others are reported as unreachable.
+fn bypasses(rules: &[&PolicyRule], pool: Option<&str>, analysis: &mut Analysis) -> Vec<Bypass> {
+    let mut found = analysis.bypasses(rules, pool);
+    if !found.is_empty() {
+        let outlines: Vec<_> = rules.iter().copied().map(Outline::from).collect();
+        let unreachable = analysis.unreachable(&outlines);
+        found.retain(|it| !unreachable.contains_key(&it.guard));
+    }
+    found
+}
+
+/// Each guard and the rule that bypasses it, where that depends on another policy or on the default pool.
+fn bypasses_across<'a>(
+    config: &'a Config,
+    names: &[String],
+    pool: Option<&str>,
+    analysis: &mut Analysis,
+) -> Vec<(Cause, Placed<'a>, Placed<'a>)> {
+    if analysis.is_exhausted() {
+        return Vec::new();
+    }
+    let placed = placed(config, names);
+    let rules: Vec<_> = placed.iter().map(|(_, rule)| *rule).collect();
+    let mut found = bypasses(&rules, pool, analysis);
+    found.truncate(NAMED_MAX_COUNT);
+    found.retain(|it| {
+        let (policy, guard) = placed[it.guard];
+        let own: Vec<_> = placed.iter().filter(|it| it.0 == policy).map(|it| it.1).collect();
+        let is_same =
+            |other: &Bypass| other.cause == it.cause && own[other.guard].name == guard.name;
+        policy != placed[it.by].0 || !analysis.bypasses(&own, None).iter().any(is_same)
+    });
+    found.iter().map(|it| (it.cause, placed[it.guard], placed[it.by])).collect()
+}
+
+fn bypass_sentence(cause: Cause, guard: &str, by: &str) -> String {
+    match cause {
+        Cause::Routing => format!(
+            "rule {guard} does not protect the requests that rule {by} routes first; move it above that rule, or \
+             exclude those requests from its condition"
+        ),
+        Cause::Rewrite => format!(
+            "rule {by} rewrites requests to what rule {guard} protects, but conditions see the request before any \
+             rewrite; make rule {guard} match the original request too"
+        ),
+    }
 }
 
 fn sentence(rule: &PolicyRule, later: &str, earlier: &str) -> String {

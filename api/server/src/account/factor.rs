@@ -87,7 +87,7 @@ pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> 
             factor.recovery_hashes.retain(|known| !is_same(known));
         }
         // Of two who come with the same code, one finds the user changed.
-        return store(call, user, AnyDraft::User(draft)).await;
+        return store(call, user, AnyDraft::User(draft), "used a recovery code").await;
     }
     // Whoever gets here knows the password; recovery codes work all the while. No user can be called so.
     let counted = format!("(code) {}", user.uid);
@@ -97,7 +97,11 @@ pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> 
     let secret = sealed.map(|sealed| call.app.store.keys().open(sealed)).transpose();
     let secret = secret.map_err(Failure::internal)?;
     let step = secret.and_then(|secret| totp::step_of(&secret, &code, now_ms()));
-    let Some(step) = step else { return Err(wrong_code(401)) };
+    let Some(step) = step else {
+        // Base32 has 5 bits in a character.
+        let is_recovery_code = code.len() == RECOVERY_BYTES * 8 / 5;
+        return Err(if is_recovery_code { wrong_recovery_code() } else { wrong_code(401) });
+    };
     use_up(call, user, step).await?;
     call.app.throttle.succeeded(&counted, &user.uid);
     Ok(())
@@ -139,6 +143,11 @@ pub(super) fn recovery_code() -> String {
     let text: Vec<char> = totp::base32(&random).chars().collect();
     let groups: Vec<String> = text.chunks(4).map(|group| group.iter().collect()).collect();
     groups.join("-")
+}
+
+fn wrong_recovery_code() -> Failure {
+    let detail = "the recovery code is wrong or was already used; each one works once";
+    Failure::new(401, "code_invalid", "The code is not valid", detail)
 }
 
 pub(super) fn wrong_code(status: u16) -> Failure {

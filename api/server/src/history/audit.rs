@@ -1,4 +1,4 @@
-//! The audit trail: changes and refused tries in one list, and whether it is whole on every node.
+//! The audit trail: changes, sign-ins, downloads and refusals in one list, and whether it is whole on every node.
 
 use std::collections::BTreeMap;
 
@@ -26,9 +26,10 @@ pub(crate) async fn audit(call: &Call) -> Answer {
     });
     let mut entries: Vec<_> = changes.flat_map(|record| record.audit_entries()).collect();
     if filter.resource.is_none() {
-        let refusals = history.refusals().filter(|record| filter.is_in_time(record));
+        let refusals = history.refusals().chain(history.accesses());
+        let refusals = refusals.filter(|record| filter.is_in_time(record));
         let refused = refusals.flat_map(|record| record.audit_entries());
-        // A refusal names no resource, so a scoped account gets only its own.
+        // These name no resource, so a scoped account gets only its own.
         let refused =
             refused.filter(|it| call.scope().is_unlimited() || it.origin.actor == call.actor());
         entries.extend(refused.filter(|entry| filter.is_of_actor(&entry.origin.actor)));

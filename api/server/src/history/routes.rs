@@ -56,7 +56,10 @@ pub(crate) fn routes() -> Vec<Route> {
         .answers("200", "What was done", schema("ApplyReport")),
         Route::new(Method::GET, "/api/v1/audit", VIEWER, async |call| super::audit(&call).await)
             .with_own_parameters(parameter)
-            .described("list_audit", "Changes and refused tries, the newest first")
+            .described(
+                "list_audit",
+                "Changes, sign-ins, downloads and refused requests, the newest first",
+            )
             .with_parameters(FILTER)
             .answers("200", "A page", schema("Page_AuditEntry")),
     ];

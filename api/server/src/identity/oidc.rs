@@ -24,6 +24,7 @@ use crate::auth::sealed::Carried;
 use crate::auth::session::{from_cookies, marked};
 use crate::call::Call;
 use crate::failure::{Answer, Failure};
+use crate::refusals::Try;
 use crate::route::ParameterText;
 use crate::sessions::keep;
 use crate::{WebAnswer, WebRequest};
@@ -184,6 +185,17 @@ pub(super) async fn come_back(call: &Call) -> Answer {
         Some(flow) => finish(call, &flow).await,
         None => Err(not_begun()),
     };
+    if let Err(failure) = &answer
+        && failure.problem.status == 403
+    {
+        call.app.refusals.note(&Try {
+            actor: failure.actor.as_deref().unwrap_or(""),
+            source: &call.source,
+            request: format!("{} {}", call.route.method, call.route.path),
+            target: None,
+            code: failure.code(),
+        });
+    }
     let mut response = match (answer, waiting) {
         (Ok(response), _) => response,
         (Err(failure), Some(waiting)) => {
@@ -218,11 +230,7 @@ async fn finish(call: &Call, flow: &Flow) -> Answer {
         return Err(refused("the provider sent no code"));
     };
     let _turn = call.app.identities.turn(&call.source)?;
-    let signed_in = person(call, provider, settings, flow, code).await.map_err(|why| {
-        let provider = provider.name.as_str();
-        tracing::warn!(provider, why, "signing in with an identity provider failed");
-        refused(&why)
-    })?;
+    let signed_in = person(call, provider, settings, flow, code).await?;
     // Only now: whoever can't sign in must not use up the room for what is remembered.
     if !call.app.identities.use_once(&flow.id, flow.expires_at_ms, now_ms()) {
         return Err(not_begun());
@@ -230,7 +238,7 @@ async fn finish(call: &Call, flow: &Flow) -> Answer {
     let vouched = vouch(provider, &signed_in.person, snapshot.index);
     let vouched = vouched.map_err(|refusal| signed_in.explain(provider, settings, refusal))?;
     let Some(waiting) = &flow.waiting else {
-        let (_, value) = session(call, &vouched);
+        let (_, value) = session(call, &vouched).await;
         let mut response = redirect("/")?;
         keep(call, &mut response, &value)?;
         return Ok(response);
@@ -262,12 +270,21 @@ async fn person(
     settings: &OidcSettings,
     flow: &Flow,
     code: &str,
-) -> Result<SignedIn, String> {
-    let found = discover(call, provider, settings).await?;
-    let tokens = tokens(call, provider, settings, &found, flow, code).await?;
-    let claims = verified(call, provider, settings, &found, &tokens.id_token).await?;
-    check(&claims, settings, flow)?;
-    claims::person(call, provider, settings, &found, &tokens, &claims).await
+) -> Answer<SignedIn> {
+    // Connection errors name internal addresses, and go to the log only.
+    let unreachable = |why: String| unavailable(provider, &why);
+    let failed = |why: String| {
+        let provider = provider.name.as_str();
+        tracing::warn!(provider, why, "signing in with an identity provider failed");
+        refused(&why)
+    };
+    let found = discover(call, provider, settings).await.map_err(unreachable)?;
+    let response = exchange(call, provider, settings, &found, &flow.verifier, code).await;
+    let tokens = tokens(&response.map_err(unreachable)?).map_err(failed)?;
+    let claims =
+        verified(call, provider, settings, &found, &tokens.id_token).await.map_err(failed)?;
+    check(&claims, settings, flow).map_err(failed)?;
+    claims::person(call, provider, settings, &found, &tokens, &claims).await.map_err(failed)
 }
 
 /// Sends a token request for a code (RFC 6749 §4.1.3).
@@ -309,16 +326,8 @@ async fn exchange(
     call.app.node.ask(request).await
 }
 
-/// Exchanges the code.
-async fn tokens(
-    call: &Call,
-    provider: &Resource<IdentityProviderSpec>,
-    settings: &OidcSettings,
-    found: &Discovered,
-    flow: &Flow,
-    code: &str,
-) -> Result<Tokens, String> {
-    let answer = exchange(call, provider, settings, found, &flow.verifier, code).await?;
+/// Reads the response to a token request.
+fn tokens(answer: &WebAnswer) -> Result<Tokens, String> {
     if answer.status != 200 {
         let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let text = |name: &str| said.get(name).and_then(Value::as_str).unwrap_or_default();
@@ -349,8 +358,8 @@ async fn verified(
     let claims = match verify(found) {
         // The provider may have new keys.
         Err(JwtError::UnknownKey | JwtError::BadSignature) if found.may_be_outdated() => {
-            let newer = discover_again(call, provider, settings).await?;
-            verify(&newer)
+            let newer = discover_again(call, provider, settings).await;
+            verify(&*newer.map_err(|why| unavailable(provider, &why).problem.detail)?)
         }
         other => other,
     };

@@ -7,7 +7,7 @@ use ballast_model::{Config, Kind, ResourceRef, Scope};
 use ballast_raft_store::{History, Record};
 use ballast_timeline::{Grid, Subject};
 
-use crate::scope;
+use crate::scope::{self, history::View};
 
 /// Most resources that are named of a change.
 const NAMED_MAX_COUNT: usize = 20;
@@ -55,7 +55,7 @@ impl Related {
         &self,
         scope: &Scope,
         config: &Config,
-        history: &History,
+        (view, history): (&View, &History),
         grid: &Grid,
         mut seen: Vec<Mark>,
     ) -> Vec<Mark> {
@@ -65,10 +65,13 @@ impl Related {
             MarkBody::Config { .. } => false,
             MarkBody::Ha { group, .. } => is_shown(Kind::TrafficGroup, group),
             MarkBody::Health { pool, member, .. } => {
-                is_shown(Kind::Pool, pool) && self.member.as_ref().is_none_or(|it| it == member)
+                let resource = ResourceRef { kind: Kind::Pool, name: pool.clone() };
+                is_shown(Kind::Pool, pool)
+                    && mark.at_ms >= view.sees_since_ms(&resource, history)
+                    && self.member.as_ref().is_none_or(|it| it == member)
             }
         });
-        let changes = history.records().filter(|it| grid.place(it.at_ms / 1_000).is_some());
+        let changes = view.records().filter(|it| grid.place(it.at_ms / 1_000).is_some());
         let mut changes: Vec<_> = changes.filter_map(|it| of_change(it, is_shown)).collect();
         if !scope.is_unlimited() {
             // It may speak of what is others'.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ballast_model::resource::Labels;
-use ballast_model::{ResourceRef, Scope, Snapshot};
+use ballast_model::{Kind, ResourceRef, Scope, Snapshot};
 use ballast_raft_store::{History, Record};
 
 use super::{is_for_teams, refused};
@@ -70,6 +70,24 @@ impl View {
     pub(crate) fn sees_between(&self, resource: &ResourceRef, from: u64, to: u64) -> bool {
         self.scope.is_unlimited()
             || [from, to].iter().all(|index| self.access(resource, *index) != Access::Hidden)
+    }
+
+    /// Since when the account has been able to see a pool or virtual server, in ms since the Unix epoch. What was measured earlier
+    /// belongs to a previous owner, or to another resource of that name.
+    pub(crate) fn sees_since_ms(&self, resource: &ResourceRef, history: &History) -> u64 {
+        if self.scope.is_unlimited() {
+            return 0;
+        }
+        let (config, name) = (&self.now.state.config, &resource.name);
+        let created_at_ms = match resource.kind {
+            Kind::Pool => config.pools.get(name).map(|it| it.created_at_ms),
+            Kind::VirtualServer => config.virtual_servers.get(name).map(|it| it.created_at_ms),
+            _ => None,
+        };
+        let mut changes = self.before.get(resource).into_iter().flatten();
+        let revealed = changes.rfind(|(_, before)| **before == Access::Hidden);
+        let revealed = revealed.and_then(|(index, _)| history.record(*index));
+        created_at_ms.unwrap_or(u64::MAX).max(revealed.map_or(0, |record| record.at_ms))
     }
 
     /// The resources that a rollback to `index` covers: those `named`, or else all of the account's. None: all.

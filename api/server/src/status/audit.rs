@@ -23,10 +23,24 @@ pub struct AuditExport {
     pub lag_s: u64,
     /// Why sending fails. Only the leader has an error.
     pub error: Option<String>,
+    /// The first and last index of entries that were lost within the last day, as this node saw while it was the leader.
+    #[serde(default)]
+    pub lost: Option<(u64, u64)>,
 }
 
 /// What is wrong with the export, if anything.
-pub(super) async fn problem(app: &App, state: &State) -> Option<Diagnostic> {
+pub(super) async fn problems(app: &App, state: &State) -> Vec<Diagnostic> {
+    let Some((node, export)) = of_leader(app, state).await else { return Vec::new() };
+    let lost = export.lost.map(|(first_index, last_index)| AuditProblem::EntriesLost {
+        node: node.clone(),
+        first_index,
+        last_index,
+    });
+    judge(node, export).into_iter().chain(lost).map(Diagnostic::from).collect()
+}
+
+/// The leader's name and its export.
+async fn of_leader(app: &App, state: &State) -> Option<(String, AuditExport)> {
     let local = app.node.audit_export();
     if local.is_none() && state.cluster.audit_exported_index.is_none() {
         return None;
@@ -40,11 +54,11 @@ pub(super) async fn problem(app: &App, state: &State) -> Option<Diagnostic> {
         }
     };
     // A leader without the setting sends nothing, which shows as lag on this node.
-    judge(leader, of_leader.or(local)?).map(Diagnostic::from)
+    Some((leader, of_leader.or(local)?))
 }
 
 fn judge(node: String, export: AuditExport) -> Option<AuditProblem> {
-    let AuditExport { receiver, pending_count, lag_s, error } = export;
+    let AuditExport { receiver, pending_count, lag_s, error, .. } = export;
     if let Some(error) = error {
         let error = short(&error);
         return Some(AuditProblem::ExportFailing { node, receiver, pending_count, error });

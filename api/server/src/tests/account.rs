@@ -11,7 +11,11 @@ const SESSIONS: &str = "/api/v1/sessions";
 const CURRENT: &str = "/api/v1/sessions/current";
 const TOTP: &str = "/api/v1/account/totp";
 
-async fn sign_in(node: &Node, password: &str, code: Option<&str>) -> super::harness::Reply {
+pub(super) async fn sign_in(
+    node: &Node,
+    password: &str,
+    code: Option<&str>,
+) -> super::harness::Reply {
     let mut body = json!({ "username": "admin", "password": password });
     if let Some(code) = code {
         body["code"] = code.into();
@@ -28,7 +32,7 @@ fn secret_of(text: &str) -> Vec<u8> {
 }
 
 /// Adds a second factor to `admin`: its secret, the step of the code that was used, and the recovery codes.
-async fn enrol(node: &Node, admin: &As) -> (Vec<u8>, u64, Vec<String>) {
+pub(super) async fn enrol(node: &Node, admin: &As) -> (Vec<u8>, u64, Vec<String>) {
     let offer = node.post(admin, TOTP, json!({ "password": PASSWORD })).await.expect(200).json();
     let secret = secret_of(offer["secret"].as_str().unwrap());
     let step = now_ms() / 1_000 / totp::STEP_S;
@@ -58,7 +62,8 @@ async fn each_code_signs_in_once_and_nothing_shows_the_secret() {
     sign_in(&node, PASSWORD, Some(&next)).await.expect_problem(401, "code_invalid");
     let typed = recovery[0].to_lowercase().replace('-', " ");
     sign_in(&node, PASSWORD, Some(&typed)).await.expect(201);
-    sign_in(&node, PASSWORD, Some(&recovery[0])).await.expect_problem(401, "code_invalid");
+    let used = sign_in(&node, PASSWORD, Some(&recovery[0])).await;
+    assert!(used.expect_problem(401, "code_invalid").to_string().contains("already used"));
     let shown = node.get(&admin, "/api/v1/users/admin").await.expect(200).json();
     let factor = shown["spec"]["second_factor"].as_object().unwrap();
     assert_eq!(factor.keys().collect::<Vec<_>>(), ["enrolled_at_ms"]);
@@ -174,4 +179,24 @@ async fn a_new_password_needs_the_old_one_and_ends_all_other_sessions() {
     let end = "/api/v1/users/ann/end-sessions";
     node.post(&admin, end, Value::Null).await.expect(204);
     node.get(&again, CURRENT).await.expect_problem(401, "unauthenticated");
+}
+
+#[tokio::test]
+async fn a_limited_token_can_tighten_the_2fa_requirement_but_not_weaken_it() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let unlimited = node.token(&admin, "admin").await;
+    let spec = json!({ "role": "admin", "expires_at_ms": now_ms() + 3_600_000 });
+    let made = node.post(&admin, "/api/v1/tokens", json!({ "name": "ci", "spec": spec })).await;
+    let limited = As::Bearer(made.expect(201).json()["secret"].as_str().unwrap().to_owned());
+    let require = async |who: &As, role: Option<&str>| {
+        node.put(who, "/api/v1/account-rules", json!({ "second_factor_role": role })).await
+    };
+    for role in ["admin", "editor", "editor"] {
+        require(&limited, Some(role)).await.expect(200);
+    }
+    for role in [Some("admin"), None] {
+        require(&limited, role).await.expect_problem(422, "invalid");
+    }
+    require(&unlimited, None).await.expect(200);
 }

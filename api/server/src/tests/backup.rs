@@ -6,7 +6,8 @@ use ballast_model::backup::KeptBackups;
 use ballast_model::{AnyDraft, Kind, Role};
 use serde_json::{Value, json};
 
-use super::harness::{As, Node, certificate, pool};
+use super::account::{enrol, sign_in};
+use super::harness::{As, Node, PASSWORD, certificate, pool};
 use crate::routes::DECLARATION_MAX_BYTES;
 
 /// A pair of keys of age.
@@ -15,7 +16,7 @@ const RECIPIENT: &str = "age1t7rxyev2z3rw82stdlrrepyc39nvn86l5078zqkf5uasdy86jp6
 const PASSPHRASE: &str = "a staple for the horse";
 
 /// What a backup of `node` holds.
-async fn back_up(node: &Node, admin: &As) -> Value {
+pub(super) async fn back_up(node: &Node, admin: &As) -> Value {
     let file = node.post(admin, "/api/v1/backup", json!({ "recipients": [RECIPIENT] })).await;
     file.expect(200);
     let key = Key::Identities(IDENTITY.to_owned());
@@ -217,4 +218,71 @@ async fn what_is_no_backup_or_could_not_be_opened_is_refused() {
     let editor = node.token(&admin, "editor").await;
     let refused = node.send(&editor, Method::POST, "/api/v1/backup", &[], Some(json!({}))).await;
     refused.expect_problem(403, "forbidden");
+}
+
+/// Restores with accounts, and returns the warnings that have this code.
+async fn restore_accounts(node: &Node, admin: &As, backup: &Value, code: &str) -> Vec<String> {
+    let report = node.post(admin, "/api/v1/restore?with_accounts=true", backup.clone()).await;
+    let report = report.expect(200).json();
+    let diagnostics = report["plan"]["diagnostics"].as_array().into_iter().flatten();
+    let found = diagnostics.filter(|it| it["code"] == code);
+    found.map(|it| it["message"].as_str().unwrap().to_owned()).collect()
+}
+
+#[tokio::test]
+async fn a_restore_revives_no_session_and_names_each_credential_that_it_brings_back() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let mut sessions = Vec::new();
+    for name in ["kept", "ended", "disabled", "changed", "deleted"] {
+        let user = json!({ "spec": { "role": "viewer", "password": PASSWORD } });
+        node.put(&admin, &format!("/api/v1/users/{name}"), user).await.expect(201);
+        sessions.push((name, node.sign_in(name, PASSWORD).await));
+    }
+    node.token(&admin, "editor").await;
+    let backup = back_up(&node, &admin).await;
+    node.send(&admin, Method::POST, "/api/v1/users/ended/end-sessions", &[], None)
+        .await
+        .expect(204);
+    let since = node.sign_in("ended", PASSWORD).await;
+    for (name, spec) in
+        [("disabled", json!({ "disabled": true })), ("changed", json!({ "password": PASSPHRASE }))]
+    {
+        let (path, patch) = (format!("/api/v1/users/{name}"), Some(json!({ "spec": spec })));
+        node.send(&admin, Method::PATCH, &path, &[], patch).await.expect(200);
+    }
+    node.delete(&admin, "/api/v1/users/deleted").await.expect(204);
+    node.delete(&admin, "/api/v1/tokens/t-editor").await.expect(204);
+
+    let warnings = restore_accounts(&node, &admin, &backup, "credential_restored").await;
+    let mut named: Vec<_> = warnings.iter().map(|it| it.split(':').next().unwrap()).collect();
+    named.sort_unstable();
+    assert_eq!(named, ["token t-editor", "user changed", "user deleted", "user disabled"]);
+    for (name, session) in &sessions {
+        let status = node.get(session, "/api/v1/account").await.status;
+        assert_eq!(status, if *name == "kept" { 200 } else { 401 }, "{name}");
+        node.sign_in(name, PASSWORD).await;
+    }
+    node.get(&since, "/api/v1/account").await.expect(200);
+    let again = node.post(&admin, "/api/v1/restore?with_accounts=true", backup).await;
+    assert_eq!(again.expect(200).json()["applied"], false, "{}", again.text);
+}
+
+#[tokio::test]
+async fn a_restore_revives_no_used_recovery_code() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let token = node.token(&admin, "admin").await;
+    let (_, _, codes) = enrol(&node, &admin).await;
+    let backup = back_up(&node, &token).await;
+    sign_in(&node, PASSWORD, Some(&codes[0])).await.expect(201);
+    assert_eq!(restore_accounts(&node, &token, &backup, "credential_restored").await, [""; 0]);
+    sign_in(&node, PASSWORD, Some(&codes[0])).await.expect_problem(401, "code_invalid");
+
+    // Without the enrolment, the cluster can't tell which codes were used.
+    let disable = json!({ "password": PASSWORD, "code": codes[1] });
+    node.post(&admin, "/api/v1/account/totp/disable", disable).await.expect(204);
+    let warnings = restore_accounts(&node, &token, &backup, "credential_restored").await;
+    assert!(warnings.iter().any(|it| it.contains("codes are not restored")), "{warnings:?}");
+    sign_in(&node, PASSWORD, Some(&codes[1])).await.expect_problem(401, "code_invalid");
 }

@@ -3,7 +3,7 @@
 use axum::http::Method;
 use serde_json::{Value, json};
 
-use super::harness::{As, Node, certificate, pool};
+use super::harness::{As, Node, PASSWORD, certificate, pool};
 use crate::refusals;
 
 /// The newest change.
@@ -99,6 +99,97 @@ async fn refused_tries_are_in_the_audit_trail_without_what_may_be_a_password() {
     assert_eq!(of("admin"), ("credentials_invalid".to_owned(), 2));
     assert_eq!(of("token/t-viewer"), ("forbidden".to_owned(), 1));
     assert!(!trail.text.contains("hunter2") && !trail.text.contains("oops"), "{}", trail.text);
+    assert!(trail.text.contains("DELETE /api/v1/pools/web"), "{}", trail.text);
     let report = node.get(&admin, "/api/v1/audit/verify").await.expect(200).json();
     assert_eq!(report["is_intact"], true, "{report}");
+}
+
+/// The audit trail, the oldest entry first, with all that was pending.
+pub(super) async fn trail(node: &Node, who: &As) -> Vec<Value> {
+    refusals::enter(&node.api.app).await;
+    crate::history::accesses::commit(&node.api.app).await;
+    // A commit that is under way has taken its entries with it, and comes before this in the log.
+    node.store.read_barrier().await.unwrap();
+    let page = node.get(who, "/api/v1/audit?limit=500").await.expect(200).json();
+    page["items"].as_array().unwrap().iter().rev().cloned().collect()
+}
+
+#[tokio::test]
+async fn sign_ins_downloads_and_refused_reads_are_audited_and_are_no_changes() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let viewer = node.token(&admin, "viewer").await;
+    let spec = json!({ "role": "editor", "password": PASSWORD, "scope": ["team=web"] });
+    node.put(&admin, "/api/v1/users/ann", json!({ "spec": spec })).await.expect(201);
+    let newest_change = newest(&node, &admin).await;
+    let ann = node.sign_in("ann", PASSWORD).await;
+    super::backup::back_up(&node, &admin).await;
+    node.response(&admin, Method::GET, "/api/v1/support-bundle", &[], String::new()).await;
+    node.get(&viewer, "/api/v1/support-bundle").await.expect(403);
+    node.get(&ann, "/api/v1/users/admin").await.expect(403);
+    node.get(&As::Bearer("blst_deleted".to_owned()), "/api/v1/pools").await.expect(401);
+    node.get(&As::Nobody, "/api/v1/monitors").await.expect(401);
+
+    let lines = |entries: Vec<Value>| {
+        let line = |entry: &Value| {
+            let what = entry["refusal"]["request"].as_str().or(entry["access"]["role"].as_str())?;
+            let (actor, action) = (entry["origin"]["actor"].as_str()?, entry["action"].as_str()?);
+            Some(format!("{actor}: {action} {what}"))
+        };
+        let mut lines: Vec<_> = entries.iter().filter_map(line).collect();
+        lines.sort();
+        lines
+    };
+    let of_ann = ["ann: refused GET /api/v1/users/admin", "ann: sign_in editor"];
+    let expected = [
+        ": refused GET /api/v1/pools",
+        "admin: download_backup admin",
+        "admin: download_support_bundle admin",
+        "admin: sign_in admin",
+        of_ann[0],
+        of_ann[1],
+        "token/t-viewer: refused GET /api/v1/support-bundle",
+    ];
+    assert_eq!(lines(trail(&node, &admin).await), expected);
+    assert_eq!(lines(trail(&node, &ann).await), of_ann);
+    assert_eq!(newest(&node, &admin).await, newest_change);
+    let report = node.get(&admin, "/api/v1/audit/verify").await.expect(200).json();
+    assert!(
+        report["is_intact"] == true && report.to_string().contains("accesses_sha256"),
+        "{report}"
+    );
+}
+
+#[tokio::test]
+async fn the_audit_trail_tells_opposite_actions_apart() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let token = node.token(&admin, "admin").await;
+    let start = node.snapshot().index;
+    node.token(&admin, "viewer").await;
+    node.delete(&admin, "/api/v1/tokens/t-viewer").await.expect(204);
+    let (_, _, codes) = super::account::enrol(&node, &admin).await;
+    super::account::sign_in(&node, PASSWORD, Some(&codes[0])).await.expect(201);
+    let path = "/api/v1/users/admin/end-sessions?note=stolen";
+    node.send(&token, Method::POST, path, &[], None).await.expect(204);
+    for rules in [json!({ "second_factor_role": "admin" }), json!({})] {
+        node.put(&token, "/api/v1/account-rules", rules).await.expect(200);
+    }
+    let entries = trail(&node, &token).await;
+    let changes = entries.iter().filter(|it| it["index"].as_u64().unwrap() > start);
+    let changes = changes.filter(|it| it["action"] != "refused" && it["action"] != "sign_in");
+    let lines = changes.map(|it| {
+        let parts = [&it["action"], &it["subject"], &it["changed"][0]["operation"], &it["note"]];
+        parts.into_iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ")
+    });
+    let expected = [
+        "edit create",
+        "edit delete",
+        "edit update enabled 2FA",
+        "edit update used a recovery code",
+        "edit update ended all sessions: stolen",
+        "require_second_factor admin",
+        "require_second_factor off",
+    ];
+    assert_eq!(lines.collect::<Vec<_>>(), expected);
 }

@@ -392,3 +392,20 @@ async fn each_directory_is_asked_and_only_passwords_that_were_tried_count() {
     }
     assert!(is_slowed_down);
 }
+
+#[tokio::test]
+async fn the_trail_names_who_signed_in_or_has_no_role_and_an_outage_is_no_refusal() {
+    let (node, claims) = node_with_provider().await;
+    sign_in_with(&node, &claims, json!({})).await.expect(303);
+    let dan = json!({ "preferred_username": "dan", "realm_access": { "roles": ["other"] } });
+    sign_in_with(&node, &claims, dan).await.expect(403);
+    let begun = Begun::new(&node, "").await;
+    *node.view.web.lock().unwrap() = None;
+    let reply = begun.comes_back(&node).await;
+    assert!(!reply.expect(503).text.contains("nobody answers"), "{}", reply.text);
+
+    let entries = super::history::trail(&node, &node.admin().await).await;
+    let of = |actor: &str| entries.iter().find(|it| it["origin"]["actor"] == actor).unwrap();
+    assert_eq!(of("ann@main")["action"], "sign_in");
+    assert_eq!(of("dan@main")["refusal"]["code"], "no_access");
+}

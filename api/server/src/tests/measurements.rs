@@ -126,3 +126,24 @@ async fn a_team_sees_its_own() {
     node.get(&web, &format!("{PATH}?pool=web")).await.expect_problem(404, "not_found");
     node.get(&web, PATH).await.expect_problem(400, "invalid_parameter");
 }
+
+#[tokio::test]
+async fn a_team_sees_nothing_from_before_it_got_a_name() {
+    let (node, admin) = node().await;
+    measure(&node, now_ms() / 1_000 - 120, 40);
+    let spec = json!({ "role": "viewer", "scope": ["team=web"] });
+    let made = node.post(&admin, "/api/v1/tokens", json!({ "name": "web", "spec": spec })).await;
+    let web = As::Bearer(made.expect(201).json()["secret"].as_str().unwrap().to_owned());
+    let mut own = pool(&["10.0.0.1:80"]);
+    own["labels"] = json!({ "team": "web" });
+    // One name is reused, and one pool changes hands.
+    node.delete(&admin, "/api/v1/pools/other").await.expect(204);
+    for (name, status, mark_count) in [("other", 201, 1), ("web", 200, 0)] {
+        node.put(&admin, &format!("/api/v1/pools/{name}"), own.clone()).await.expect(status);
+        let path = format!("{PATH}?pool={name}");
+        assert_eq!(node.get(&admin, &path).await.json()["total"]["requests"], 40);
+        let seen = node.get(&web, &path).await.expect(200).json();
+        assert!(seen["points"] == json!([]) && seen["total"].is_null(), "{seen}");
+        assert_eq!(seen["marks"].as_array().unwrap().len(), mark_count, "{seen}");
+    }
+}

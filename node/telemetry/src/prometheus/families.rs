@@ -99,7 +99,7 @@ families! {
         PACKET_FORWARDED_BYTES_TOTAL = Counter "ballast_packet_forwarded_bytes_total" ["virtual_server", "direction"];
         /// Flows that began: connections of TCP, and what a client sends by UDP from one port.
         PACKET_FLOWS_TOTAL = Counter "ballast_packet_flows_total" ["virtual_server"];
-        /// Flows that are remembered now.
+        /// Flows in flight through this node, without the copies that a standby keeps.
         PACKET_OPEN_FLOWS = Gauge "ballast_packet_open_flows" ["virtual_server"];
         /// 1 while new clients must answer a SYN cookie before a member hears of them.
         PACKET_SYN_COOKIES = Gauge "ballast_packet_syn_cookies" ["virtual_server"];
@@ -115,7 +115,7 @@ families! {
         PACKET_MEMBER_FORWARDED_BYTES_TOTAL = Counter "ballast_packet_member_forwarded_bytes_total" ["virtual_server", "pool", "member"];
         /// Flows of a member that began.
         PACKET_MEMBER_FLOWS_TOTAL = Counter "ballast_packet_member_flows_total" ["virtual_server", "pool", "member"];
-        /// Flows of a member that are remembered now.
+        /// Flows of a member in flight through this node.
         PACKET_MEMBER_OPEN_FLOWS = Gauge "ballast_packet_member_open_flows" ["virtual_server", "pool", "member"];
         /// Flows that the kernel remembers. NAT has two for each connection.
         PACKET_REMEMBERED_FLOWS = Gauge "ballast_packet_remembered_flows" [];
@@ -293,6 +293,8 @@ families! {
         AUDIT_EXPORT_PENDING = Gauge "ballast_audit_export_pending_entries" [];
         /// Age of the oldest of these entries; 0 if there is none.
         AUDIT_EXPORT_LAG = Gauge "ballast_audit_export_lag_seconds" [];
+        /// 1 for a day after this node, as the leader, found that audit entries were removed before they reached syslog, else 0.
+        AUDIT_EXPORT_LOST = Gauge "ballast_audit_export_entries_lost" [];
     }
 
     "High availability" {
@@ -339,6 +341,8 @@ families! {
         RAFT_STALE = Gauge "ballast_raft_stale" [];
         /// Member state changes that were made on this node without a quorum and are not in the log yet.
         PENDING_MEMBER_CHANGES = Gauge "ballast_pending_member_changes" [];
+        /// Processes that an upgrade or reload has replaced and that still have connections.
+        OLD_PROCESSES = Gauge "ballast_old_processes" [];
         /// 1 on the node that leads, else 0.
         RAFT_IS_LEADER = Gauge "ballast_raft_is_leader" [];
         /// The Raft term.

@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 
 use super::{Cidr, Condition, FieldMatch, PolicyRule, ValueMatch};
 
+mod bypass;
 mod paths;
 
+pub(crate) use bypass::{Bypass, Cause};
 use paths::Paths;
 
 /// Most comparisons for one [`Analysis`]; about 50 ms.
@@ -124,12 +126,13 @@ impl Analysis {
 
     /// Whether every request that matches `narrow` is known to match `wide`.
     fn implies(&mut self, narrow: &Condition, wide: &Condition) -> bool {
-        use Condition::{All, Any, Not, Path};
+        use Condition::{All, Any, Not, Path, Source};
         if !self.spend(1) {
             return false;
         }
         match (narrow, wide) {
             (_, Path(path)) if Paths::within(path).is_some_and(|it| it.is_everything()) => true,
+            (_, Source(list)) if is_every_address(list) => true,
             (_, All(list)) => list.iter().all(|wide| self.implies(narrow, wide)),
             (Any(list), _) => list.iter().all(|narrow| self.implies(narrow, wide)),
             (All(list), _) if list.iter().any(|narrow| self.implies(narrow, wide)) => true,
@@ -239,6 +242,13 @@ fn lookup_keys(when: &Condition, hosts: &mut Vec<String>, paths: &mut Vec<String
         Condition::Path(path) => paths.extend(Paths::around(path).parent_keys()),
         _ => {}
     }
+}
+
+fn is_every_address(networks: &[Cidr]) -> bool {
+    let has_all = |is_v4| {
+        networks.iter().any(|it| it.prefix_length() == 0 && it.address().is_ipv4() == is_v4)
+    };
+    has_all(true) && has_all(false)
 }
 
 fn host_within(narrow: &str, wide: &str) -> bool {

@@ -139,7 +139,11 @@ async fn userinfo(
         authorization: Some(format!("Bearer {token}")),
         form: None,
     };
-    let answer = call.app.node.ask(request).await?;
+    let answer = call.app.node.ask(request).await.map_err(|error| {
+        // The error names internal addresses.
+        tracing::warn!(url, error, "userinfo request failed");
+        "the provider's userinfo is unreachable; the node's log says why"
+    })?;
     let info: Value = match answer.status {
         200 => serde_json::from_slice(&answer.body).unwrap_or_default(),
         status => return Err(format!("the provider's userinfo answers with status {status}")),

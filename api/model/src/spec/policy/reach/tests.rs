@@ -23,6 +23,7 @@ fn a_broader_rule_covers_a_narrower_one_and_not_the_reverse() {
     for (wide, narrow) in [
         (Value::Null, api.clone()),
         (path("prefix", "/"), host("a.example")),
+        (json!({ "source": ["0.0.0.0/0", "::/0"] }), admin.clone()),
         (api.clone(), admin.clone()),
         (path("prefix", "/api/"), path("exact", "/api")),
         (path("prefix_ignore_case", "/API"), admin.clone()),

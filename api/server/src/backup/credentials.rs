@@ -1,0 +1,119 @@
+//! What a restore does with credentials that were revoked or used up after the backup.
+//!
+//! Invariant: no session that has ended and no recovery code that was used on this cluster works again. Everything
+//! else that gives somebody access again is restored as asked, with a warning.
+
+use ballast_model::plan::Warning;
+use ballast_model::{AnyDraft, Config, Kind, TokenSpec, UserSpec};
+
+use crate::auth::password;
+
+const CODE: &str = "credential_restored";
+
+/// Adjusts an account from a backup to what `config` knows, and warns if it gains access.
+pub(super) fn reconcile(
+    draft: &mut AnyDraft,
+    config: &Config,
+    is_same_cluster: bool,
+) -> Vec<Warning> {
+    let (kind, name) = (draft.kind(), draft.name().to_owned());
+    let effects = match draft {
+        AnyDraft::User(draft) => {
+            let present = config.users.get(&name).map(|it| &it.spec);
+            keep_sessions_ended(&mut draft.spec, present);
+            let mut effects = of_user(&draft.spec, present);
+            effects.extend(keep_codes_used(&mut draft.spec, present, is_same_cluster));
+            effects
+        }
+        AnyDraft::Token(draft) => {
+            of_token(&draft.spec, config.tokens.get(&name).map(|it| &it.spec)).into_iter().collect()
+        }
+        AnyDraft::IdentityProvider(draft) if !draft.spec.disabled => {
+            match config.identity_providers.get(&name) {
+                None => vec!["its users can sign in"],
+                Some(present) if present.spec != draft.spec => {
+                    vec!["its users can sign in with the settings and roles of the backup"]
+                }
+                Some(_) => Vec::new(),
+            }
+        }
+        _ => Vec::new(),
+    };
+    let noun = match kind {
+        Kind::User => "user",
+        Kind::Token => "token",
+        _ => "identity provider",
+    };
+    let warning = |effect| Warning::new(CODE, kind, &name, format!("{noun} {name}: {effect}"));
+    effects.into_iter().map(warning).collect()
+}
+
+/// Sessions are bound to the exact text of the password hash, so the backup's text is never stored as it is.
+fn keep_sessions_ended(saved: &mut UserSpec, present: Option<&UserSpec>) {
+    let unchanged = present.filter(|it| it.disabled == saved.disabled && has_password(it, saved));
+    saved.password_hash = match unchanged {
+        Some(present) => present.password_hash.clone(),
+        None => saved.password_hash.take().map(|hash| password::renamed(&hash).unwrap_or(hash)),
+    };
+}
+
+/// Leaves only recovery codes that are known to be unused. A cluster that does not have the user and did not make the
+/// backup can't know, and takes them all.
+fn keep_codes_used(
+    saved: &mut UserSpec,
+    present: Option<&UserSpec>,
+    is_same_cluster: bool,
+) -> Option<&'static str> {
+    let factor = saved.second_factor.as_mut().filter(|it| !it.recovery_hashes.is_empty())?;
+    let enrolled = present.and_then(|it| it.second_factor.as_ref());
+    if let Some(enrolled) = enrolled.filter(|it| it.enrolled_at_ms == factor.enrolled_at_ms) {
+        factor.recovery_hashes.retain(|hash| enrolled.recovery_hashes.contains(hash));
+        return None;
+    }
+    if present.is_none() && !is_same_cluster {
+        return Some("the recovery codes that were unused at the time of the backup work");
+    }
+    factor.recovery_hashes.clear();
+    Some("the recovery codes are not restored, because some may have been used")
+}
+
+fn of_user(saved: &UserSpec, present: Option<&UserSpec>) -> Vec<&'static str> {
+    if saved.disabled {
+        return Vec::new();
+    }
+    let Some(present) = present else { return vec!["can sign in with the password of the backup"] };
+    let enrolment = |user: &UserSpec| user.second_factor.as_ref().map(|it| it.enrolled_at_ms);
+    let effects = [
+        (present.disabled, "is enabled again"),
+        (!has_password(present, saved), "the password of the backup works again"),
+        (
+            enrolment(saved).is_some() && enrolment(saved) != enrolment(present),
+            "the 2FA device of the backup works again",
+        ),
+        (
+            saved.role > present.role || !present.scope.includes(&saved.scope),
+            "gets back a higher role or a wider scope",
+        ),
+        (
+            present.second_factor_required && !saved.second_factor_required,
+            "can sign in without 2FA again",
+        ),
+    ];
+    effects.into_iter().filter_map(|(applies, effect)| applies.then_some(effect)).collect()
+}
+
+/// A token that exists keeps its present secret.
+fn of_token(saved: &TokenSpec, present: Option<&TokenSpec>) -> Option<&'static str> {
+    if saved.expires_at_ms.is_some_and(|at_ms| at_ms <= ballast_clock::now_ms()) {
+        return None;
+    }
+    match present {
+        None => Some("its secret from the backup works; if it was revoked, delete it again"),
+        Some(present) => (!present.includes(saved))
+            .then_some("gets back a higher role, a wider scope, more networks or a later expiry"),
+    }
+}
+
+fn has_password(user: &UserSpec, of: &UserSpec) -> bool {
+    password::is_same(user.password_hash.as_deref(), of.password_hash.as_deref())
+}

@@ -1,0 +1,100 @@
+//! Warnings that compare a change with the cluster's nodes.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use ballast_model::diagnostic::HaProblem;
+use ballast_model::plan::{Plan, Warning};
+use ballast_model::{Config, Diagnostic, Kind, NodeRole, Transport};
+
+/// Traffic groups whose changed list of nodes leaves them without a standby, although another node could be one.
+pub(super) fn without_standby(config: &Config, plan: &Plan) -> Vec<Warning> {
+    let changed = plan.items.iter().filter(|item| {
+        item.resource.kind == Kind::TrafficGroup
+            && item.fields.iter().any(|field| field.pointer.starts_with("/spec/nodes"))
+    });
+    let groups = changed.filter_map(|item| config.traffic_groups.get(&item.resource.name));
+    let warnings = groups.filter_map(|group| {
+        let nodes = config.nodes.iter().filter(|node| node.spec.role == NodeRole::Traffic);
+        let (listed, excluded_nodes): (Vec<_>, Vec<_>) =
+            nodes.map(|node| node.name.clone()).partition(|name| group.spec.may_run_on(name));
+        let [owner] =
+            <[String; 1]>::try_from(listed).ok().filter(|_| !excluded_nodes.is_empty())?;
+        let problem = HaProblem::NoStandby { group: group.name.clone(), owner, excluded_nodes };
+        Some(Warning::from(Diagnostic::from(problem)))
+    });
+    warnings.collect()
+}
+
+/// Those of `servers` that would listen on the API or cluster port of a traffic node.
+pub(super) fn taken_ports(config: &Config, servers: &BTreeSet<&str>) -> Vec<Warning> {
+    let nodes = config.nodes.iter().filter(|node| node.spec.role == NodeRole::Traffic);
+    let own = nodes.flat_map(|node| {
+        let addresses = node.spec.api_addresses.iter().chain([&node.spec.cluster_address]);
+        addresses.filter_map(|it| Some((it.parse::<SocketAddr>().ok()?, &node.name)))
+    });
+    let own: Vec<_> = own.collect();
+    let servers = servers.iter().filter_map(|name| config.virtual_servers.get(name));
+    let servers = servers.filter(|it| it.spec.enabled && it.spec.is_listened_for());
+    let warnings = servers.filter_map(|server| {
+        let mut sockets = server.spec.sockets().filter(|it| it.0 == Transport::Tcp);
+        let (address, node) = sockets.find_map(|(_, wanted)| {
+            let is_wildcard = wanted.ip().is_unspecified();
+            own.iter().find(|(own, _)| {
+                *own == wanted
+                    || (is_wildcard && own.port() == wanted.port() && own.is_ipv4() == wanted.is_ipv4())
+            })
+        })?;
+        let (name, port) = (&server.name, address.port());
+        let message = format!(
+            "virtual server {name} can't listen on port {port}: node {node} uses it for its API or the cluster"
+        );
+        Some(Warning::new("listener_taken", Kind::VirtualServer, name, message))
+    });
+    warnings.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use ballast_model::{AnyDraft, PlanOptions, plan};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn stored(name: &str, spec: &Value) -> Value {
+        json!({ "name": name, "spec": spec, "uid": name, "revision": 1, "created_at_ms": 1, "updated_at_ms": 1 })
+    }
+
+    #[test]
+    fn a_change_that_takes_the_last_standby_from_a_group_is_reported() {
+        let group = |nodes: &[&str], id: u8| json!({ "virtual_router_id": id, "addresses": [{ "address": "192.0.2.10" }], "nodes": nodes });
+        let config = |group: &Value| -> Config {
+            let nodes =
+                [("lb1", "traffic"), ("lb2", "traffic"), ("w", "witness")].map(|(name, role)| {
+                    stored(
+                        name,
+                        &json!({ "node_id": 1, "role": role, "cluster_address": "10.0.0.1:1" }),
+                    )
+                });
+            let config = json!({ "nodes": nodes, "traffic_groups": [stored("tg1", group)] });
+            serde_json::from_value(config).unwrap()
+        };
+        let warnings = |before: Value, after: Value| {
+            let draft = json!({ "name": "tg1", "spec": after });
+            let drafts = [AnyDraft::from_value(Kind::TrafficGroup, draft).unwrap()];
+            let mut plan = plan::plan(&config(&before), 1, &drafts, &PlanOptions::default());
+            plan.take_warnings();
+            plan.warn(without_standby(&config(&after), &plan));
+            plan.warnings.join("\n")
+        };
+        for before in [&["lb1", "lb2"][..], &["lb2", "lb1"], &[]] {
+            let warning = warnings(group(before, 1), group(&["lb2"], 1));
+            assert!(
+                warning.contains("tg1 has no standby") && warning.contains("add lb1 to"),
+                "{warning}"
+            );
+        }
+        assert_eq!(warnings(group(&["lb2"], 1), group(&["lb2"], 2)), "");
+        assert_eq!(warnings(group(&["lb1", "lb2"], 1), group(&[], 1)), "");
+    }
+}

@@ -4,7 +4,7 @@
 //! entry ─► state changes ─► record: who, when, note, documents as they were before (compressed)
 //!                             │ SHA-256 over the record before it and its own content
 //!                             ▼
-//!               changes: r1 ◄─ r2 ◄─ r3 ◄─ head        refusals: the same, bounded apart
+//!               changes: r1 ◄─ r2 ◄─ r3 ◄─ head        refusals, accesses: the same, each bounded apart
 //! ```
 //!
 //! Invariant: it is made from the log alone, so that every node has the same, and no command's outcome depends on
@@ -13,8 +13,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use ballast_model::history::{AuditFault, AuditHeads, Refusal};
-use ballast_model::limits::{HISTORY_MAX_BYTES, HISTORY_MAX_COUNT, REFUSALS_KEPT_MAX_COUNT};
+use ballast_model::history::{ACCESSED, Access, AuditFault, AuditHeads, Refusal};
+use ballast_model::limits::{
+    ACCESSES_KEPT_MAX_COUNT, HISTORY_MAX_BYTES, HISTORY_MAX_COUNT, REFUSALS_KEPT_MAX_COUNT,
+};
 use ballast_model::{Command, CommandBody, Config, State};
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +45,8 @@ pub struct History {
     oldest: Option<u64>,
     changes: Chain,
     refusals: Chain,
+    /// Sign-ins and downloads.
+    accesses: Chain,
 }
 
 /// Records of which each holds the hash of the one before.
@@ -54,6 +58,8 @@ struct Chain {
     records: VecDeque<Arc<Record>>,
     /// What the records take, in bytes.
     bytes: usize,
+    /// The index of the newest record that was removed; 0 if none was.
+    dropped_index: u64,
 }
 
 /// An entry that was applied, as the history sees it.
@@ -63,6 +69,7 @@ pub(crate) struct Event {
     /// What was done, and with what; none for what is not told.
     named: Option<(&'static str, String)>,
     refused: Vec<Refusal>,
+    accessed: Vec<Access>,
     /// Whether there is a way back from it.
     is_declared: bool,
     /// Whether every node keeps the history after it.
@@ -87,12 +94,17 @@ impl Event {
             CommandBody::RecordRefusals { refusals } => refusals.clone(),
             _ => Vec::new(),
         };
+        let accessed = match body {
+            CommandBody::RecordAccesses { accesses } => accesses.clone(),
+            _ => Vec::new(),
+        };
         // There is no way back from a secret that was only sealed anew: it is the same, and the key before is not used.
         let is_declared = !matches!(body, CommandBody::Reseal { .. }) && !body.is_operation();
         Self {
             note: command.note.clone(),
             named: body.named().filter(|_| !is_idle),
             refused,
+            accessed,
             is_declared,
             ..Self::outside_log(change, "", before, after)
         }
@@ -110,6 +122,7 @@ impl Event {
             note: None,
             named: Some((action, String::new())),
             refused: Vec::new(),
+            accessed: Vec::new(),
             is_declared: true,
             is_kept: after.keeps_history(),
             before,
@@ -140,6 +153,21 @@ impl History {
         self.refusals.records.iter()
     }
 
+    /// The sign-ins and downloads that are kept, the newest last.
+    pub fn accesses(&self) -> impl DoubleEndedIterator<Item = &Arc<Record>> {
+        self.accesses.records.iter()
+    }
+
+    /// All records of the audit trail, one chain after the other.
+    pub fn trail(&self) -> impl Iterator<Item = &Arc<Record>> {
+        self.records().chain(self.refusals()).chain(self.accesses())
+    }
+
+    /// The index of the newest record that was removed from any chain; 0 if none was.
+    pub fn dropped_index(&self) -> u64 {
+        self.changes.dropped_index.max(self.refusals.dropped_index).max(self.accesses.dropped_index)
+    }
+
     /// The change that entry `index` made.
     pub fn record(&self, index: u64) -> Option<&Arc<Record>> {
         let records = &self.changes.records;
@@ -157,18 +185,20 @@ impl History {
         self.oldest.is_none()
     }
 
-    /// The ends of both chains as they were after entry `until`.
+    /// The ends of the chains as they were after entry `until`.
     pub fn heads(&self, until: u64) -> AuditHeads {
         let end = |chain: &Chain| {
             let newest = chain.records.iter().rev().find(|record| record.index <= until);
             newest.map_or((0, Digest::default()), |record| (record.index, record.sha256))
         };
         let (change, refusal) = (end(&self.changes), end(&self.refusals));
+        let access = Some(end(&self.accesses)).filter(|(index, _)| *index > 0);
         AuditHeads {
             index: change.0,
             sha256: change.1.to_string(),
             refusals_index: refusal.0,
             refusals_sha256: refusal.1.to_string(),
+            accesses_sha256: access.map(|(_, sha256)| sha256.to_string()),
         }
     }
 
@@ -178,12 +208,13 @@ impl History {
     /// The first record that does not fit.
     pub fn verify(&self) -> Result<(), AuditFault> {
         self.changes.verify()?;
-        self.refusals.verify()
+        self.refusals.verify()?;
+        self.accesses.verify()
     }
 
     /// Takes in the next entry.
     pub(crate) fn follow(this: &mut Arc<Self>, event: &Event, scribe: &mut Scribe) {
-        let Event { change, note, named, refused, is_declared, is_kept, before, after } = event;
+        let Event { change, note, named, refused, is_declared, is_kept, before, after, .. } = event;
         if !is_kept {
             // What an older node changes meanwhile would be missing, and no way would lead back across it.
             if !this.is_empty() {
@@ -204,8 +235,19 @@ impl History {
             action: (*action).to_owned(),
             subject: subject.clone(),
             refused: refused.clone(),
+            accessed: event.accessed.clone(),
             ..Record::default()
         };
+        if *action == ACCESSED {
+            history.accesses.push(record.with_changes(&[], None, scribe));
+            let mut count: usize = history.accesses().map(|it| it.accessed.len().max(1)).sum();
+            while count > ACCESSES_KEPT_MAX_COUNT
+                && let Some(oldest) = history.accesses.pop()
+            {
+                count -= oldest.accessed.len().max(1);
+            }
+            return;
+        }
         if *action == REFUSED {
             history.refusals.push(record.with_changes(&[], None, scribe));
             while history.refusals.records.len() > REFUSALS_KEPT_MAX_COUNT {
@@ -244,6 +286,7 @@ impl Chain {
 
     fn pop(&mut self) -> Option<Arc<Record>> {
         let oldest = self.records.pop_front()?;
+        self.dropped_index = oldest.index;
         self.bytes = self.bytes.saturating_sub(oldest.bytes());
         Some(oldest)
     }

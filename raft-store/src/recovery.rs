@@ -25,6 +25,7 @@ use openraft::{BasicNode, CommittedLeaderId, Membership, RaftLogReader};
 pub use ballast_model::state::DroppedNodes;
 
 use self::salvage::Salvage;
+use crate::identity::known_peers::KnownPeer;
 use crate::identity::{self, Identity, IdentityError};
 use crate::raft::{LogId, StoredMembership};
 use crate::storage::log::LogStore;
@@ -168,6 +169,26 @@ impl StoppedNode {
         }
         Ok(dropped)
     }
+}
+
+/// The cluster addresses of the other nodes according to a stopped node's store, which is not changed. Versions up to 0.2.0
+/// kept no list for [`identity::peer_addresses`].
+///
+/// # Errors
+/// Where the identity or the store can't be read.
+pub async fn stored_peer_addresses(state_dir: &Path) -> Result<Vec<String>, RecoveryError> {
+    let node_id = identity::load(state_dir)?.node_id();
+    let _lock = storage::sled_backend::lock(&state_dir.join(storage::STORE_DIR))?;
+    let (Opened { mut log, mut machine, writer_thread }, _copy) =
+        storage::scratch::open_copy(state_dir)?;
+    let applied = apply_whole_log(&mut log, &mut machine).await;
+    let snapshot = machine.published().overlay.committed();
+    drop((log, machine));
+    if writer_thread.join().is_err() {
+        tracing::warn!("the store's writing thread panicked");
+    }
+    applied?;
+    Ok(KnownPeer::all_but(&snapshot.state, node_id).into_iter().map(|it| it.address).collect())
 }
 
 /// Applies what the log holds, committed or not: what may have been acknowledged must not be lost.

@@ -210,7 +210,13 @@ pub enum ProposeError {
         /// The most that is accepted.
         max: usize,
     },
-    /// The store is stopping or has failed.
+    /// This node's store has failed, for example because its disk is full.
+    #[error("this node can't store changes: {why}")]
+    StoreFailed {
+        /// The cause, and what to do.
+        why: String,
+    },
+    /// The store is stopping.
     #[error("this node's store has stopped")]
     Stopped,
 }

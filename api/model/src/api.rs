@@ -264,6 +264,9 @@ pub struct ClusterInfo {
     pub writable: bool,
     /// The nodes, as declared.
     pub nodes: Vec<ClusterNode>,
+    /// Nodes that were dropped when the cluster continued alone, and have not rejoined.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropped_nodes: Vec<ClusterNode>,
     /// How many join tokens wait to be used.
     pub join_tokens: usize,
     /// What is under way with its nodes.

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use ballast_clock::now_ms;
 use ballast_model::api::{ClusterInfo, ClusterNode, ClusterStep, JoinTokenInfo, JoinTokenRequest};
-use ballast_model::{CommandBody, NodeRole, State};
+use ballast_model::{CommandBody, NodeRole, NodeSpec, Resource, State};
 use ballast_raft_store::{JoinToken, TokenError};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -21,14 +21,14 @@ pub(crate) fn show(call: &Call) -> Answer {
     let (cluster, raft) = (&snapshot.state.cluster, app.store.status());
     let now_ms = now_ms();
     let authority = CertificateDer::from_pem_slice(cluster.ca_certificate_pem.as_bytes());
-    let nodes = snapshot.state.config.nodes.iter().map(|node| ClusterNode {
+    let describe = |node: &Resource<NodeSpec>| ClusterNode {
         name: node.name.clone(),
         node_id: node.spec.node_id,
         role: node.spec.role,
         voter: raft.voters.contains(&node.spec.node_id),
         cluster_address: node.spec.cluster_address.clone(),
         api_addresses: node.spec.api_addresses.clone(),
-    });
+    };
     let info = ClusterInfo {
         name: cluster.name.clone(),
         uid: cluster.uid.clone(),
@@ -37,7 +37,8 @@ pub(crate) fn show(call: &Call) -> Answer {
         answered_by: app.store.node_name().to_owned(),
         leader: leader_name(app),
         writable: raft.has_quorum && raft.leader_id.is_some(),
-        nodes: nodes.collect(),
+        nodes: snapshot.state.config.nodes.iter().map(|node| describe(node)).collect(),
+        dropped_nodes: cluster.dropped.iter().map(|it| describe(&it.node)).collect(),
         join_tokens: cluster
             .join_tickets
             .values()

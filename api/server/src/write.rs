@@ -25,7 +25,8 @@ use crate::dispatch::INDEX_HEADER;
 use crate::failure::{Answer, Failure};
 use crate::{released, scope, wait};
 
-mod pending;
+mod owners;
+pub(crate) mod pending;
 
 /// How long `?wait=applied` waits unless told otherwise, in ms.
 pub(crate) const WAIT_DEFAULT_MS: u64 = 10_000;
@@ -71,7 +72,16 @@ pub(crate) async fn edit(call: &Call, edits: Vec<Edit>, faults: Vec<FieldError>)
     {
         return Ok(done);
     }
-    commit(call, CommandBody::Edit { edits }, faults).await
+    let pool = pending::member_edit(&edits).map(|(pool, ..)| pool.to_owned());
+    let done = commit(call, CommandBody::Edit { edits }, faults).await?;
+    if let Some(pool) = pool
+        && done.not_applied.iter().any(|entry| entry.ends_with("=unreachable"))
+    {
+        let config = &done.state.config;
+        let reports = crate::status::reports(&call.app, config).await;
+        owners::check_updated(config, &pool, &reports, |_| true)?;
+    }
+    Ok(done)
 }
 
 /// Carries a command out under the call's wishes: `dry_run`, `wait`, `Idempotency-Key`.
@@ -142,6 +152,12 @@ async fn attempt(
     }
     if let Some(after) = after {
         released::check_write(call, command.body.edits(), config, after)?;
+        // These bring back what an earlier version may have accepted.
+        if !matches!(call.route.id.as_str(), "restore" | "roll_back") {
+            after.check_newer_rules(config, command.body.edits()).map_err(|rejection| {
+                scope::without_others(scope, config, refused(rejection, faults.to_vec()))
+            })?;
+        }
     }
     let done = match rehearsal {
         Rehearsal::Refused(rejection) => {

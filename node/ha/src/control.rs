@@ -130,7 +130,11 @@ pub(crate) async fn write_timeline(inner: Arc<Inner>) {
             changed = images.changed() => changed.is_err(),
             () = inner.reports_taken.cancelled() => true,
         };
-        let image = images.borrow_and_update().clone();
+        let image = {
+            let newest = images.borrow_and_update();
+            // After an upgrade the file is the new process's: do not write it again at the end.
+            newest.clone().filter(|_| !is_last || newest.has_changed())
+        };
         if let Some(image) = image {
             let write = tokio::task::spawn_blocking(move || image.write());
             let limit = if is_last { LAST_WRITE_LIMIT } else { Duration::MAX };
@@ -354,6 +358,9 @@ impl Inner {
 
     /// Whether this node hears of the rest of the cluster.
     fn contact(&self) -> Contact {
+        if self.snapshot.load().state.sole_survivor() == Some(self.node_name.as_str()) {
+            return Contact::Survivor;
+        }
         match self.attached.load().as_ref() {
             None => Contact::Unknown,
             Some(attached) if attached.store.status().has_quorum => Contact::There,

@@ -233,7 +233,8 @@ impl Ha {
             heard: Mutex::default(),
             clocks: Mutex::default(),
             moving: Mutex::default(),
-            caught_up: OnceLock::new(),
+            // What the previous process had caught up with is in the store.
+            caught_up: if options.is_successor { OnceLock::from(0) } else { OnceLock::new() },
             store_failure: ArcSwapOption::empty(),
             view,
             attached: ArcSwapOption::empty(),
@@ -245,7 +246,10 @@ impl Ha {
             wake,
             published,
             snapshot: ArcSwap::from_pointee(Snapshot::default()),
-            judgements: ArcSwap::from_pointee(Judgements::default()),
+            judgements: ArcSwap::from_pointee(match options.is_successor {
+                true => Judgements::resumed(),
+                false => Judgements::default(),
+            }),
             seen: Mutex::default(),
             hooks: hooks::Hooks::default(),
             management: management::Management::default(),
@@ -322,9 +326,10 @@ impl Ha {
         let silent = is_silent
             .then(|| format!("the VRRP thread has not run for {} ms", silence.as_millis()));
         let stale = self.0.store_failure.load();
-        let stale = stale
-            .as_ref()
-            .map(|why| format!("no change of the configuration comes through: {why}"));
+        // The node stays degraded until it has caught up, but the cause ends when the store opens again.
+        let is_open = self.0.attached.load().as_ref().is_some_and(|it| !it.store.has_failed());
+        let stale = stale.as_ref().filter(|_| !is_open);
+        let stale = stale.map(|why| format!("no changes can be stored: {why}"));
         let thread = scheduling.problem().map(|problem| problem.to_string());
         let problems = thread.into_iter().chain(silent).chain(stale);
         let problems: Vec<_> = problems.chain(published.problems.iter().cloned()).collect();

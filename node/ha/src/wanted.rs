@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ballast_model::{
-    AdvertChecksum, AdvertTransport, Config, NodeRole, NodeSpec, Resource, TrafficGroupSpec,
+    AdvertChecksum, AdvertTransport, Config, NodeRole, NodeSpec, Resource, State, TrafficGroupSpec,
 };
 use ballast_vrrp::announce::{MacAddress, virtual_link_local, virtual_mac};
 use ballast_vrrp::wire::ChecksumForm;
@@ -149,6 +149,25 @@ pub(crate) fn wanted(
         plan: plan(config, node, group, &site),
     })
     .collect()
+}
+
+/// Sends unicast advertisements to dropped nodes too: one that still runs has to hear the survivor.
+pub(crate) fn add_dropped_peers(groups: &mut [WantedGroup], state: &State) {
+    for group in groups {
+        let Ok(GroupPlan { peers: Some(peers), .. }) = &mut group.plan else { continue };
+        let resource = state.config.traffic_groups.get(&group.name);
+        let Some(network) = resource.and_then(|it| it.spec.network.as_ref()) else { continue };
+        for interface in
+            state.cluster.dropped.iter().filter_map(|it| it.node.spec.interface(network))
+        {
+            let addresses = [interface.ipv4.map(IpAddr::from), interface.ipv6.map(IpAddr::from)];
+            for address in addresses.into_iter().flatten() {
+                if !peers.contains(&address) {
+                    peers.push(address);
+                }
+            }
+        }
+    }
 }
 
 fn plan(

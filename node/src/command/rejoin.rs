@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, bail};
-use ballast_raft_store::IdentityError;
+use anyhow::{Context, Result, bail};
 use ballast_raft_store::identity::{self, JoinOptions};
+use ballast_raft_store::{IdentityError, recovery};
 use clap::Args;
 
 use crate::account;
@@ -30,14 +30,19 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         api_addresses: config.api_addresses(),
         listen: Some(config.cluster_listen),
     };
-    let peers = match &arguments.peer {
+    let mut peers = match &arguments.peer {
         Some(peer) => vec![peer.clone()],
         None => identity::peer_addresses(&config.state_dir),
     };
-    if peers.is_empty() {
-        bail!("this node knows no other node: name one with --peer HOST:7400");
-    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let no_peer = "this node knows no other node: name one with --peer HOST:7400";
+    if peers.is_empty() {
+        let stored = runtime.block_on(recovery::stored_peer_addresses(&config.state_dir));
+        peers = stored.context(no_peer)?;
+    }
+    if peers.is_empty() {
+        bail!(no_peer);
+    }
     let mut failures = Vec::new();
     for peer in &peers {
         match runtime.block_on(identity::rejoin(&config.state_dir, peer, &options)) {

@@ -109,6 +109,8 @@ pub enum Contact {
     There,
     /// Neither.
     Lost,
+    /// The cluster continued alone with this node, so any other node that advertises was dropped.
+    Survivor,
 }
 
 impl Contact {

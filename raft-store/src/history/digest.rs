@@ -15,7 +15,7 @@ pub struct Digest([u8; BYTES]);
 
 impl Digest {
     /// That of `bytes`.
-    pub(super) fn of(bytes: &[u8]) -> Self {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
         let mut found = [0; BYTES];
         found.copy_from_slice(digest(&SHA256, bytes).as_ref());
         Self(found)

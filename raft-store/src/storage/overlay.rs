@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ballast_model::Snapshot;
-use ballast_model::state::PendingChange;
+use ballast_model::state::{DownMembers, PendingChange};
 use tokio::sync::watch;
 
 /// See the module. Clones share it.
@@ -19,12 +19,14 @@ pub(crate) struct Overlay {
 struct Layers {
     committed: Arc<Snapshot>,
     pending: Arc<[PendingChange]>,
+    down: Arc<DownMembers>,
 }
 
 impl Overlay {
     /// Publishes through `published`, which holds the committed state.
     pub(crate) fn new(published: watch::Sender<Arc<Snapshot>>) -> Self {
-        let layers = Layers { committed: Arc::clone(&published.borrow()), pending: Arc::default() };
+        let committed = Arc::clone(&published.borrow());
+        let layers = Layers { committed, pending: Arc::default(), down: Arc::default() };
         Self { layers: Arc::new(Mutex::new(layers)), published }
     }
 
@@ -35,6 +37,15 @@ impl Overlay {
 
     pub(crate) fn pending(&self) -> Arc<[PendingChange]> {
         Arc::clone(&self.layers().pending)
+    }
+
+    pub(crate) fn down(&self) -> Arc<DownMembers> {
+        Arc::clone(&self.layers().down)
+    }
+
+    /// Takes effect with the next state that is published.
+    pub(crate) fn set_down(&self, down: DownMembers) {
+        self.layers().down = Arc::new(down);
     }
 
     pub(crate) fn set_committed(&self, committed: Arc<Snapshot>) {
@@ -51,8 +62,8 @@ impl Overlay {
 
     fn publish(&self, layers: &Layers) {
         let mut snapshot = Arc::clone(&layers.committed);
-        for change in layers.pending.iter() {
-            Arc::make_mut(&mut snapshot).state.overlay_pending(change);
+        if !layers.pending.is_empty() {
+            Arc::make_mut(&mut snapshot).state.overlay_pending(&layers.pending, &layers.down);
         }
         self.published.send_replace(snapshot);
     }

@@ -19,6 +19,10 @@ impl Store {
         space.map(|(free_bytes, size_bytes)| DiskStatus::new(free_bytes, size_bytes, has_failed))
     }
 
+    pub(super) fn is_disk_full(&self) -> bool {
+        self.disk_status(self.has_failed()).is_some_and(|disk| disk.full)
+    }
+
     /// Measures free space until the store stops.
     pub(super) async fn watch_disk(self) {
         let watching = async {

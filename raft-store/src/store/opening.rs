@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use axum::Router;
 use ballast_model::{Command, Outcome, Rejection};
+use openraft::storage::RaftLogStorage;
 use openraft::{BasicNode, Config, SnapshotPolicy as RaftSnapshotPolicy};
 use tokio::net::TcpListener;
 use tokio::sync::{RwLock, Semaphore};
@@ -17,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::contact::Contact;
-use super::pending::Pending;
+use super::pending::{Pending, voiding};
 use super::provisional::Deadlines;
 use super::{
     ELECTION_TIMEOUT_MAX, ELECTION_TIMEOUT_MIN, HEARTBEAT_INTERVAL, Inner, Listen, OpenError,
@@ -28,9 +29,7 @@ use crate::raft::Raft;
 use crate::recovery::apply_whole_log;
 use crate::storage::log::SharedSizes;
 use crate::storage::scratch::{self, Scratch};
-use crate::storage::{
-    self, Opened, SEQUENCE_FILE, STORE_DIR, StorageError, pending_file, sled_backend,
-};
+use crate::storage::{self, Opened, SEQUENCE_FILE, STORE_DIR, StorageError, sled_backend};
 use crate::transport::client::Peers;
 use crate::transport::network::Network;
 use crate::transport::server::Server;
@@ -60,7 +59,8 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
     let (mut opened, unwritable) = open_storage(&state_dir, identity.is_unopened()).await?;
     identity.mark_opened()?;
     let published = opened.machine.published().clone();
-    published.overlay.set_pending(pending_file::read(&state_dir));
+    let log_state = opened.log.get_log_state().await.map_err(|e| OpenError::Raft(e.to_string()))?;
+    let log_index = log_state.last_log_id.map_or(0, |last| last.index);
     let lays_down = opened.log.lay_down_lead(identity.node_id()).await;
     lays_down.map_err(|e| OpenError::Raft(e.to_string()))?;
     if unwritable.is_some() {
@@ -83,6 +83,8 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
         // Before it hears from any node: what it writes to the copy is not durable.
         raft.shutdown().await.map_err(|e| OpenError::Raft(e.to_string()))?;
     }
+    let state = &published.overlay.committed().state;
+    published.overlay.set_pending(voiding::read(&state_dir, state, identity.node_id(), log_index));
     let (forwarding, queued) = forwarding::queue();
     let store = Store(Arc::new(Inner {
         identity,

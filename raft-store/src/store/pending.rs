@@ -1,11 +1,14 @@
 //! Member state changes without a quorum: stored on this node, shown on top of the committed state, merged later.
 //!
 //! Invariant: a change is acknowledged only once it is on disk, and leaves the disk only once the committed state on
-//! this node has it or overrules it.
+//! this node has it or records why it does not.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ballast_model::state::{PendingChange, PendingVerdict};
+use ballast_model::format::OPERATIONS;
+use ballast_model::state::{DownMembers, PendingChange, PendingVerdict};
+use ballast_model::status::PendingMember;
 use ballast_model::{AdminState, Command, NodeRole, Outcome, Rejection};
 use tokio::sync::{Mutex, Notify};
 
@@ -13,7 +16,9 @@ use super::{ProposeError, Store};
 use crate::keys::random_id;
 use crate::storage::{StorageError, pending_file};
 
-/// Most members that can have a pending change.
+pub(super) mod voiding;
+
+/// Most changes that can be pending.
 const PENDING_MAX_COUNT: usize = 4_096;
 /// Interval between checks for a quorum while changes are pending.
 const MERGE_INTERVAL: Duration = Duration::from_millis(200);
@@ -39,6 +44,11 @@ pub enum PendingError {
         "{PENDING_MAX_COUNT} member changes are pending already: restore the quorum, or continue alone"
     )]
     TooMany,
+    /// The disk has no space for it.
+    #[error(
+        "the disk of {0} is full, so the change can't be stored: free at least 16 MiB on the file system of its state directory"
+    )]
+    DiskFull(String),
     /// It can't be written to disk.
     #[error(transparent)]
     Storage(#[from] StorageError),
@@ -54,7 +64,7 @@ impl Store {
     pub async fn changes_members_locally(&self) -> Result<bool, ProposeError> {
         match self.barrier().await {
             Ok(_) => self.merge_pending().await.map(|()| false),
-            Err(ProposeError::NoQuorum { .. }) => {
+            Err(ProposeError::NoQuorum { .. } | ProposeError::StoreFailed { .. }) => {
                 Ok(self.identity().role() == NodeRole::Traffic
                     && self.peers_with_quorum().is_empty())
             }
@@ -70,18 +80,32 @@ impl Store {
     pub async fn set_member_locally(&self, command: &Command) -> Result<(), PendingError> {
         let _turn = self.0.pending.turn.lock().await;
         let overlay = &self.0.published.overlay;
-        let change = overlay.committed().state.pending_change(random_id(), command);
-        let change = change.ok_or(PendingError::Unsupported)?;
+        let committed = overlay.committed();
+        let change = committed.state.pending_change(random_id(), command);
+        let mut change = change.ok_or(PendingError::Unsupported)?;
         let mut changes = overlay.pending().to_vec();
-        changes.retain(|it| (&it.pool, &it.member) != (&change.pool, &change.member));
-        // Enabling a member that the log has enabled only cancels what was pending.
-        if change.state != change.base || change.state.admin_state != AdminState::Enabled {
-            changes.push(change);
+        let mut valid = changes.iter().filter(|it| it.voided.is_none());
+        let previous = valid.rfind(|it| (&it.pool, &it.member) == (&change.pool, &change.member));
+        let is_repetition = previous.map_or(is_cancellation(&change), |previous| {
+            (previous.state, &previous.origin.actor) == (change.state, &change.origin.actor)
+        });
+        if is_repetition {
+            return Ok(());
         }
-        if changes.len() > PENDING_MAX_COUNT {
+        if changes.len() >= PENDING_MAX_COUNT {
             return Err(PendingError::TooMany);
         }
-        self.store_pending(changes).await?;
+        change.applied_index = committed.index;
+        change.log_index = self.metrics().last_log_index.unwrap_or(0).max(committed.index);
+        change.credential = voiding::credential(&committed.state, &change);
+        change.kept = self.snapshot().state.kept_members(&change, &overlay.down());
+        changes.push(change);
+        self.store_pending(changes).await.map_err(|error| match &error {
+            StorageError::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull => {
+                PendingError::DiskFull(self.node_name().to_owned())
+            }
+            _ => error.into(),
+        })?;
         self.0.pending.added.notify_one();
         Ok(())
     }
@@ -89,6 +113,26 @@ impl Store {
     /// Whether a member of that pool has a pending change, so that the pool's revision does not identify its content.
     pub fn has_pending_change(&self, pool: &str) -> bool {
         self.0.published.overlay.pending().iter().any(|change| change.pool == pool)
+    }
+
+    /// Whether any change waits for a quorum.
+    pub fn has_pending_changes(&self) -> bool {
+        !self.0.published.overlay.pending().is_empty()
+    }
+
+    /// Sets the members whose health checks fail, so that a merge does not count on them.
+    pub fn set_down_members(&self, down: DownMembers) {
+        self.0.published.overlay.set_down(down);
+    }
+
+    /// The newest pending change of each member.
+    pub(super) fn pending_members(&self) -> Vec<PendingMember> {
+        let (changes, mut seen) = (self.0.published.overlay.pending(), BTreeSet::new());
+        let valid = changes.iter().rev().filter(|it| it.voided.is_none());
+        let newest = valid.filter(|it| seen.insert((&it.pool, &it.member)) && !is_cancellation(it));
+        let mut members: Vec<PendingMember> = newest.map(Into::into).collect();
+        members.reverse();
+        members
     }
 
     /// Merges pending changes whenever there is a quorum, until the store stops.
@@ -116,42 +160,67 @@ impl Store {
         }
         let _turn = self.0.pending.turn.lock().await;
         self.barrier().await?;
-        let changes = self.0.published.overlay.pending();
+        // Right after an upgrade, changes can't be recorded until this node has announced its format.
+        let mut snapshots = self.watch();
+        let announced = snapshots.wait_for(|it| it.state.format_of(self.node_id()) >= OPERATIONS);
+        let _is_announced = tokio::time::timeout(APPLY_TIMEOUT, announced).await.is_ok();
+        let overlay = &self.0.published.overlay;
+        let (committed, mut changes) = (overlay.committed(), overlay.pending().to_vec());
+        if voiding::void_revoked(&mut changes, &committed.state, &*self.history().await) {
+            // Only in memory: the disk may be full, and the next attempt finds the same.
+            overlay.set_pending(changes.clone());
+        }
         let mut merged_count = 0;
         let mut result = Ok(());
-        for change in changes.iter() {
-            result = self.merge(change).await;
+        while merged_count < changes.len() {
+            result = self.merge(&changes[merged_count..]).await;
             if result.is_err() {
                 break;
             }
             merged_count += 1;
         }
-        if let Err(error) = self.store_pending(changes[merged_count..].to_vec()).await {
-            tracing::warn!(%error, "can't remove merged member changes from the disk");
-            return Err(ProposeError::Stopped);
+        if let Err(error) = self.store_pending(changes.split_off(merged_count)).await {
+            let why = format!("merged member changes can't be removed from the disk: {error}");
+            tracing::warn!("{why}");
+            return Err(ProposeError::StoreFailed { why });
         }
         result
     }
 
-    async fn merge(&self, change: &PendingChange) -> Result<(), ProposeError> {
+    /// Merges the first of `changes`, or records why it does not take effect.
+    async fn merge(&self, changes: &[PendingChange]) -> Result<(), ProposeError> {
+        let overlay = &self.0.published.overlay;
+        let Some(change) = changes.first() else { return Ok(()) };
         let PendingChange { pool, member, origin, .. } = change;
         let (actor, state) = (origin.actor.as_str(), change.state.admin_state.as_str());
         loop {
-            let committed = self.0.published.overlay.committed();
-            match committed.state.judge_pending(change) {
-                PendingVerdict::Applies => {}
-                PendingVerdict::Overruled => {
-                    tracing::warn!(
-                        target: "audit", pool, member, actor, state,
-                        "a pending member change is discarded: a more restrictive state was set elsewhere"
-                    );
-                    return Ok(());
-                }
-                _ => return Ok(()),
+            let committed = overlay.committed();
+            let verdict = committed.state.judge_pending(changes, &overlay.down())[0];
+            if verdict == PendingVerdict::Settled {
+                return Ok(());
             }
-            match self.propose(committed.state.merge_command(change, self.node_name())).await? {
+            let reason = verdict.reason();
+            let command = committed.state.merge_command(change, verdict, self.node_name());
+            match self.propose(command).await? {
                 Outcome::Applied { index, .. } | Outcome::Replayed { index } => {
-                    tracing::info!(pool, member, actor, state, "a pending member change is merged");
+                    if let Some(reason) = reason {
+                        tracing::warn!(
+                            pool,
+                            member,
+                            actor,
+                            state,
+                            reason,
+                            "a pending member change is not merged"
+                        );
+                    } else {
+                        tracing::info!(
+                            pool,
+                            member,
+                            actor,
+                            state,
+                            "a pending member change is merged"
+                        );
+                    }
                     let is_applied = self.wait_applied(index, APPLY_TIMEOUT).await;
                     return if is_applied { Ok(()) } else { Err(ProposeError::Unknown) };
                 }
@@ -159,11 +228,12 @@ impl Store {
                 Outcome::Rejected {
                     rejection: Rejection::RevisionMismatch { .. } | Rejection::NotFound { .. },
                 } => self.barrier().await.map(drop)?,
+                // Such as a record that a node of an older version could not read.
                 Outcome::Rejected { rejection } => {
                     let why = rejection.in_full();
                     tracing::error!(
-                        target: "audit", pool, member, actor, state, why,
-                        "a pending member change is discarded: the cluster rejects it"
+                        target: "audit", pool, member, actor, state, reason, why,
+                        "a pending member change is neither merged nor recorded: the cluster rejects it"
                     );
                     return Ok(());
                 }
@@ -184,4 +254,9 @@ impl Store {
             |error| StorageError::io("write pending member changes", std::io::Error::other(error));
         writing.await.map_err(failed)?
     }
+}
+
+/// Enabling a member that the log has enabled only cancels what was pending.
+fn is_cancellation(change: &PendingChange) -> bool {
+    change.state == change.base && change.state.admin_state == AdminState::Enabled
 }

@@ -3,7 +3,7 @@
 //!
 //! Invariant: it observes and never decides; an entry that any node has applied is committed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -28,6 +28,8 @@ const QUORUM_VALID_FOR: Duration = Duration::from_secs(3);
 pub(super) struct Progress {
     applied_index: u64,
     has_quorum: bool,
+    #[serde(default)]
+    is_disk_full: bool,
 }
 
 /// What the other nodes have reported.
@@ -38,6 +40,7 @@ pub(super) struct Reports {
     committed: LogEnds,
     /// When each node that has a quorum last said so.
     quorums: BTreeMap<u64, Instant>,
+    full_disks: BTreeSet<u64>,
 }
 
 impl Store {
@@ -56,7 +59,11 @@ impl Store {
 
     pub(super) fn progress(&self) -> Progress {
         let has_quorum = self.has_quorum(&self.metrics());
-        Progress { applied_index: self.snapshot().index, has_quorum }
+        Progress {
+            applied_index: self.snapshot().index,
+            has_quorum,
+            is_disk_full: self.is_disk_full(),
+        }
     }
 
     /// The other nodes that this one reaches and that have a quorum.
@@ -64,6 +71,13 @@ impl Store {
         let mut reports = self.reports();
         reports.quorums.retain(|_, at| at.elapsed() < QUORUM_VALID_FOR);
         reports.quorums.keys().copied().collect()
+    }
+
+    /// The other nodes that reported a full disk at the last poll.
+    pub(super) fn peers_with_full_disk(&self) -> Vec<u64> {
+        let mut others = self.other_ids();
+        others.retain(|other| self.reports().full_disks.contains(other));
+        others
     }
 
     /// Polls the other nodes until the store stops.
@@ -102,6 +116,10 @@ impl Reports {
     fn note(&mut self, node_id: u64, progress: Option<Progress>, now: Instant) {
         self.committed_index = self.committed_index.max(progress.map_or(0, |it| it.applied_index));
         self.committed.note(Some(self.committed_index), now);
+        match progress.is_some_and(|progress| progress.is_disk_full) {
+            true => self.full_disks.insert(node_id),
+            false => self.full_disks.remove(&node_id),
+        };
         match progress.is_some_and(|progress| progress.has_quorum) {
             true => self.quorums.insert(node_id, now),
             false => self.quorums.remove(&node_id),

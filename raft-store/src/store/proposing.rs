@@ -147,7 +147,7 @@ impl Store {
                 Answer::QuorumAtRisk { why } => return Err(ProposeError::QuorumAtRisk { why }),
                 Answer::Unknown if !may_repeat => return Err(ProposeError::Unknown),
                 Answer::Unknown => is_open = true,
-                Answer::Stopped => return Err(ProposeError::Stopped),
+                Answer::Stopped => return Err(self.why_stopped()),
                 Answer::NotLeader => {}
                 Answer::NoQuorum { why: said } => why = Some(said),
             }
@@ -183,7 +183,7 @@ impl Store {
     }
 
     /// Whether this process no longer speaks for its node.
-    fn has_ended(&self) -> bool {
+    pub(super) fn has_ended(&self) -> bool {
         self.0.stop.is_cancelled() || self.0.contact.starts.is_copied()
     }
 
@@ -295,8 +295,11 @@ impl Store {
                     let applied = self.wait_applied(index, COMMIT_TIMEOUT).await;
                     return if applied { Ok(index) } else { Err(ProposeError::Unknown) };
                 }
-                ReadAnswer::Stopped => return Err(ProposeError::Stopped),
-                ReadAnswer::NotLeader => {}
+                ReadAnswer::Stopped if self.has_failed() || self.has_ended() => {
+                    return Err(self.why_stopped());
+                }
+                // It is the leader's store that has stopped.
+                ReadAnswer::Stopped | ReadAnswer::NotLeader => {}
                 ReadAnswer::NoQuorum { why: said } => why = Some(said),
             }
             if self.has_waited_for_leader(started) {

@@ -10,7 +10,7 @@ use openraft::ServerState;
 use tokio::time::Instant;
 
 use super::lag::LogEnds;
-use super::{QUORUM_SILENT_AFTER, Store};
+use super::{ProposeError, QUORUM_SILENT_AFTER, Store};
 use crate::identity::known_peers::KnownPeer;
 use crate::raft::RaftMetrics;
 
@@ -32,9 +32,34 @@ impl Store {
             copies: self.0.contact.starts.copies(),
             lagging: self.lagging(&metrics),
             missing_index: self.missing_index(),
-            pending_members: self.0.published.overlay.pending().iter().map(Into::into).collect(),
+            pending_members: self.pending_members(),
             disk: self.disk_status(metrics.running_state.is_err()),
         }
+    }
+
+    /// Whether the replication has stopped on this node, as it does when the disk takes no writes.
+    pub fn has_failed(&self) -> bool {
+        self.0.raft.metrics().borrow().running_state.is_err()
+    }
+
+    /// The error for a request that found the store stopped.
+    pub(super) fn why_stopped(&self) -> ProposeError {
+        let (Err(fatal), false) = (self.metrics().running_state, self.has_ended()) else {
+            return ProposeError::Stopped;
+        };
+        let mut why = match self.is_disk_full() {
+            true => format!(
+                "the disk of {} is full; free at least 16 MiB on the file system of its state directory",
+                self.node_name()
+            ),
+            false => self.0.unwritable.clone().unwrap_or_else(|| fatal.to_string()),
+        };
+        let snapshot = self.snapshot();
+        let (writable, mut nodes) = (self.peers_with_quorum(), snapshot.state.config.nodes.iter());
+        if let Some(node) = nodes.find(|node| writable.contains(&node.spec.node_id)) {
+            why = format!("{why}. Until then, send the change to {}", node.name);
+        }
+        ProposeError::StoreFailed { why }
     }
 
     pub(super) fn note_log_end(&self, metrics: &RaftMetrics) {
@@ -108,13 +133,17 @@ impl Store {
                 })
             })
             .collect();
+        let full: Vec<_> = self.peers_with_full_disk().into_iter().map(name_of).collect();
         // Writing to a string can't fail.
-        let _ = if silent.is_empty() {
-            write!(why, "; they do, but have not elected a leader yet")
-        } else {
-            write!(why, "; not reached from here: {}", silent.join(", "))
+        let _ = match (silent.is_empty(), full.is_empty()) {
+            (true, true) => write!(why, "; they do, but have not elected a leader yet"),
+            (true, false) => Ok(()),
+            (false, _) => write!(why, "; not reached from here: {}", silent.join(", ")),
         };
-        if !silent.is_empty() && silent.len() + 1 == voters.len() {
+        for node in &full {
+            let _ = write!(why, "; {node} can't vote because its disk is full");
+        }
+        if full.is_empty() && !silent.is_empty() && silent.len() + 1 == voters.len() {
             why.push_str(
                 ". Members can still be drained, disabled and enabled on a traffic node. If this is the only node \
                  that is left, `ballastctl cluster continue-alone` makes the configuration writable",

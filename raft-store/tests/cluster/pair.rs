@@ -1,6 +1,8 @@
 //! Two nodes, and one: member changes without a quorum, continuing alone, rejoining, and damage without a majority.
 
-use ballast_model::{AdminState, MemberSpec, MemberState, PoolSpec, TrafficGroupSpec};
+use ballast_model::{
+    AdminState, MemberSpec, MemberState, PoolSpec, Role, TokenSpec, TrafficGroupSpec,
+};
 use ballast_raft_store::recovery::{RecoveryError, StoppedNode};
 use ballast_raft_store::{IdentityError, StoreFailure};
 
@@ -83,6 +85,48 @@ async fn member_changes_of_both_sides_survive_restarts_and_merge() {
         ["operator-a", "operator-b"].iter().all(|it| actors.contains(&it.to_string())),
         "{actors:?}"
     );
+    assert_eq!(actors.len(), 5, "superseded and overruled changes are recorded too");
+    stop_all(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_made_after_its_token_was_deleted_is_recorded_but_not_merged() {
+    use AdminState::{Disabled, Enabled, ForcedOffline};
+    let mut nodes = pair().await;
+    nodes.push(joined_node(&nodes[0], "c", NodeRole::Witness).await);
+    wait_for("three voters", || nodes.iter().all(|it| it.store().status().voters.len() == 3)).await;
+    let commit = async |store: &Store, at_ms: u64, edit| {
+        let idempotency = IdempotencyKey { key: at_ms.to_string(), fingerprint: String::new() };
+        let mut command = Command::new(origin(), at_ms, CommandBody::Edit { edits: vec![edit] });
+        command.idempotency = Some(idempotency);
+        let outcome = store.propose(command).await.unwrap();
+        assert!(!matches!(outcome, Outcome::Rejected { .. }), "{outcome:?}");
+    };
+    let secret_hash = Some("ab".repeat(32));
+    let token = TokenSpec { role: Role::Operator, secret_hash, ..TokenSpec::default() };
+    commit(nodes[1].store(), 1, Edit::put(AnyDraft::Token(Draft::new("ci", token)), "ci")).await;
+    nodes[1].stop().await;
+    commit(nodes[0].store(), 100, Edit::delete(Kind::Token, "ci")).await;
+    nodes[0].stop().await;
+    nodes[2].stop().await;
+
+    nodes[1].start().await;
+    for (at_ms, member, admin_state) in
+        [(50, 0, Disabled), (150, 0, Enabled), (160, 1, ForcedOffline)]
+    {
+        let state = MemberState { admin_state, drain_until_ms: None };
+        let edits = vec![Edit::set_member("web", MEMBERS[member], state)];
+        let origin = Origin { actor: "token/ci".to_owned(), ..Origin::default() };
+        let command = Command::new(origin, at_ms, CommandBody::Edit { edits });
+        nodes[1].store().set_member_locally(&command).await.unwrap();
+    }
+    nodes[0].start().await;
+    nodes[2].start().await;
+    wait_for("the merge", || !nodes[1].store().has_pending_changes()).await;
+    assert_eq!(states(nodes[1].store()), [Disabled, Enabled, Enabled]);
+    let history = nodes[1].store().history().await;
+    let notes = history.records().filter_map(|record| record.note.as_ref());
+    assert_eq!(notes.filter(|note| note.ends_with("had been revoked")).count(), 2);
     stop_all(nodes).await;
 }
 
@@ -126,6 +170,8 @@ async fn continues_alone_and_takes_the_peer_back(is_leader: bool) {
     let again = open(&state_dir, nodes[lost].address).await.err();
     assert!(matches!(again, Some(OpenError::Dropped)), "{again:?}");
     assert_eq!(identity::peer_addresses(&state_dir), std::slice::from_ref(&peer));
+    let stored = ballast_raft_store::recovery::stored_peer_addresses(&state_dir).await.unwrap();
+    assert_eq!(stored, std::slice::from_ref(&peer));
     identity::rejoin(&state_dir, &peer, &options).await.unwrap();
     nodes[lost].start().await;
     let back = nodes[lost].store();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ballast_client::WriteOptions;
+use ballast_client::{MemberAction, WriteOptions};
 use ballast_model::status::NodeStatus;
 use ballast_model::{Draft, Failback, NodeRole, PoolSpec, TrafficGroupSpec};
 use ballast_test_support::process;
@@ -131,7 +131,22 @@ async fn a_full_disk_stops_no_traffic_and_moves_the_address_to_a_node_whose_disk
     let client = world.cluster.client_of(0);
     let problems = client.status().await?.problems;
     ensure!(problems.iter().any(|it| it.contains("the disk of node-1 is full")), "{problems:?}");
+    ensure!(problems.iter().any(|it| it.contains("node-1 can't vote because")), "{problems:?}");
     ensure!(client.metrics().await?.contains("\nballast_state_dir_full 1"));
+    let other = Draft::new("other", PoolSpec::default());
+    for (index, cause) in [(0, "the disk of node-1 is full"), (2, "because its disk is full")] {
+        wait_for(cause, RETURN_LIMIT, async || {
+            let refused = world.cluster.client_of(index).put(&other, &WriteOptions::new()).await;
+            refused.is_err_and(|error| error.to_string().contains(cause))
+        })
+        .await?;
+    }
+    // The last free blocks may still hold this small change.
+    let (action, options) = (MemberAction::Disable, WriteOptions::new());
+    match client.member_action("web", "origin-1", action, &options).await {
+        Ok(_) => ensure!(client.node_status().await?.raft.pending_members.len() == 1),
+        Err(error) => ensure!(error.to_string().contains("the disk of node-1 is full"), "{error}"),
+    }
     disk.empty()?;
     let client = world.cluster.client_of(0).clone();
     wait_for("the node to store changes again", LIMIT, async || {

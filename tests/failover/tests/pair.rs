@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, ensure};
-use ballast_client::{Client, HistoryQuery, MemberAction, WriteOptions};
-use ballast_model::{AdminState, NodeRole, PoolSpec, TrafficGroupSpec};
+use ballast_client::{Client, ClientError, HistoryQuery, MemberAction, WriteOptions};
+use ballast_model::{AdminState, Failback, NodeRole, PoolSpec, TrafficGroupSpec};
 use ballast_test_support::{Load, LoadOptions, NodeOptions, Segment, process, programs, wait_for};
 use ballast_tests_failover::{LIMIT, PORT, RETURN_LIMIT, VRID, World, fetch};
 
@@ -24,6 +24,20 @@ async fn has_problem(client: &Client, code: &str) -> bool {
     client.status().await.is_ok_and(|status| status.diagnostics.iter().any(|it| it.code == code))
 }
 
+fn expect_error<T>(result: Result<T, ClientError>, code: &str, text: &str) -> Result<()> {
+    let error = result.err().with_context(|| format!("it succeeds, instead of {code}"))?;
+    ensure!(
+        error.problem().is_some_and(|it| it.code == code && it.detail.contains(text)),
+        "{error}"
+    );
+    Ok(())
+}
+
+async fn pair() -> Result<World> {
+    let plan = ["node-1", "node-2"].map(|name| (name, NodeOptions::new(NodeRole::Traffic)));
+    World::with_nodes(&plan, 2).await
+}
+
 async fn expect_only_second_origin(world: &World, vip: Ipv4Addr) -> Result<()> {
     for _ in 0..4 {
         let answer = fetch(&world.client, vip.into()).await?;
@@ -34,8 +48,7 @@ async fn expect_only_second_origin(world: &World, vip: Ipv4Addr) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pair_drains_continues_alone_rejoins_and_fails_over_again() -> Result<()> {
-    let plan = ["node-1", "node-2"].map(|name| (name, NodeOptions::new(NodeRole::Traffic)));
-    let mut world = World::with_nodes(&plan, 2).await?;
+    let mut world = pair().await?;
     let vip = floating(&world).await?;
     let first = world.wait_for_one_holder(vip).await?;
     let (survivor, client) = (1 - first, world.cluster.client_of(1 - first).clone());
@@ -76,6 +89,13 @@ async fn a_pair_drains_continues_alone_rejoins_and_fails_over_again() -> Result<
     }
     ensure!(has_problem(&client, "node_dropped").await);
     ensure!(!has_problem(&client, "member_change_pending").await);
+    ensure!(has_problem(&client, "group_without_standby").await);
+    let ha = ctl.run(["ha", "status"]).await?;
+    ensure!(ha.contains("no standby") && ha.contains("ballastd rejoin"), "{ha}");
+    let nodes = ctl.run(["node", "list"]).await?;
+    ensure!(nodes.lines().any(|it| it.starts_with(&lost) && it.contains("dropped")), "{nodes}");
+    let metric = r#"ballast_ha_group_without_standby{group="floating"} 1"#;
+    world.wait_for_metric(survivor, metric).await?;
     // The pipeline's files still list both nodes.
     let file = world.cluster.nodes[survivor].config().with_file_name("declared.json");
     std::fs::write(&file, declared)?;
@@ -137,4 +157,94 @@ async fn a_node_that_the_leader_does_not_reach_hands_its_address_over() -> Resul
 
     world.lab.heal()?;
     world.wait_until_fit(stale).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_partitioned_pair_sends_member_changes_to_the_owner_and_keeps_its_last_member()
+-> Result<()> {
+    let world = pair().await?;
+    let vip = floating(&world).await?;
+    let owner = world.wait_for_one_holder(vip).await?;
+    let (active, standby) = (&world.cluster.nodes[owner], &world.cluster.nodes[1 - owner]);
+    let client = world.cluster.client_of(1 - owner);
+    let (action, options) = (MemberAction::ForceOffline, WriteOptions::new());
+    world.lab.partition(Segment::Cluster, &[active.host()], &[standby.host()])?;
+    let refused = client.member_action("web", "origin-1", action, &options).await;
+    expect_error(refused, "owner_elsewhere", &format!("send the change to {}", active.name()))?;
+    let problems = client.status().await?.problems.join("\n");
+    ensure!(problems.contains("check the cluster link"), "{problems}");
+    ensure!(!problems.contains("continue-alone") && !problems.contains("origin-1"), "{problems}");
+
+    // Both serve now, and each keeps another member.
+    world.lab.partition(Segment::Clients, &[active.host()], &[standby.host()])?;
+    wait_for("two owners", LIMIT, async || world.holders(vip).is_ok_and(|it| it.len() == 2))
+        .await?;
+    client.member_action("web", "origin-1", action, &options).await?;
+    for action in [action, MemberAction::Enable, action] {
+        world.cluster.client_of(owner).member_action("web", "origin-2", action, &options).await?;
+    }
+    world.lab.heal()?;
+    let mut notes = Vec::new();
+    wait_for("all four changes in the history", RETURN_LIMIT, async || {
+        let Ok(history) = client.history(&HistoryQuery::default()).await else { return false };
+        let changes = history.items.into_iter().filter(|it| it.action == "set_member_state");
+        notes = changes.filter_map(|it| it.note).collect();
+        notes.len() == 4
+    })
+    .await?;
+    let count = |text| notes.iter().filter(|note| note.contains(text)).count();
+    ensure!((count("superseded"), count("last healthy member")) == (2, 1), "{notes:?}");
+    world.wait_for_one_holder(vip).await?;
+    let answer = fetch(&world.client, vip.into()).await?;
+    ensure!(answer.starts_with("origin-"), "{answer}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_survivor_keeps_its_address_against_a_dropped_node_that_still_runs() -> Result<()> {
+    let world = pair().await?;
+    let vip = world.address(100);
+    // With failback, a node that is cut off keeps its priority; after a manual move that is the highest.
+    let mut group = TrafficGroupSpec::new(VRID, [vip.into()]);
+    group.failback = Failback { enabled: true, delay_s: 300 };
+    world.put_group("floating", group).await?;
+    for index in [0, 1] {
+        world.wait_until_fit(index).await?;
+    }
+    let survivor = world.wait_for_one_holder(vip).await?;
+    let (dropped, client) = (&world.cluster.nodes[1 - survivor], world.cluster.client_of(survivor));
+    client.fail_over("floating", Some(dropped.name())).await?;
+    world.wait_for_holder(vip, 1 - survivor).await?;
+
+    dropped.host().link_down(Segment::Cluster)?;
+    let hosts = [dropped.host(), world.cluster.nodes[survivor].host()];
+    world.lab.partition(Segment::Clients, &hosts[..1], &hosts[1..])?;
+    wait_for("continuing alone", RETURN_LIMIT, async || {
+        client.continue_alone("demo").await.is_ok()
+    })
+    .await?;
+    let options = WriteOptions::new().wait_applied();
+    client.member_action("web", "origin-1", MemberAction::ForceOffline, &options).await?;
+    world.lab.heal()?;
+    world.wait_for_holder(vip, survivor).await?;
+    expect_only_second_origin(&world, vip).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wait_with_a_quorum_fails_while_the_owner_is_cut_off() -> Result<()> {
+    let world = World::start(2).await?;
+    let vip = floating(&world).await?;
+    let owner = world.wait_for_one_holder(vip).await?;
+    let (cut_off, client) = (&world.cluster.nodes[owner], world.cluster.client_of(1 - owner));
+    cut_off.host().link_down(Segment::Cluster)?;
+    wait_for("a quorum without the owner", RETURN_LIMIT, async || {
+        let status = client.status().await;
+        status.is_ok_and(|it| it.writable && it.leader.as_deref() != Some(cut_off.name()))
+    })
+    .await?;
+    let (action, options) = (MemberAction::ForceOffline, WriteOptions::new().wait_applied());
+    let failed = client.member_action("web", "origin-1", action, &options).await;
+    expect_error(failed, "owner_not_updated", &format!("send the change to {}", cut_off.name()))?;
+    world.cluster.client_of(owner).member_action("web", "origin-1", action, &options).await?;
+    expect_only_second_origin(&world, vip).await
 }

@@ -334,6 +334,7 @@ fn cluster_status() -> ClusterStatus {
         jwt_providers: Vec::new(),
         certificates: Vec::new(),
         persistence_tables: Vec::new(),
+        old_processes: Vec::new(),
         share_peers: Vec::new(),
         kernel: None,
         ha: None,
@@ -420,6 +421,7 @@ fn cluster_status_shows_who_votes() {
         leader: None,
         writable: false,
         nodes: vec![node("lb1", 1, true), node("lb2", 12, false)],
+        dropped_nodes: Vec::new(),
         join_tokens: 1,
         steps: vec![ClusterStep::Joining { node: "lb2".to_owned() }],
     };

@@ -14,6 +14,10 @@ diagnoses! {
             answering_count: usize,
             voter_count: usize,
             missing: Vec<String>,
+            #[serde(default)]
+            disk_full: Vec<String>,
+            #[serde(default)]
+            advertising: Vec<String>,
         }
         /// The nodes are electing a leader.
         NoLeader(Warning, "no_leader") {}
@@ -127,22 +131,14 @@ impl Diagnosis for ClusterProblem {
 impl fmt::Display for ClusterProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::QuorumLost { answering_count, voter_count, missing } => {
+            Self::QuorumLost { answering_count, voter_count, missing, disk_full, advertising } => {
                 let needed_count = voter_count / 2 + 1;
                 write!(
                     f,
                     "the configuration is read-only, traffic flows on: {answering_count} of {voter_count} \
                      voting nodes answer, {needed_count} are needed; "
                 )?;
-                match missing.as_slice() {
-                    [] => f.write_str("all answer; an election is under way"),
-                    [peer] if *voter_count == 2 => write!(
-                        f,
-                        "missing: {peer}. Members can still be drained; if {peer} stays down, run `ballastctl \
-                         cluster continue-alone`"
-                    ),
-                    some => write!(f, "missing: {}", some.join(", ")),
-                }
+                f.write_str(&why_no_quorum(*voter_count, missing, disk_full, advertising))
             }
             Self::NoLeader {} => {
                 f.write_str("no leader is elected at present; writes have to wait")
@@ -165,13 +161,13 @@ impl fmt::Display for ClusterProblem {
             ),
             Self::MemberChangePending { node, pool, member, admin_state, actor } => write!(
                 f,
-                "pool {pool}: {actor} set member {member} to {admin_state} without a quorum; this is pending, and in \
-                 effect on {node} only until the quorum returns"
+                "pool {pool}: {actor} set member {member} to {admin_state} without a quorum. Only {node} has this \
+                 change; the other nodes get it when the quorum returns"
             ),
             Self::DiskFull { node } => write!(
                 f,
-                "the disk of {node} is full, so it can't store changes: free at least 16 MiB on the file system of \
-                 its state directory"
+                "the disk of {node} is full, so it may be unable to store changes or vote: free at least 16 MiB on \
+                 the file system of its state directory"
             ),
             Self::DiskNearlyFull { node, free_bytes } => write!(
                 f,
@@ -240,6 +236,32 @@ impl fmt::Display for ClusterProblem {
             ),
             Self::MoreProblems { more_count } => write!(f, "and {more_count} more"),
         }
+    }
+}
+
+/// The causes of a lost quorum. It suggests continuing alone only where that would be accepted.
+fn why_no_quorum(
+    voter_count: usize,
+    missing: &[String],
+    disk_full: &[String],
+    advertising: &[String],
+) -> String {
+    let mut causes = Vec::new();
+    if !missing.is_empty() {
+        causes.push(format!("missing: {}", missing.join(", ")));
+    }
+    causes
+        .extend(disk_full.iter().map(|node| format!("{node} can't vote because its disk is full")));
+    causes.extend(advertising.iter().map(|node| {
+        format!("{node} still sends VRRP advertisements, so check the cluster link to it")
+    }));
+    match (missing, causes.len()) {
+        (_, 0) => "they have not elected a leader yet".to_owned(),
+        ([peer], 1) if voter_count == 2 => format!(
+            "missing: {peer}. Members can still be drained; if {peer} stays down, run `ballastctl cluster \
+             continue-alone`"
+        ),
+        _ => causes.join("; "),
     }
 }
 

@@ -12,7 +12,7 @@ use crate::command::Edit;
 use crate::config::AnyDraft;
 use crate::format::FORMAT;
 use crate::resource::{Draft, Resource};
-use crate::spec::node::NodeSpec;
+use crate::spec::node::{NodeRole, NodeSpec};
 
 /// Most dropped nodes that are remembered; the oldest are forgotten first.
 const DROPPED_MAX_COUNT: usize = 32;
@@ -61,6 +61,15 @@ impl State {
     pub fn dropped_node(&self, node_id: u64) -> Option<&Resource<NodeSpec>> {
         let mut nodes = self.cluster.dropped.iter().map(|dropped| &dropped.node);
         nodes.find(|node| node.spec.node_id == node_id)
+    }
+
+    /// The only traffic node, if the cluster has dropped the others and none of them is back.
+    pub fn sole_survivor(&self) -> Option<&str> {
+        let mut dropped = self.cluster.dropped.iter();
+        dropped.find(|it| it.node.spec.role == NodeRole::Traffic)?;
+        let mut traffic = self.config.nodes.iter().filter(|it| it.spec.role == NodeRole::Traffic);
+        let survivor = traffic.next()?;
+        traffic.next().is_none().then_some(&survivor.name)
     }
 
     /// Removes dropped nodes from a declared traffic group and returns their names, so that configuration files written

@@ -1,9 +1,10 @@
 //! Member state changes that a node accepts without a quorum, and how they merge into the log.
 //!
-//! Invariant: if both sides of a partition changed a member, the more restrictive state wins. The result depends
-//! neither on clocks nor on which side merges first.
+//! Invariant: if both sides of a partition changed a member, the more restrictive state wins, whichever side merges
+//! first. Only the newest change of each member can take effect; every change gets an entry in the history.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,8 +12,15 @@ use super::State;
 use crate::command::{
     Command, CommandBody, Edit, EditAction, IdempotencyKey, Origin, Precondition,
 };
+use crate::config::Kind;
+use crate::resource::ResourceRef;
 use crate::spec::pool::AdminState;
 use crate::spec::pool::member_states::MemberState;
+
+mod account;
+mod last_member;
+
+pub use last_member::DownMembers;
 
 /// A change of one member's state that is not in the log yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,18 +44,62 @@ pub struct PendingChange {
     pub at_ms: u64,
     /// The operator's note.
     pub note: Option<String>,
+    /// The last entry that the node had applied.
+    #[serde(default)]
+    pub applied_index: u64,
+    /// The last entry in the node's log.
+    #[serde(default)]
+    pub log_index: u64,
+    /// A digest of the author's [`State::credential`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credential: Option<String>,
+    /// Some of the healthy members that the node still had in service after the change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<String>,
+    /// Why the change does not count at all, once that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voided: Option<PendingVerdict>,
 }
 
 /// What a pending change means for a committed state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum PendingVerdict {
     /// It takes effect.
     Applies,
-    /// Nothing is left to do: it was merged, the member has that state, or the member is gone.
+    /// It is in the log already.
     Settled,
+    /// The member has that state.
+    Unchanged,
+    /// The member is gone.
+    Gone,
+    /// The same node changed the member again.
+    Superseded,
     /// The other side gave the member a more restrictive state.
     Overruled,
+    /// Together with the other side's changes, it would take the pool's last healthy member out of service.
+    LastMember,
+    /// The account had been revoked, which the node could not know.
+    Revoked,
+    /// The node has had a quorum since, under a version that ignores pending changes.
+    RolledBack,
+}
+
+impl PendingVerdict {
+    /// Why the change does not take effect; none if it does, or did.
+    pub fn reason(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Applies | Self::Settled => return None,
+            Self::Unchanged => "the cluster already had this state",
+            Self::Gone => "discarded: the member was removed",
+            Self::Superseded => "superseded by a later change",
+            Self::Overruled => "discarded: another node set a more restrictive state",
+            Self::LastMember => "discarded: it is the pool's last healthy member",
+            Self::Revoked => "discarded: the account had been revoked",
+            Self::RolledBack => "discarded: the node was rolled back to an older version",
+        })
+    }
 }
 
 impl State {
@@ -69,16 +121,41 @@ impl State {
             origin: command.origin.clone(),
             at_ms: command.at_ms,
             note: command.note.clone(),
+            applied_index: 0,
+            log_index: 0,
+            credential: None,
+            kept: Vec::new(),
+            voided: None,
         })
     }
 
-    /// Decides whether `change` takes effect on top of this state.
-    pub fn judge_pending(&self, change: &PendingChange) -> PendingVerdict {
-        let current = self.member_state(&change.pool, &change.pool_uid, &change.member);
-        match current {
-            None => PendingVerdict::Settled,
-            Some(_) if self.idempotency.contains_key(&change.key()) => PendingVerdict::Settled,
-            Some(current) if current == change.state => PendingVerdict::Settled,
+    /// Decides which of a node's `changes`, oldest first, take effect on top of this state.
+    pub fn judge_pending(
+        &self,
+        changes: &[PendingChange],
+        down: &DownMembers,
+    ) -> Vec<PendingVerdict> {
+        let mut changed_later = BTreeSet::new();
+        let judge = changes.iter().rev().map(|change| {
+            let is_newest =
+                change.voided.is_none() && changed_later.insert((&change.pool_uid, &change.member));
+            match change.voided {
+                _ if self.idempotency.contains_key(&change.key()) => PendingVerdict::Settled,
+                Some(verdict) => verdict,
+                None if is_newest => self.judge_newest(change),
+                None => PendingVerdict::Superseded,
+            }
+        });
+        let mut verdicts: Vec<_> = judge.collect();
+        verdicts.reverse();
+        self.spare_last_members(changes, down, &mut verdicts);
+        verdicts
+    }
+
+    fn judge_newest(&self, change: &PendingChange) -> PendingVerdict {
+        match self.member_state(&change.pool, &change.pool_uid, &change.member) {
+            None => PendingVerdict::Gone,
+            Some(current) if current == change.state => PendingVerdict::Unchanged,
             Some(current) if current == change.base => PendingVerdict::Applies,
             Some(current) if restriction(change.state) > restriction(current) => {
                 PendingVerdict::Applies
@@ -87,19 +164,33 @@ impl State {
         }
     }
 
-    /// Shows `change` in this state, if it takes effect. The pool keeps its revision until the change is merged.
-    pub fn overlay_pending(&mut self, change: &PendingChange) {
-        if self.judge_pending(change) == PendingVerdict::Applies {
-            self.config.overlay_member(&change.pool, &change.member, change.state);
+    /// Shows those `changes` in this state that take effect. A pool keeps its revision until they are merged.
+    pub fn overlay_pending(&mut self, changes: &[PendingChange], down: &DownMembers) {
+        for (change, verdict) in changes.iter().zip(self.judge_pending(changes, down)) {
+            if verdict == PendingVerdict::Applies {
+                self.config.overlay_member(&change.pool, &change.member, change.state);
+            }
         }
     }
 
-    /// The command that merges `change`, which was made on `node`. It is valid only for the pool as it is in this state.
-    pub fn merge_command(&self, change: &PendingChange, node: &str) -> Command {
-        let revision = self.config.pools.get(&change.pool).map_or(0, |pool| pool.revision);
-        let edit = Edit::set_member(&change.pool, &change.member, change.state);
-        let edits = vec![edit.only_if(Precondition::Revision(revision))];
-        let made = format!("made on {node} without a quorum");
+    /// The command that merges `change`, which was made on `node`, or only records it if the `verdict` is against it. It is
+    /// valid only for the pool as it is in this state.
+    pub fn merge_command(
+        &self,
+        change: &PendingChange,
+        verdict: PendingVerdict,
+        node: &str,
+    ) -> Command {
+        let PendingChange { pool, pool_uid, member, state, .. } = change.clone();
+        let mut made = format!("made on {node} without a quorum");
+        let body = if let Some(reason) = verdict.reason() {
+            made = format!("{made}; {reason}");
+            CommandBody::RecordMemberChange { pool, pool_uid, member, state }
+        } else {
+            let revision = self.config.pools.get(&pool).map_or(0, |pool| pool.revision);
+            let edit = Edit::set_member(pool, member, state);
+            CommandBody::Edit { edits: vec![edit.only_if(Precondition::Revision(revision))] }
+        };
         Command {
             origin: change.origin.clone(),
             at_ms: change.at_ms,
@@ -108,8 +199,14 @@ impl State {
                 Some(note) => format!("{note} ({made})"),
                 None => made,
             }),
-            body: CommandBody::Edit { edits },
+            body,
         }
+    }
+
+    /// The pool that a recorded change belongs to, so that the accounts that see the pool see the record.
+    pub(super) fn recorded_pool(&self, name: &str, uid: &str) -> Vec<ResourceRef> {
+        let pool = self.config.pools.get(name).filter(|pool| pool.uid == uid);
+        pool.map(|_| ResourceRef { kind: Kind::Pool, name: name.to_owned() }).into_iter().collect()
     }
 
     fn member_state(&self, pool: &str, pool_uid: &str, member: &str) -> Option<MemberState> {

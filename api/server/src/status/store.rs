@@ -1,8 +1,30 @@
 //! Problems of each node's store: a stale configuration, the disk, pending member changes, and dropped nodes.
 
-use ballast_model::State;
-use ballast_model::diagnostic::ClusterProblem;
+use ballast_model::diagnostic::{ClusterProblem, HaProblem};
+use ballast_model::ha::GroupState;
 use ballast_model::status::{NodeReport, NodeStatus, RaftStatus};
+use ballast_model::{Diagnostic, State};
+
+/// That there is no quorum, with the causes. `missing` are the voters that do not respond.
+pub(super) fn quorum_lost(
+    raft: &RaftStatus,
+    missing: Vec<String>,
+    nodes: &[NodeReport],
+) -> ClusterProblem {
+    let voters = statuses(nodes).filter(|node| raft.voters.contains(&node.node_id));
+    let full = voters.filter(|node| node.raft.disk.is_some_and(|disk| disk.full));
+    let is_advertising = |name: &&String| {
+        let mut groups = statuses(nodes).flat_map(|node| &node.ha).flat_map(|ha| &ha.groups);
+        groups.any(|it| it.state == GroupState::Backup && it.heard.as_ref() == Some(*name))
+    };
+    ClusterProblem::QuorumLost {
+        answering_count: raft.voters.len() - missing.len(),
+        voter_count: raft.voters.len(),
+        disk_full: full.map(|node| node.name.clone()).collect(),
+        advertising: missing.iter().filter(is_advertising).cloned().collect(),
+        missing,
+    }
+}
 
 /// That the node that was asked has no quorum while others do. `raft` is its own status.
 pub(super) fn outside_majority(raft: &RaftStatus, nodes: &[NodeReport]) -> Option<ClusterProblem> {
@@ -45,13 +67,20 @@ pub(super) fn problems(nodes: &[NodeReport]) -> Vec<ClusterProblem> {
     problems
 }
 
-/// Nodes that were dropped and have not rejoined.
-pub(super) fn dropped(state: &State) -> impl Iterator<Item = ClusterProblem> {
-    state
-        .cluster
-        .dropped
-        .iter()
-        .map(|it| ClusterProblem::NodeDropped { node: it.node.name.clone() })
+/// Nodes that were dropped and have not rejoined, and the traffic groups that this leaves without a standby.
+pub(crate) fn dropped(state: &State) -> Vec<Diagnostic> {
+    let nodes = state.cluster.dropped.iter().map(|it| it.node.name.clone());
+    let mut problems: Vec<Diagnostic> =
+        nodes.map(|node| ClusterProblem::NodeDropped { node }.into()).collect();
+    let Some(survivor) = state.sole_survivor() else { return problems };
+    for group in state.config.traffic_groups.iter() {
+        // A foreign router may be the standby.
+        if group.spec.enabled && group.spec.foreign_routers.is_empty() {
+            let (group, owner) = (group.name.clone(), survivor.to_owned());
+            problems.push(HaProblem::NoStandby { group, owner, excluded_nodes: Vec::new() }.into());
+        }
+    }
+    problems
 }
 
 fn statuses(nodes: &[NodeReport]) -> impl Iterator<Item = &NodeStatus> {

@@ -58,7 +58,8 @@ impl Engine {
             config.nodes.iter().any(|node| is_older(node.spec.node_id));
         let floating = floating(config);
         self.hints.on_link.retain(|address| floating.contains(address));
-        let wanted = wanted(config, &self.node_name, &self.devices, &self.hints);
+        let mut wanted = wanted(config, &self.node_name, &self.devices, &self.hints);
+        crate::wanted::add_dropped_peers(&mut wanted, &snapshot.state);
         let plans = wanted.iter().filter_map(|group| group.plan.as_ref().ok());
         self.hints.on_link.extend(plans.flat_map(|plan| &plan.layout.on_link));
         self.remove_unwanted(&wanted);

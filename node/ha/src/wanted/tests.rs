@@ -180,6 +180,16 @@ fn a_node_whose_address_the_others_do_not_know_takes_no_part_in_unicast() {
 }
 
 #[test]
+fn unicast_still_goes_to_a_dropped_node() {
+    let mut state = State { config: unicast(), ..State::default() };
+    state.keep_only(1, 100, 1);
+    let mut groups = wanted(&state.config, "node-1", &devices(), &Hints::default());
+    add_dropped_peers(&mut groups, &state);
+    let destinations = groups[0].plan.as_ref().unwrap().destinations(Family::V4);
+    assert_eq!(destinations, ["192.0.2.2".parse::<IpAddr>().unwrap()]);
+}
+
+#[test]
 fn unicast_without_a_peer_is_no_multicast() {
     let mut value = serde_json::to_value(unicast()).unwrap();
     value["nodes"].as_array_mut().unwrap().truncate(1);

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::tenure::SURVIVOR_PRIORITY;
 use super::{
     GroupMachine, HEALTHY_PRIORITY_MIN, Heard, LATE_INTERVALS_COUNT, LEAVING_PRIORITY,
     active_down_interval, skew,
@@ -102,8 +103,12 @@ impl GroupMachine {
             && !self.is_foreign(heard)
     }
 
-    /// Whether that Active is degraded and this node is not.
+    /// Whether that Active is degraded or dropped, and this node is not.
     fn is_fitter_than(&self, heard: Heard) -> bool {
+        if self.outranks_dropped_nodes() {
+            // Two nodes that both continued alone must not take the group from each other in turn.
+            return heard.priority < SURVIVOR_PRIORITY;
+        }
         self.is_healthy() && heard.priority < HEALTHY_PRIORITY_MIN && !self.is_foreign(heard)
     }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{GroupMachine, HEALTHY_PRIORITY_MIN, State, active_down_interval};
+use super::{GroupMachine, HEALTHY_PRIORITY_MIN, LEAVING_PRIORITY, State, active_down_interval};
 use crate::config::Preempt;
 use crate::effect::{Effect, Reason};
 use crate::input::Contact;
@@ -25,6 +25,8 @@ use crate::input::Contact;
 const KEPT_PRIORITY: u8 = HEALTHY_PRIORITY_MIN + 1;
 /// What an Active says that took the group over and has not been seen to have the cluster since.
 const TAKEN_PRIORITY: u8 = HEALTHY_PRIORITY_MIN;
+/// What the survivor advertises after the cluster continued alone. A dropped node can't outrank it, even after a manual move.
+pub(super) const SURVIVOR_PRIORITY: u8 = u8::MAX;
 /// How long contact must have lasted, at least: longer than it takes a node to notice that it has none.
 const CONTACT_PROOF: Duration = Duration::from_secs(3);
 
@@ -46,11 +48,20 @@ impl GroupMachine {
     pub(super) fn said_priority(&self) -> u8 {
         let own = self.priority();
         match self.tenure {
+            _ if self.outranks_dropped_nodes() => SURVIVOR_PRIORITY,
             _ if !self.gives_in_after_silence() => own,
             Tenure::Settled => own,
             Tenure::Kept => own.min(KEPT_PRIORITY),
             Tenure::Taken => own.min(TAKEN_PRIORITY),
         }
+    }
+
+    /// Whether this node holds the group against dropped nodes. Not in maintenance or with an interface down, and not beside
+    /// foreign routers, whose priorities the operator chose.
+    pub(super) fn outranks_dropped_nodes(&self) -> bool {
+        self.standing.contact == Contact::Survivor
+            && self.priority() > LEAVING_PRIORITY
+            && self.config.foreign_routers.is_empty()
     }
 
     /// Where preference moves groups it would take this one from a node that is only alone; routers of other makes do the

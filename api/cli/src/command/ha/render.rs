@@ -82,8 +82,12 @@ fn interfaces(overview: &HaOverview) -> Table {
 }
 
 fn group_row(group: &GroupOverview) -> Vec<Field> {
+    let mut backups = group.parts.iter().filter(|part| part.status.state == GroupState::Backup);
     let owner = match group.owners.as_slice() {
-        [] => Field::toned("nobody", Tone::Bad),
+        [] => match backups.find_map(|part| part.status.heard.as_ref()) {
+            Some(heard) => Field::toned(format!("{heard} (heard by VRRP)"), Tone::Between),
+            None => Field::toned("nobody", Tone::Bad),
+        },
         [owner] => Field::toned(owner, Tone::Good),
         several => Field::toned(several.join(", "), Tone::Bad),
     };

@@ -124,3 +124,18 @@ fn a_group_that_had_an_owner_is_taken_over_without_that_moment() {
     rig.give(Input::LinkUp);
     assert_eq!(reasons(&rig.run(ACTIVE_DOWN_US)), [Reason::NobodyHeard]);
 }
+
+#[test]
+fn a_survivor_takes_the_group_from_a_dropped_node_but_not_from_another_survivor() {
+    for (rival, expected) in [(254, vec![Reason::PeerDegraded]), (255, vec![])] {
+        let mut rig = backup_of(rival);
+        rig.give(contact(Contact::Survivor));
+        let mut effects = Vec::new();
+        for _ in 0..10 {
+            effects.extend(rig.hear_priority(rival));
+            effects.extend(rig.run(INTERVAL_US));
+        }
+        assert_eq!(reasons(&effects), expected);
+        assert!(sent_priorities(&effects).iter().all(|priority| *priority == 255));
+    }
+}

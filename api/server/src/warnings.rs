@@ -12,6 +12,8 @@ use serde_json::Value;
 use crate::{NodeView, scope};
 
 pub(crate) mod listeners;
+mod nodes;
+mod tls;
 
 /// The fields that say where a virtual server listens.
 const LISTENER_FIELDS: [&str; 5] = ["addresses", "enabled", "port_ranges", "ports", "protocol"];
@@ -23,8 +25,11 @@ pub(crate) fn warnings(node: &dyn NodeView, config: &Config, plan: &Plan) -> Vec
     certificates(config, &changed(plan, Kind::Certificate), &mut warnings);
     warnings.extend(past_deadlines(config, plan, now_ms()));
     warnings.extend(listeners::shadowed(&|it| node.listens_at(it), config, &moved(plan)));
+    warnings.extend(nodes::taken_ports(config, &moved(plan)));
+    warnings.extend(nodes::without_standby(config, plan));
     let (servers, policies) = (changed(plan, Kind::VirtualServer), changed(plan, Kind::Policy));
     warnings.extend(plan::unreachable_across_policies(config, &servers, &policies));
+    warnings.extend(tls::of_servers(config, &servers));
     warnings
 }
 
@@ -47,6 +52,19 @@ pub(crate) fn of_write(
     {
         plan.warn(plan::unreachable_in_policy(name, &policy.spec));
         plan.warn(plan::unreachable_across_policies(after, &none, &one));
+    } else if kind == Kind::Pool {
+        let has_enabled = |config: &Config| {
+            config.pools.get(name).is_some_and(|pool| {
+                let members = pool.spec.members.iter().map(|it| (it.admin_state, it.weight));
+                let hosts = pool.spec.dns_members.iter().map(|it| (it.admin_state, it.weight));
+                let enabled = ballast_model::AdminState::Enabled;
+                members.chain(hosts).any(|(state, weight)| state == enabled && weight > 0)
+            })
+        };
+        if has_enabled(before) && !has_enabled(after) {
+            let message = format!("pool {name}: no enabled member would be left");
+            plan.warn([Warning::new("no_enabled_member", Kind::Pool, name, message)]);
+        }
     } else if kind == Kind::VirtualServer {
         let listeners = |config: &Config| {
             let server = config.virtual_servers.get(name).filter(|it| it.spec.enabled);
@@ -54,8 +72,10 @@ pub(crate) fn of_write(
         };
         if listeners(before) != listeners(after) {
             plan.warn(listeners::shadowed(&|it| node.listens_at(it), after, &one));
+            plan.warn(nodes::taken_ports(after, &one));
         }
         plan.warn(plan::unreachable_across_policies(after, &one, &none));
+        plan.warn(tls::of_servers(after, &one));
     }
     scope::limit_plan(scope, before, after, &mut plan);
     plan.warnings

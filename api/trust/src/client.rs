@@ -12,11 +12,12 @@ use rustls::{
 };
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 
-use crate::store::{TrustStore, check_validity};
+use crate::crl::current_crls;
+use crate::store::{TrustStore, add_if_ca, check_validity};
 
 impl TrustStore {
     /// A verifier that accepts a certificate that is in the store or was issued by one of its CAs, unless one of `crls`
-    /// revokes it. Clients without a certificate are accepted unless `is_required`.
+    /// revokes it or that CA. Clients without a certificate are accepted unless `is_required`.
     ///
     /// # Errors
     /// A CRL can't be parsed.
@@ -26,6 +27,18 @@ impl TrustStore {
         crls: &[CertificateRevocationListDer<'static>],
         is_required: bool,
     ) -> Result<Arc<dyn ClientCertVerifier>, VerifierBuilderError> {
+        let crls = current_crls(crls);
+        let cas = match self.revoked_cas(&crls).as_slice() {
+            [] => Arc::clone(&self.cas),
+            revoked => {
+                let mut cas = RootCertStore::empty();
+                for certificate in self.certificates.iter().filter(|it| !revoked.contains(it)) {
+                    // The store has parsed it before.
+                    let _parsed = add_if_ca(&mut cas, certificate);
+                }
+                Arc::new(cas)
+            }
+        };
         let anchored_at = |anchors| {
             WebPkiClientVerifier::builder_with_provider(anchors, Arc::clone(provider))
                 .with_crls(crls.iter().cloned())
@@ -33,10 +46,10 @@ impl TrustStore {
                 .enforce_revocation_expiration()
                 .build()
         };
-        let issued = (!self.cas.is_empty()).then(|| anchored_at(Arc::clone(&self.cas)));
+        let issued = (!cas.is_empty()).then(|| anchored_at(Arc::clone(&cas)));
         let issued = issued.transpose()?;
         let pinned = match &issued {
-            Some(issued) if self.cas.len() == self.certificates.len() => Arc::clone(issued),
+            Some(issued) if cas.len() == self.certificates.len() => Arc::clone(issued),
             _ => {
                 let mut all = RootCertStore::empty();
                 all.add_parsable_certificates(self.certificates.iter().cloned());

@@ -8,9 +8,11 @@
 #![forbid(unsafe_code)]
 
 mod client;
+mod crl;
 mod server;
 mod store;
 
+pub use crl::{CrlMismatch, current_crls};
 pub use server::{ServerChain, accept_any_server, fingerprint, server_verifier};
 pub use store::{TrustError, TrustStore};
 

@@ -100,7 +100,7 @@ pub(crate) fn check_validity(certificate: &CertificateDer<'_>, now: UnixTime) ->
 }
 
 /// Whether a trusted certificate may issue others. These are OpenSSL's rules for a root (`X509_check_ca`).
-fn is_ca(certificate: &X509Certificate<'_>) -> bool {
+pub(crate) fn is_ca(certificate: &X509Certificate<'_>) -> bool {
     let (Ok(constraints), Ok(usage)) = (certificate.basic_constraints(), certificate.key_usage())
     else {
         return false;
@@ -120,7 +120,7 @@ fn is_ca(certificate: &X509Certificate<'_>) -> bool {
     }
 }
 
-fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> {
+pub(crate) fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, Error> {
     match x509_parser::parse_x509_certificate(certificate) {
         Ok((_, parsed)) => Ok(parsed),
         Err(_) => Err(CertificateError::BadEncoding.into()),

@@ -8,11 +8,12 @@ use rcgen::{
 use rustls::crypto::CryptoProvider;
 use rustls::{CertificateError, Error};
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
 
 use super::*;
 
 type Der = CertificateDer<'static>;
+type Crl = CertificateRevocationListDer<'static>;
 
 const CA: IsCa = IsCa::Ca(BasicConstraints::Unconstrained);
 /// In 2033, when the certificates in `tests/` are valid.
@@ -116,25 +117,78 @@ fn a_version_1_root_is_a_ca() {
     assert_eq!(verify(&[&root], &leaf, &[]), [Ok(()), Ok(())]);
 }
 
+fn crl(issuer: &Issuer<'_, KeyPair>, number: u64, serials: &[u64]) -> Crl {
+    let revoked = serials.iter().map(|serial| RevokedCertParams {
+        serial_number: SerialNumber::from(*serial),
+        revocation_time: date_time_ymd(2001, 1, 1),
+        reason_code: None,
+        invalidity_date: None,
+    });
+    let crl = CertificateRevocationListParams {
+        this_update: date_time_ymd(2001, 1, 1),
+        next_update: date_time_ymd(2200, 1, 1),
+        crl_number: SerialNumber::from(number),
+        issuing_distribution_point: None,
+        revoked_certs: revoked.collect(),
+        key_identifier_method: KeyIdMethod::Sha256,
+    };
+    crl.signed_by(issuer).unwrap().der().clone()
+}
+
+fn intermediate(subject: &str, above: &Issuer<'_, KeyPair>) -> (Der, Issuer<'static, KeyPair>) {
+    let (mut params, key) = (params(subject), KeyPair::generate().unwrap());
+    params.is_ca = CA;
+    (params.signed_by(&key, above).unwrap().into(), Issuer::new(params, key))
+}
+
+fn accepts(store: &TrustStore, crls: &[Crl], leaf: &Der, chain: &[Der]) -> bool {
+    let verifier = store.clone().client_verifier(&provider(), crls, true).unwrap();
+    verifier.verify_client_cert(leaf, chain, NOW).is_ok()
+}
+
+#[test]
+fn the_newest_crl_of_a_ca_applies_in_any_order() {
+    let (ca, issuer) = self_signed("ca", CA, &[]);
+    let (store, client) = (TrustStore::new(vec![ca]).unwrap(), issue(&params("ann"), &issuer));
+    let (old, new) = (crl(&issuer, 1, &[]), crl(&issuer, 2, &[7]));
+    assert!(accepts(&store, std::slice::from_ref(&old), &client, &[]));
+    assert!(!accepts(&store, &[old.clone(), new.clone()], &client, &[]));
+    assert!(!accepts(&store, &[new, old], &client, &[]));
+}
+
+#[test]
+fn a_revoked_ca_in_the_store_is_not_trusted_and_neither_are_those_below_it() {
+    let (root, root_issuer) = self_signed("root", CA, &[]);
+    let (upper, upper_issuer) = intermediate("upper", &root_issuer);
+    let (lower, lower_issuer) = intermediate("lower", &upper_issuer);
+    let chain = [lower.clone(), upper.clone()];
+    let store = TrustStore::new(vec![lower, upper, root]).unwrap();
+    let (clean, revoking) = ([crl(&root_issuer, 1, &[])], [crl(&root_issuer, 2, &[7])]);
+    for issuer in [&upper_issuer, &lower_issuer] {
+        let client = issue(&params("ann"), issuer);
+        assert!(accepts(&store, &clean, &client, &[]));
+        assert!(!accepts(&store, &revoking, &client, &[]));
+        assert!(!accepts(&store, &revoking, &client, &chain));
+    }
+    let revoked = ["CN=lower", "CN=upper"].map(|it| CrlMismatch::Revoked(it.to_owned()));
+    assert_eq!(store.crl_mismatches(&revoking), revoked);
+}
+
+#[test]
+fn crls_that_do_not_fit_the_cas_are_reported() {
+    let (ca, issuer) = self_signed("ca", CA, &[]);
+    let store = TrustStore::new(vec![ca]).unwrap();
+    let signed_by = |subject| [crl(&self_signed(subject, CA, &[]).1, 1, &[])];
+    assert_eq!(store.crl_mismatches(&[crl(&issuer, 1, &[])]), []);
+    assert_eq!(store.crl_mismatches(&signed_by("ca")), [CrlMismatch::WrongKey("CN=ca".into())]);
+    assert_eq!(store.crl_mismatches(&signed_by("other")), [CrlMismatch::Missing("CN=ca".into())]);
+}
+
 #[test]
 fn revocation_overrides_a_pin() {
     let (ca, issuer) = self_signed("ca", CA, &[]);
     let client = issue(&params("device"), &issuer);
-    let revoked = RevokedCertParams {
-        serial_number: SerialNumber::from(7),
-        revocation_time: date_time_ymd(2001, 1, 1),
-        reason_code: None,
-        invalidity_date: None,
-    };
-    let crl = CertificateRevocationListParams {
-        this_update: date_time_ymd(2001, 1, 1),
-        next_update: date_time_ymd(2200, 1, 1),
-        crl_number: SerialNumber::from(1),
-        issuing_distribution_point: None,
-        revoked_certs: vec![revoked],
-        key_identifier_method: KeyIdMethod::Sha256,
-    };
-    let crls = [crl.signed_by(&issuer).unwrap().der().clone()];
+    let crls = [crl(&issuer, 1, &[7])];
     let store = TrustStore::new(vec![ca, client.clone()]).unwrap();
     let verifier = store.client_verifier(&provider(), &crls, true).unwrap();
     let verified = verifier.verify_client_cert(&client, &[], NOW);

@@ -1,6 +1,8 @@
 //! Until when lists of revoked certificates are good (RFC 5280 §5.1.2.5). Afterwards nobody knows whether a
 //! certificate of their authority is, and its clients are refused.
 
+pub use ballast_trust::CrlMismatch;
+use ballast_trust::{TrustStore, current_crls};
 use x509_parser::time::ASN1Time;
 
 use crate::pem;
@@ -28,7 +30,7 @@ pub struct ListTimes {
 
 /// The times of the list in `text` that ends first. None where none has an end, or can be read.
 pub fn times(text: &str) -> Option<ListTimes> {
-    let lists = pem::revocation_lists(text).ok()?;
+    let lists = current_crls(&pem::revocation_lists(text).ok()?);
     let times = lists.iter().filter_map(|der| {
         let (_, list) = x509_parser::parse_x509_crl(der).ok()?;
         let until_s = list.next_update()?.timestamp();
@@ -40,7 +42,7 @@ pub fn times(text: &str) -> Option<ListTimes> {
 /// The first end among the lists in `text` that is near at `now_s`, or over: in the last quarter of a list's time, at
 /// most a week before. None where all are good for longer, or can't be read.
 pub fn end(text: &str, now_s: i64) -> Option<ListEnd> {
-    let lists = pem::revocation_lists(text).ok()?;
+    let lists = current_crls(&pem::revocation_lists(text).ok()?);
     let ends = lists.iter().filter_map(|der| {
         let (_, list) = x509_parser::parse_x509_crl(der).ok()?;
         let end = list.next_update()?;
@@ -52,6 +54,13 @@ pub fn end(text: &str, now_s: i64) -> Option<ListEnd> {
         let date = end.to_datetime().date().to_string();
         ListEnd { date, left_s: end.timestamp() - now_s }
     })
+}
+
+/// How the CRLs in `crl_pem` do not fit the CAs in `ca_pem`. Empty if either can't be parsed.
+pub fn mismatches(ca_pem: &str, crl_pem: &str) -> Vec<CrlMismatch> {
+    let store = pem::certificates(ca_pem).ok().and_then(|it| TrustStore::new(it).ok());
+    let both = store.zip(pem::revocation_lists(crl_pem).ok());
+    both.map(|(store, crls)| store.crl_mismatches(&crls)).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -1,0 +1,53 @@
+//! Warnings about the certificates and CRLs of virtual servers.
+
+use std::collections::BTreeSet;
+
+use ballast_model::plan::Warning;
+use ballast_model::{Config, Kind, VirtualServerSpec};
+use ballast_tls::revocation::{self, CrlMismatch};
+
+/// Warnings about the virtual servers in `changed`.
+pub(super) fn of_servers(config: &Config, changed: &BTreeSet<&str>) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for server in changed.iter().filter_map(|name| config.virtual_servers.get(name)) {
+        let name = &server.name;
+        let mut warn =
+            |code, message| warnings.push(Warning::new(code, Kind::VirtualServer, name, message));
+        // A new virtual server has no clients to lose.
+        if server.created_at_ms != server.updated_at_ms && has_only_unissued(config, &server.spec) {
+            let message = format!(
+                "virtual server {name} has no issued certificate yet: a node presents the previous one only until it restarts, so keep that one in the list until the new one is issued"
+            );
+            warn("certificate_not_issued", message);
+        }
+        for mismatch in crl_mismatches(&server.spec) {
+            let message = match mismatch {
+                CrlMismatch::WrongKey(ca) => format!(
+                    "virtual server {name}: the CRL of CA {ca} is signed with another key, so all clients of that CA are refused"
+                ),
+                CrlMismatch::Missing(ca) => format!(
+                    "virtual server {name}: crl_pem has no CRL of CA {ca}, so the certificates that it issued are not checked for revocation"
+                ),
+                CrlMismatch::Revoked(ca) => format!(
+                    "virtual server {name}: CA {ca} is revoked, so all clients of that CA are refused"
+                ),
+            };
+            warn("crl_mismatch", message);
+        }
+    }
+    warnings
+}
+
+fn has_only_unissued(config: &Config, spec: &VirtualServerSpec) -> bool {
+    let mut certificates = spec.certificates.iter().filter_map(|it| config.certificates.get(it));
+    spec.enabled && spec.protocol.ends_tls() && certificates.all(|it| it.spec.is_awaited())
+}
+
+fn crl_mismatches(spec: &VirtualServerSpec) -> Vec<CrlMismatch> {
+    let Some(tls) = &spec.tls else { return Vec::new() };
+    let settings = std::iter::once(tls).chain(tls.by_name.iter().map(|named| &named.tls));
+    let auth = settings.filter_map(|tls| tls.client_auth.as_ref());
+    let pairs: BTreeSet<_> =
+        auth.filter_map(|it| Some((it.ca_pem.as_str(), it.crl_pem.as_deref()?))).collect();
+    pairs.into_iter().flat_map(|(cas, crls)| revocation::mismatches(cas, crls)).collect()
+}

@@ -6,6 +6,7 @@
 mod moves;
 mod problems;
 mod recording;
+mod serving;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +18,9 @@ use ballast_model::ha::{
     HaTimeline, HaTransition, MoveReport, Preview, Situation,
 };
 use ballast_model::status::{NodeReport, NodeStatus};
-use ballast_model::{AnyDraft, AnyResource, Availability, Config, Diagnostic, Kind, NodeRole};
+use ballast_model::{
+    AnyDraft, AnyResource, Availability, Config, Diagnostic, Kind, NodeRole, State,
+};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream;
@@ -52,6 +55,11 @@ pub(crate) async fn overview(call: &Call) -> Answer {
     let (reports, clocks) = reports_with_clocks(&call.app, config).await;
     let mut overview = overview_of(config, &reports);
     overview.diagnostics.extend(clocks.problem().map(Diagnostic::from));
+    overview.diagnostics.extend(status::store::dropped(&snapshot.state));
+    if !overview.groups.is_empty() {
+        let outages = serving::partial_outages(&call.app, &snapshot.state, &reports).await;
+        overview.diagnostics.extend(outages);
+    }
     overview.groups.retain(|it| sees(call, config, &it.group));
     scope::limit_diagnostics(call.scope(), config, &mut overview.diagnostics);
     overview.problems = status::sentences(&overview.diagnostics);
@@ -84,6 +92,13 @@ pub(crate) async fn events(call: &Call) -> Answer {
     });
     timeline.items.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
     failure::json(StatusCode::OK, &timeline)
+}
+
+/// The outages of single nodes that the caller may know of.
+async fn visible_outages(call: &Call, state: &State, reports: &[NodeReport]) -> Vec<Diagnostic> {
+    let mut outages = serving::partial_outages(&call.app, state, reports).await;
+    scope::limit_diagnostics(call.scope(), &state.config, &mut outages);
+    outages
 }
 
 fn sees(call: &Call, config: &Config, group: &str) -> bool {
@@ -132,6 +147,8 @@ pub(crate) async fn failover(call: &Call) -> Answer {
     }
     let reports = reports(&call.app, config).await;
     let planned = moves::plan(config, &reports, call.name(), request.to.as_deref())?;
+    let outages = visible_outages(call, &snapshot.state, &reports).await;
+    let planned = serving::check(config, &outages, planned)?;
     let report = carry_out(&call.app, config, planned).await;
     audit(call, &report);
     recording::record(call, std::slice::from_ref(&report), note).await;
@@ -161,8 +178,10 @@ pub(crate) async fn move_all(call: &Call) -> Answer<Vec<MoveReport>> {
     if report.is_none_or(|report| report.status.is_none()) {
         return Err(moves::not_able(format!("node {name} does not answer")));
     }
+    let outages = visible_outages(call, &snapshot.state, &reports).await;
     let moves = owned_by(&reports, name).into_iter().map(|group| async {
-        match moves::plan(config, &reports, &group, None) {
+        let planned = moves::plan(config, &reports, &group, None);
+        match planned.and_then(|planned| serving::check(config, &outages, planned)) {
             Ok(planned) => carry_out(&call.app, config, planned).await,
             Err(failure) => MoveReport {
                 group,

@@ -1,8 +1,11 @@
 //! Overview, plans of moves and problems, of values.
 
+use ballast_model::diagnostic::{Clients, ServingProblem, Shortage};
 use ballast_model::ha::{GroupStatus, HaStatus, HeartbeatStatus, TakeoverWait, WaitKind};
 use ballast_model::status::RaftStatus;
-use ballast_model::{Draft, Edit, NodeSpec, TrafficGroupSpec, testing};
+use ballast_model::{
+    Draft, Edit, NodeSpec, PoolSpec, Protocol, TrafficGroupSpec, VirtualServerSpec, testing,
+};
 
 use super::*;
 
@@ -42,6 +45,7 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         jwt_providers: Vec::new(),
         certificates: Vec::new(),
         persistence_tables: Vec::new(),
+        old_processes: Vec::new(),
         share_peers: Vec::new(),
         kernel: None,
         ha: Some(ha),
@@ -266,4 +270,33 @@ fn a_node_with_an_interface_down_is_no_standby_and_no_target() {
     let codes: Vec<_> = problems(&config(), &reports).into_iter().map(|it| it.code).collect();
     assert_eq!(codes, ["group_without_standby", "node_degraded"]);
     assert!(refusal(&reports, Some("b")).contains("eth1 has no link"));
+}
+
+#[test]
+fn a_group_is_not_moved_to_a_node_that_would_turn_its_clients_away() {
+    let server = |name, address: [u8; 4]| {
+        let spec = VirtualServerSpec::new(Protocol::Tcp, (address, 80).into(), "web");
+        Edit::put(AnyDraft::VirtualServer(Draft::new(name, spec)), "uid")
+    };
+    let pool = Edit::put(AnyDraft::Pool(Draft::new("web", PoolSpec::default())), "uid");
+    let edits = [pool, server("shop", [198, 51, 100, 10]), server("other", [198, 51, 100, 11])];
+    let config = config().edited(&edits, 9, 9).unwrap();
+    let outage = |server: &str, node: &str| {
+        Diagnostic::from(ServingProblem::Unserved {
+            virtual_servers: vec![server.to_owned()],
+            clients: Clients::All,
+            answers_http: false,
+            nodes: vec![node.to_owned()],
+            cause: Shortage::PoolUnresolved { pool: "web".to_owned() }.into(),
+        })
+    };
+    let moved = |outages: &[Diagnostic]| {
+        let reports = [report("a", Active), report("b", Backup)];
+        serving::check(&config, outages, moves::plan(&config, &reports, "blue", Some("b")).unwrap())
+    };
+    let refused = moved(&[outage("shop", "b")]).unwrap_err();
+    assert!(refused.problem.detail.contains("shop turns away"), "{}", refused.problem.detail);
+    assert!(moved(&[outage("other", "b")]).is_ok(), "its address is not in the group");
+    assert!(moved(&[outage("shop", "a")]).is_ok());
+    assert!(moved(&[outage("shop", "a"), outage("shop", "b")]).is_ok());
 }

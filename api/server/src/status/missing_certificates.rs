@@ -14,7 +14,7 @@ use crate::app::App;
 use crate::peer::{Applied, WAIT_APPLIED, WaitApplied};
 
 /// One critical problem for each such virtual server, with the state of its certificate's order as the cause.
-pub(super) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> Vec<Diagnostic> {
+pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     let servers = state.config.virtual_servers.iter();
     let lacking = servers.filter(|server| state.lacks_certificate(&server.spec));
     let lacking: Vec<_> = lacking.take(PROBLEM_MAX_COUNT).collect();

@@ -79,6 +79,8 @@ pub(crate) struct Relay<'a, S> {
     pub(crate) has_answered: bool,
     /// Whether the response is whole, and only the request is not.
     is_answered: bool,
+    /// Whether the response has no declared length, and so may never end.
+    is_streaming: bool,
     /// What the output was before anything was sent: its generation.
     first_generation: u32,
 }
@@ -115,6 +117,7 @@ impl<'a, S: Stream> Relay<'a, S> {
             watch: Watch::new(conditions.ends_by_half_close),
             has_answered: false,
             is_answered: false,
+            is_streaming: false,
             first_generation,
         };
         relay.wait_for(relay.request_idle_ms());
@@ -172,6 +175,7 @@ impl<'a, S: Stream> Relay<'a, S> {
 
     /// Begins to wait for a body of that length.
     pub(crate) fn begin_body(&mut self, length: BodyLength) {
+        self.is_streaming = matches!(length, BodyLength::Chunked | BodyLength::UntilClose);
         self.silence_ms = self.conditions.silence_ms(length);
         self.wait_for(self.silence_ms);
     }
@@ -201,6 +205,10 @@ impl<'a, S: Stream> Relay<'a, S> {
             Poll::Ready(Ok(())) => return Poll::Ready(Ok(())),
             Poll::Ready(Err(error)) => return Poll::Ready(Err(download_failure(&error))),
             Poll::Pending => {}
+        }
+        let clock = &self.session.worker.context.clock;
+        if self.is_streaming && self.member_state.admin.cuts_streams(clock.coarse_unix_ms()) {
+            return Poll::Ready(Err(FailureReason::MemberOffline.into()));
         }
         let has_moved = download.take_progress() | self.pump.take_progress();
         let (waits_for_client, owes_client) = match backlog {

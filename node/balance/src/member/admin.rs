@@ -15,6 +15,8 @@ pub struct AdminControl {
 }
 
 const NEVER_MS: u64 = u64::MAX;
+/// How long streaming responses may outlast a drain deadline, in ms.
+const STREAM_GRACE_MS: u64 = 10_000;
 
 impl Default for AdminControl {
     fn default() -> Self {
@@ -85,6 +87,13 @@ impl AdminControl {
     /// offline, or its drain deadline has passed.
     pub fn is_cut(&self, now_ms: u64) -> bool {
         !self.allows_sessions(self.state.load(Relaxed), now_ms)
+    }
+
+    /// Whether streaming responses are to be cut at `now_ms`: the drain deadline has passed, and so has the grace
+    /// period for requests that began just before it.
+    pub fn cuts_streams(&self, now_ms: u64) -> bool {
+        self.state() == AdminState::Draining
+            && now_ms.saturating_sub(STREAM_GRACE_MS) >= self.drain_until_ms.load(Relaxed)
     }
 }
 

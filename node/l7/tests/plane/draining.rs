@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ballast_model::AdminState;
+use ballast_telemetry::FailureReason;
 
 use crate::harness::*;
 
@@ -49,4 +50,29 @@ async fn persistent_clients_keep_a_draining_member_until_its_deadline_and_move_t
         assert_eq!(ask(&mut client, &mut cookie).await, other);
     }
     assert_eq!(site.totals().failures_total(), 0);
+}
+
+#[tokio::test]
+async fn an_event_stream_is_cut_after_the_drain_deadline() {
+    let origin = Origin::start(|_, mut io| async move {
+        io.head().await;
+        io.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\ndata:\r\n").await;
+        io.rest().await;
+    })
+    .await;
+    let mut site = Site::start(&[origin.address]).await;
+    let mut client = site.connect().await;
+    client.send("GET /events HTTP/1.1\r\nHost: a\r\n\r\n").await;
+    client.head().await.unwrap();
+    assert_eq!(client.chunk().await.unwrap(), b"data:");
+
+    let member = &mut site.pool.members[0];
+    member.admin_state = AdminState::Draining;
+    // The grace period of 10 s ends in half a second.
+    let deadline_ms = now_ms() - 9_500;
+    member.drain_until_ms = Some(deadline_ms);
+    site.apply().await;
+    site.failed(FailureReason::MemberOffline, 1).await;
+    assert!(now_ms() >= deadline_ms + 10_000, "it was cut within the grace period");
+    assert!(client.rest().await.is_empty(), "the response must not look complete");
 }

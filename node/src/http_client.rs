@@ -87,6 +87,10 @@ pub(crate) enum HttpError {
     Late(Duration),
 }
 
+/// Marks a response that a proxy has forwarded in plain HTTP, or made itself.
+#[derive(Clone)]
+struct Proxied;
+
 /// A connection in the background. It ends when this is dropped.
 type Connection = JoinSet<hyper::Result<()>>;
 
@@ -149,9 +153,15 @@ impl HttpClient {
         answer_max_bytes: usize,
     ) -> Result<Bytes, HttpError> {
         let (response, _connection) = self.send(request).await?;
-        match response.status() {
-            StatusCode::OK => read(response.into_body(), answer_max_bytes).await,
-            other => Err(HttpError::Status(other)),
+        let proxy =
+            self.proxy.as_ref().filter(|_| response.extensions().get::<Proxied>().is_some());
+        match (response.status(), proxy) {
+            (StatusCode::OK, _) => read(response.into_body(), answer_max_bytes).await,
+            (other, Some(proxy)) => Err(proxy.error(format_args!(
+                "status {}, from the proxy or from the server behind it",
+                other.as_u16()
+            ))),
+            (other, None) => Err(HttpError::Status(other)),
         }
     }
 
@@ -211,7 +221,10 @@ impl HttpClient {
             Ok((response, _)) if is_proxy_failure(response.status(), proxy) => {
                 proxy.refusal("the request", response.status())
             }
-            Ok(exchanged) => return Ok(exchanged),
+            Ok((mut response, connection)) => {
+                response.extensions_mut().insert(Proxied);
+                return Ok((response, connection));
+            }
             Err(error) => error,
         };
         if proxy.is_mandatory {
@@ -284,6 +297,14 @@ fn is_proxy_failure(status: StatusCode, proxy: &Proxy) -> bool {
         403 | 500 | 502..=504 => !proxy.is_mandatory,
         _ => false,
     }
+}
+
+/// A URL without user information and query, where keys are put.
+pub(crate) fn without_secrets(url: &str) -> String {
+    let Ok(url) = url.parse::<Uri>() else { return String::new() };
+    let (scheme, host) = (url.scheme_str().unwrap_or_default(), url.host().unwrap_or_default());
+    let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+    format!("{scheme}://{host}{port}{}", url.path())
 }
 
 /// The host of a URL, without the brackets around an IPv6 address.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::OtlpConfig;
-use crate::http_client::{HttpClient, HttpError};
+use crate::http_client::{HttpClient, HttpError, without_secrets};
 
 /// Spans in one message.
 const BATCH_SPAN_COUNT: u64 = 512;
@@ -39,6 +39,7 @@ const HEADER_MAX_COUNT: usize = 32;
 /// A collector, ready to be sent to.
 pub(crate) struct Collector {
     client: HttpClient,
+    /// For the log.
     url: String,
     headers: HeaderMap,
     origin: Origin,
@@ -86,7 +87,8 @@ impl Collector {
             Some(path) => headers(path).context("tracing.otlp_headers_file")?,
             None => HeaderMap::new(),
         };
-        Ok(Self { client, url: config.endpoint.clone(), headers, origin })
+        let url = without_secrets(&config.endpoint);
+        Ok(Self { client, url, headers, origin })
     }
 
     /// Sends spans until `stop`, and then what is left.

@@ -129,3 +129,9 @@ fn a_url_that_cannot_be_asked_is_refused() {
         assert!(matches!(HttpClient::new(url, None), Err(HttpError::Url)), "{url:?}");
     }
 }
+
+#[test]
+fn a_logged_url_has_no_query_or_password() {
+    let url = "https://user:secret@[2001:db8::1]:4318/v1/traces?key=secret";
+    assert_eq!(without_secrets(url), "https://[2001:db8::1]:4318/v1/traces");
+}

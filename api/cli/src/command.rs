@@ -51,7 +51,7 @@ Environment:
   BALLAST_URL             the node to ask, such as https://10.0.0.1:7443; several, separated by commas
   BALLAST_TOKEN           an API token, instead of signing in
   BALLAST_CA_FINGERPRINT  SHA-256 of the cluster's authority, as `ballastd init` prints it
-  BALLAST_CA_CERT         a PEM file with the CA certificate, instead of the fingerprint
+  BALLAST_CA_CERT         the CA certificate, as a PEM file or its text, instead of the fingerprint
   NO_COLOR                no colours on a terminal either
 
 Exit codes:
@@ -151,6 +151,12 @@ impl Context {
 }
 
 impl Cli {
+    /// Where errors for programs go. `export` and `schema` are redirected to files, which must not get an error instead.
+    pub(crate) fn error_output(&self) -> Output {
+        let is_file = matches!(self.command, Command::Export(_) | Command::Schema(_));
+        Output::new(if is_file { Format::Table } else { self.output })
+    }
+
     /// Does what is asked for.
     pub(crate) async fn run(self) -> Result<(), Failure> {
         let output = Output::new(self.output);

@@ -56,6 +56,13 @@ pub(crate) fn has_plain_http(list: &str) -> bool {
 
 /// Trust in the CA certificates of a PEM file; whatever else the file holds is left out.
 pub(crate) fn trust_in_file(file: &Path) -> Result<StoredTrust, Failure> {
+    // Ansible accepts the certificate itself in the same variable.
+    if let Some(text) = file.to_str().filter(|text| text.contains("-----BEGIN ")) {
+        return match pem::read(text, Content::Certificate) {
+            Ok(certificates) => Ok(StoredTrust::CaCertificate { pem: certificates.to_text(text) }),
+            Err(fault) => Err(Failure::Usage(format!("the CA certificate {fault}"))),
+        };
+    }
     let bytes = std::fs::read(file).map_err(|source| Failure::unreadable(file, &source))?;
     let text = text_of(&bytes);
     match pem::read(&text, Content::Certificate) {

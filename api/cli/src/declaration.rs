@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use ballast_client::ClientError;
 use ballast_model::api::ApplyReport;
 use ballast_model::diff::FieldDiff;
-use ballast_model::plan::PlanAction;
+use ballast_model::plan::{PlanAction, Warning};
 use ballast_model::{FieldError, Kind, Plan, Problem, ResourceRef, json};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
@@ -33,6 +33,8 @@ use yaml::Document;
 
 /// Texts from outside that are shorter are not looked for: they are no secrets, and stand in other words.
 const SECRET_MIN_BYTES: usize = 6;
+/// Most skipped files that a warning names.
+const SKIPPED_MAX_COUNT: usize = 10;
 /// What stands where a text from outside would.
 const HIDDEN: &str = "(not shown)";
 
@@ -53,6 +55,8 @@ pub(crate) struct Declaration {
     unresolved: BTreeSet<String>,
     /// What the author should know, though it is no error.
     notes: Vec<String>,
+    /// Files that declare nothing, each with the reason.
+    skipped: Vec<String>,
     /// Characters that only look like spaces, as `file:line` and a message. They are shown with any error.
     false_spaces: Vec<(String, String)>,
 }
@@ -72,7 +76,14 @@ impl Declaration {
     /// # Errors
     /// Where one can't be read, or could mean two things: nothing may be sent then.
     pub(crate) fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
-        Self::of_sources(files::read(paths)?, &|name: &str| std::env::var(name).ok(), &[])
+        let mut skipped = Vec::new();
+        let sources = files::read(paths, &mut skipped)?;
+        let mut declaration =
+            Self::of_sources(sources, &|name: &str| std::env::var(name).ok(), &[])?;
+        let skipped =
+            skipped.iter().map(|path| format!("{} (not .json, .yaml or .yml)", path.display()));
+        declaration.skipped.extend(skipped);
+        Ok(declaration)
     }
 
     /// The same for [`Declaration::check`] only: unset variables get placeholders, and so may missing files.
@@ -88,7 +99,8 @@ impl Declaration {
         } else {
             &[Absent::Variable]
         };
-        Self::of_sources(files::read(paths)?, &|name: &str| std::env::var(name).ok(), allowed)
+        let sources = files::read(paths, &mut Vec::new())?;
+        Self::of_sources(sources, &|name: &str| std::env::var(name).ok(), allowed)
     }
 
     fn of_sources(
@@ -105,6 +117,7 @@ impl Declaration {
                 false => source.path.display().to_string(),
             };
             if has_content && is_empty(&source) && !source.is_standard_input() {
+                declaration.skipped.push(format!("{name} (empty)"));
                 continue;
             }
             for found in json::false_spaces(&json::decode(&source.bytes).unwrap_or_default()) {
@@ -117,6 +130,9 @@ impl Declaration {
                 errors.push(format!("reading {}: {error}", source.path.display()));
                 Vec::new()
             });
+            if documents.iter().all(|document| document.value.is_null()) {
+                declaration.skipped.push(format!("{} (only comments)", declaration.names[file]));
+            }
             let outside =
                 Outside { variable, directory: source.path.parent().unwrap_or(Path::new("")) };
             for mut document in documents {
@@ -148,6 +164,19 @@ impl Declaration {
     /// What the author should know before it is applied.
     pub(crate) fn notes(&self) -> &[String] {
         &self.notes
+    }
+
+    /// Names the files that were skipped, if `plan` deletes something: one of them may have declared it.
+    fn skipped_warning(&self, plan: &Plan) -> Option<Warning> {
+        if self.skipped.is_empty() || plan.count(PlanAction::Delete) == 0 {
+            return None;
+        }
+        let mut files = self.skipped[..self.skipped.len().min(SKIPPED_MAX_COUNT)].join(", ");
+        if self.skipped.len() > SKIPPED_MAX_COUNT {
+            files += ", …";
+        }
+        let message = format!("resources are deleted, and these files were skipped: {files}");
+        Some(Warning::general("files_skipped", message))
     }
 
     fn fault(&self, file: usize, line: usize, why: &str) -> Failure {
@@ -321,6 +350,7 @@ impl Declaration {
             // Editors and CI systems link what a line begins with.
             error.pointer = match error.resource.take() {
                 Some(resource) => format!("{place}: {resource} {pointer}"),
+                None if pointer.is_empty() => place,
                 None => format!("{place}: {pointer}"),
             };
         }
@@ -374,6 +404,7 @@ impl Declaration {
                 resources.get(&(item.resource.kind.field(), item.resource.name.as_str()));
             item.fields = declared.map(|resource| created::fields(resource)).unwrap_or_default();
         }
+        report.plan.warn(self.skipped_warning(&report.plan));
         if !self.taken.is_empty() {
             self.hide(&mut report.plan);
         }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use ballast_client::ClientError;
 use ballast_model::Problem;
+use serde_json::{Value, json};
 
 use crate::text::safe;
 
@@ -47,6 +48,14 @@ pub(crate) enum Failure {
     /// The caller's own settings can't work.
     #[error("{0}")]
     Usage(String),
+    /// A change is stored, but what was waited for did not happen.
+    #[error("{why}")]
+    Wait {
+        /// The API's code for the same failure.
+        code: &'static str,
+        /// What happened.
+        why: String,
+    },
 }
 
 impl Failure {
@@ -74,6 +83,21 @@ impl Failure {
         }
     }
 
+    /// The failure for programs: the API's problem document, or the same `code` and `detail` for a failure of our own.
+    pub(crate) fn document(&self) -> Value {
+        let (code, detail) = match self {
+            Self::Client(ClientError::Problem(problem)) => return json!({ "error": problem }),
+            Self::Client(error @ ClientError::Transport { .. }) => ("no_response", error.chain()),
+            Self::Client(error @ ClientError::Decode { .. }) => ("invalid_response", error.chain()),
+            Self::Client(ClientError::Settings(_)) | Self::Usage(_) => ("usage", self.to_string()),
+            Self::Files(_) => ("invalid_files", self.to_string()),
+            Self::Io { source, .. } | Self::Output(source) => ("io", format!("{self}: {source}")),
+            Self::Differs | Self::Unfinished(_) => ("unfinished", self.to_string()),
+            Self::Wait { code, why } => (*code, why.clone()),
+        };
+        json!({ "error": { "code": code, "detail": detail } })
+    }
+
     /// What is printed, in as many lines as it takes.
     pub(crate) fn render(&self) -> String {
         let text = match self {
@@ -90,7 +114,7 @@ impl Failure {
             Self::Io { source, .. } | Self::Output(source) => {
                 safe(&format!("{self}: {source}")).into_owned()
             }
-            Self::Differs | Self::Unfinished(_) | Self::Usage(_) => {
+            Self::Differs | Self::Unfinished(_) | Self::Usage(_) | Self::Wait { .. } => {
                 safe(&self.to_string()).into_owned()
             }
         };
@@ -99,7 +123,13 @@ impl Failure {
 }
 
 fn render_problem(problem: &Problem) -> String {
-    let mut text = format!("{}: {}", safe(&problem.title), safe(&problem.detail));
+    let mut text = match problem.errors.first() {
+        // The line below says the same.
+        Some(first) if problem.detail == format!("{} {}", first.pointer, first.message) => {
+            safe(&problem.title).into_owned()
+        }
+        _ => format!("{}: {}", safe(&problem.title), safe(&problem.detail)),
+    };
     for error in &problem.errors {
         let of = match &error.resource {
             Some(resource) => format!("{} ", safe(&resource.to_string())),
@@ -127,6 +157,9 @@ fn next_after_problem(problem: &Problem) -> Option<&'static str> {
         ("too_many_attempts", _) => "wait a minute, then try again",
         (_, 401) => "sign in: ballastctl login URL (or renew BALLAST_TOKEN where that is set)",
         ("forbidden", _) => "sign in as somebody whose role allows it, or ask an administrator",
+        ("not_found", _) if problem.detail.starts_with("there is no path /api/") => {
+            "the node may be too old for this command: ballastctl status shows its version"
+        }
         ("not_found", _) => "ballastctl get KIND lists what there is",
         ("revision_mismatch", _) => {
             "read it again (ballastctl get KIND NAME -o json), then repeat with its new revision"

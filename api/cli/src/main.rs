@@ -34,6 +34,7 @@ fn main() -> ExitCode {
             return exit_code(u8::try_from(error.exit_code()).unwrap_or(failure::USAGE));
         }
     };
+    let error_output = cli.error_output();
     let result = run(cli);
     if ballast_client::tolerant::has_skipped() {
         output::note(
@@ -46,6 +47,7 @@ fn main() -> ExitCode {
         Err(failure) if failure.is_closed_pipe() => ExitCode::SUCCESS,
         Err(Failure::Differs) => ExitCode::from(failure::DIFFERS),
         Err(failure) => {
+            error_output.failure(&failure);
             output::note(&failure.render());
             exit_code(failure.exit_code())
         }

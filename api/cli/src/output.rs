@@ -1,6 +1,8 @@
 //! Where answers go: tables or JSON on standard output, notes on standard error.
 
 use std::io::{IsTerminal, Write};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use clap::ValueEnum;
 use comfy_table::{Cell, Color, ContentArrangement, Table as Grid, presets};
@@ -9,6 +11,9 @@ use serde::Serialize;
 use crate::failure::Failure;
 use crate::text::{safe, safe_json};
 use crate::yaml;
+
+/// Whether anything was written to standard output.
+static HAS_PRINTED: AtomicBool = AtomicBool::new(false);
 
 /// How answers are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -87,6 +92,7 @@ impl Output {
     /// Prints lines that are safe to print.
     #[expect(clippy::unused_self, reason = "printing is what an output is for")]
     pub(crate) fn print(self, text: &str) -> Result<(), Failure> {
+        HAS_PRINTED.store(true, Relaxed);
         let mut stdout = std::io::stdout().lock();
         stdout
             .write_all(text.as_bytes())
@@ -107,6 +113,7 @@ impl Output {
     /// Writes bytes as they are.
     #[expect(clippy::unused_self, reason = "printing is what an output is for")]
     pub(crate) fn bytes(self, bytes: &[u8]) -> Result<(), Failure> {
+        HAS_PRINTED.store(true, Relaxed);
         let mut stdout = std::io::stdout().lock();
         stdout.write_all(bytes).and_then(|()| stdout.flush()).map_err(Failure::Output)
     }
@@ -118,6 +125,14 @@ impl Output {
         }
         let text = serde_json::to_string_pretty(value);
         self.print(&safe_json(&text.map_err(|error| Failure::Output(error.into()))?))
+    }
+
+    /// Prints a failure for programs, unless the command has printed its result: they expect a single document.
+    pub(crate) fn failure(self, failure: &Failure) {
+        if self.is_json() && !HAS_PRINTED.load(Relaxed) {
+            // Standard error and the exit code still report it.
+            let _written = self.json(&failure.document());
+        }
     }
 
     /// Prints a document in one line; in YAML as one of a stream.

@@ -52,6 +52,7 @@ impl NodeView for View {
             jwt_providers: Vec::new(),
             certificates: Vec::new(),
             persistence_tables: Vec::new(),
+            old_processes: Vec::new(),
             share_peers: Vec::new(),
             kernel: None,
             ha: None,
@@ -282,7 +283,11 @@ async fn automator_signs_in_applies_looks_and_leaves() {
     assert!(cluster.succeeds(&["get", "pools"]).await.contains("round_robin"));
     assert!(cluster.succeeds(&["status"]).await.contains("all is as it should be"));
     assert!(cluster.succeeds(&["cluster", "status"]).await.contains("leader"));
-    cluster.succeeds(&["-m", "a third node", "cluster", "join-token", "--role", "traffic"]).await;
+    let join = ["-m", "a third node", "cluster", "join-token", "--role", "traffic"];
+    assert_eq!(cluster.succeeds(&join).await.split_whitespace().count(), 1, "only the token");
+    let refused = cluster.ctl(&["member", "drain", "web", "nobody", "-o", "json"]).await;
+    let refused: serde_json::Value = serde_json::from_slice(&refused.stdout).unwrap();
+    assert_eq!(refused["error"]["code"], "not_found");
     cluster.succeeds(&["totp", "require", "--nobody", "-m", "for the audit"]).await;
     let history = cluster.succeeds(&["history"]).await;
     assert!(history.contains("a third node") && history.contains("for the audit"), "{history}");

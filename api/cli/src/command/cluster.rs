@@ -104,6 +104,16 @@ pub(super) fn render(info: &ClusterInfo, colours: bool) -> String {
             node.api_addresses.join(" ").into(),
         ]);
     }
+    for node in &info.dropped_nodes {
+        nodes.row(vec![
+            node.name.as_str().into(),
+            node.node_id.into(),
+            node.role.as_str().into(),
+            Field::toned("dropped", Tone::Bad),
+            node.cluster_address.as_str().into(),
+            node.api_addresses.join(" ").into(),
+        ]);
+    }
     let steps: String =
         info.steps.iter().map(|step| format!("\n{}", safe(&step.to_string()))).collect();
     format!(
@@ -141,14 +151,14 @@ pub(super) fn print_token(
         return context.output.json(info);
     }
     let peer = info.peers.first().map_or("HOST:7400", String::as_str);
-    context.output.print(&format!(
-        "{}\n\n{whom} until {}. On the new machine:\n  ballastd join --token {} \
-         --peer {}\n  ballastd run",
-        safe(&info.token),
+    // Alone on standard output, so that a script can capture it. Standard error often ends up in a log.
+    context.output.print(&safe(&info.token))?;
+    crate::output::note(&format!(
+        "\n{whom} until {}. On the new machine:\n  ballastd join --token TOKEN --peer {}\n  ballastd run",
         utc(info.expires_at_ms),
-        safe(&info.token),
         safe(peer),
-    ))
+    ));
+    Ok(())
 }
 
 impl RotateKeys {

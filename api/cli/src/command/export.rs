@@ -17,7 +17,7 @@ use crate::output::note;
 use crate::text::safe;
 use crate::yaml;
 
-const KINDS_COMMENT: &str = "# Names every kind, so that `ballastctl apply --prune` also deletes the last resource of a kind.\n";
+const KINDS_COMMENT: &str = "# Names the exported kinds, so that `ballastctl apply --prune` also deletes the last resource of a kind.\n";
 
 /// Print the configuration as it can be applied again, without secrets: JSON, or YAML with -o yaml
 #[derive(Debug, Args)]

@@ -79,3 +79,10 @@ fn no_credential_goes_over_plain_http() {
     );
     assert!(said.contains("in the clear"), "{said}");
 }
+
+#[test]
+fn the_ca_certificate_may_be_given_as_text() {
+    let pem = "-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n";
+    let trust = trust_in_file(Path::new(pem.trim())).unwrap();
+    assert!(matches!(trust, StoredTrust::CaCertificate { pem } if pem.contains("AA==")));
+}

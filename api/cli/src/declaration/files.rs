@@ -13,6 +13,8 @@ const FILE_MAX_COUNT: usize = 10_000;
 const TOTAL_MAX_BYTES: u64 = 64 * 1024 * 1024;
 /// What the names of files in folders end in.
 const EXTENSIONS: [&str; 3] = ["json", "yaml", "yml"];
+/// Files with these extensions belong beside configuration files, so skipping them is not worth a warning.
+const COMPANION_EXTENSIONS: [&str; 6] = ["cer", "crl", "crt", "key", "md", "pem"];
 
 /// A file that was read.
 #[derive(Debug)]
@@ -33,8 +35,9 @@ fn is_standard_input(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// Reads files, standard input (`-`) and all that folders hold, each once.
-pub(super) fn read(given: &[PathBuf]) -> Result<Vec<Source>, Failure> {
+/// Reads files, standard input (`-`) and all that folders hold, each once. Other files in the folders are added
+/// to `skipped`.
+pub(super) fn read(given: &[PathBuf], skipped: &mut Vec<PathBuf>) -> Result<Vec<Source>, Failure> {
     let mut paths = Vec::new();
     for path in given {
         let text = path.to_string_lossy();
@@ -47,7 +50,7 @@ pub(super) fn read(given: &[PathBuf]) -> Result<Vec<Source>, Failure> {
             continue;
         }
         let before = paths.len();
-        folder(path, &mut Vec::new(), &mut paths)?;
+        folder(path, &mut Vec::new(), &mut paths, skipped)?;
         if paths.len() == before {
             let ends = EXTENSIONS.join(", .");
             return Err(Failure::Usage(format!("{text} holds no file that ends in .{ends}")));
@@ -63,7 +66,7 @@ pub(super) fn read(given: &[PathBuf]) -> Result<Vec<Source>, Failure> {
 pub(super) fn read_folder(path: &Path) -> Result<Vec<Source>, Failure> {
     let (mut paths, mut left_bytes) = (Vec::new(), TOTAL_MAX_BYTES);
     if path.is_dir() {
-        folder(path, &mut Vec::new(), &mut paths)?;
+        folder(path, &mut Vec::new(), &mut paths, &mut Vec::new())?;
     }
     paths.into_iter().map(|path| source(path, &mut left_bytes)).collect()
 }
@@ -86,7 +89,12 @@ fn source(path: PathBuf, left_bytes: &mut u64) -> Result<Source, Failure> {
 
 /// Adds the declarations in a folder and those below, sorted by name. Hidden files are left out, and what editors
 /// leave behind, whose names end in something else. Links are followed, since Kubernetes mounts files as such.
-fn folder(path: &Path, above: &mut Vec<PathBuf>, found: &mut Vec<PathBuf>) -> Result<(), Failure> {
+fn folder(
+    path: &Path,
+    above: &mut Vec<PathBuf>,
+    found: &mut Vec<PathBuf>,
+    skipped: &mut Vec<PathBuf>,
+) -> Result<(), Failure> {
     let unreadable = |error: io::Error| Failure::unreadable(path, &error);
     let real = fs::canonicalize(path).map_err(unreadable)?;
     if above.contains(&real) {
@@ -106,9 +114,11 @@ fn folder(path: &Path, above: &mut Vec<PathBuf>, found: &mut Vec<PathBuf>) -> Re
             continue;
         }
         if entry.is_dir() {
-            folder(&entry, above, found)?;
-        } else if is_declaration(&entry) {
+            folder(&entry, above, found, skipped)?;
+        } else if has_extension(&entry, &EXTENSIONS) {
             found.push(entry);
+        } else if !has_extension(&entry, &COMPANION_EXTENSIONS) && skipped.len() < FILE_MAX_COUNT {
+            skipped.push(entry);
         }
         if found.len() > FILE_MAX_COUNT {
             let why = format!("holds more than {FILE_MAX_COUNT} files: is it the right folder?");
@@ -119,9 +129,9 @@ fn folder(path: &Path, above: &mut Vec<PathBuf>, found: &mut Vec<PathBuf>) -> Re
     Ok(())
 }
 
-fn is_declaration(path: &Path) -> bool {
+fn has_extension(path: &Path, extensions: &[&str]) -> bool {
     let extension = path.extension().unwrap_or_default().to_string_lossy();
-    EXTENSIONS.iter().any(|it| it.eq_ignore_ascii_case(&extension))
+    extensions.iter().any(|it| it.eq_ignore_ascii_case(&extension))
 }
 
 #[cfg(test)]

@@ -188,7 +188,9 @@ impl Outside<'_> {
         if text.trim().is_empty() {
             return Err(format!("{shown} is empty"));
         }
-        Ok(without_line_end(&text).to_owned())
+        let text = without_line_end(&text);
+        // Git on Windows changes the line ends, which must not show as drift.
+        Ok(if text.contains("-----BEGIN ") { text.replace("\r\n", "\n") } else { text.to_owned() })
     }
 }
 
@@ -216,7 +218,7 @@ fn without_line_end(text: &str) -> &str {
 }
 
 fn not_set(name: &str) -> String {
-    format!("the variable {name} is not set; ${{{name}:-default}} would do without")
+    format!("the variable {name} is not set; set it, or give a default with ${{{name}:-default}}")
 }
 
 /// POSIX.1-2017 §8.1, with small letters.

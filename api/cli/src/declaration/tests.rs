@@ -152,3 +152,39 @@ fn an_empty_file_is_skipped_unless_it_is_all_there_is() {
     assert!(refused(&[("b.yaml", "")]).contains("the text is empty"));
     assert!(refused(&[("a.yaml", LISTS), ("-", "")]).contains("the text is empty"));
 }
+
+#[test]
+fn skipped_files_are_named_if_the_plan_deletes() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = [
+        ("a.yaml", LISTS),
+        ("b.yaml", ""),
+        ("c.yaml", "# no"),
+        ("d.yaml.txt", SINGLE),
+        ("e.pem", ""),
+    ];
+    for (name, text) in files {
+        std::fs::write(folder.path().join(name), text).unwrap();
+    }
+    let declaration = Declaration::read(&[folder.path().to_owned()]).unwrap();
+    let mut plan = Plan::default();
+    assert_eq!(declaration.skipped_warning(&plan), None);
+    let resource = ResourceRef { kind: Kind::Pool, name: "api".to_owned() };
+    plan.items.push(PlanItem { action: PlanAction::Delete, resource, fields: Vec::new() });
+    plan.warn(declaration.skipped_warning(&plan));
+    let named = files.map(|(name, _)| plan.warnings[0].contains(name));
+    assert_eq!(named, [false, true, true, true, false], "{:?}", plan.warnings);
+}
+
+#[test]
+fn the_line_ends_of_a_pem_file_do_not_matter() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("a.yaml");
+    std::fs::write(&path, "kind: certificate\nname: c\nspec: {chain_pem: !file c.pem}\n").unwrap();
+    let [unix, windows] = ["\n", "\r\n"].map(|end| {
+        let lines = ["-----BEGIN CERTIFICATE-----", "AA==", "-----END CERTIFICATE-----", ""];
+        std::fs::write(folder.path().join("c.pem"), lines.join(end)).unwrap();
+        Declaration::read(std::slice::from_ref(&path)).unwrap().lists
+    });
+    assert_eq!(unix, windows);
+}

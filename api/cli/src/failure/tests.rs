@@ -74,3 +74,10 @@ fn exit_codes_tell_refusals_from_mistakes_on_the_command_line() {
     let closed = io::Error::from(io::ErrorKind::BrokenPipe);
     assert!(Failure::Output(closed).is_closed_pipe());
 }
+
+#[test]
+fn a_single_invalid_field_is_printed_once() {
+    let (pointer, code) = ("/spec".to_owned(), "required".to_owned());
+    let error = FieldError { pointer, code, message: "is missing".to_owned(), resource: None };
+    assert_eq!(rendered(Problem::invalid(vec![error])).matches("is missing").count(), 1);
+}

@@ -1,7 +1,7 @@
 use super::*;
 
 fn names(given: &[PathBuf]) -> Result<Vec<String>, String> {
-    let sources = read(given).map_err(|failure| failure.to_string())?;
+    let sources = read(given, &mut Vec::new()).map_err(|failure| failure.to_string())?;
     let name = |source: Source| source.path.file_name().unwrap().to_string_lossy().into_owned();
     Ok(sources.into_iter().map(name).collect())
 }

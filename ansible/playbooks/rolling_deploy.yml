@@ -1,32 +1,91 @@
 ---
-# Updates one application server after the other. No request is lost: each is drained before, and checked afterwards.
+# Updates one application server after the other. Each is drained before, and checked afterwards, so no request is lost
+# if app_pool names every pool that has the server.
 # BALLAST_URL, BALLAST_TOKEN and BALLAST_CA_CERT say how Ansible reaches the cluster.
 - name: Update one server after the other
   hosts: app
   gather_facts: false
   serial: 1
   any_errors_fatal: true
+  vars:
+    app_member_name: "{{ app_member | default(inventory_hostname) }}"
   tasks:
-    - name: Drain the server, and wait until nothing is in flight
+    - name: Read the server's state
       ballast.lb.pool_member:
         pool: "{{ app_pool }}"
-        member: "{{ inventory_hostname }}"
-        state: drained
-        # Connections that are left after so many seconds are cut.
-        deadline: 120
-        # The playbook stops here if fewer healthy servers would remain (default: 1), unless app_force is true.
-        min_healthy: "{{ app_min_healthy | default(omit) }}"
-        force: "{{ app_force | default(false) }}"
+        member: "{{ app_member_name }}"
       delegate_to: localhost
+      become: false
+      register: app_before
 
-    - name: Update the application
-      ansible.builtin.include_tasks: "{{ app_update }}"
+    - name: Skip a server that an operator or another deploy has taken out of service
+      ansible.builtin.set_fact:
+        app_skipped: >-
+          {{ app_before.states.values() | reject('eq', 'enabled') | list | length > 0
+             and not app_enable_out | default(false) | bool }}
 
-    - name: Enable the server, and wait until it is healthy
-      ballast.lb.pool_member:
-        pool: "{{ app_pool }}"
-        member: "{{ inventory_hostname }}"
-        state: enabled
-        # The playbook stops here if new health checks have not passed after so many seconds.
-        wait_timeout: "{{ app_health_timeout | default(120) }}"
-      delegate_to: localhost
+    - name: Deploy
+      when: not app_skipped
+      block:
+        - name: Drain the server, and wait until nothing is in flight
+          ballast.lb.pool_member:
+            pool: "{{ app_pool }}"
+            member: "{{ app_member_name }}"
+            state: drained
+            if_state: "{{ omit if app_enable_out | default(false) | bool else 'enabled' }}"
+            # Connections that are left after so many seconds are cut.
+            deadline: "{{ app_drain_deadline | default(120) }}"
+            # The playbook stops here if fewer healthy servers would remain (default: 1), unless app_force is true.
+            min_healthy: "{{ app_min_healthy | default(omit) }}"
+            force: "{{ app_force | default(false) }}"
+          delegate_to: localhost
+          become: false
+
+        - name: Update the application
+          ansible.builtin.include_tasks: "{{ app_update }}"
+
+        - name: Verify the release before it gets traffic
+          ansible.builtin.include_tasks: "{{ app_verify }}"
+          when: app_verify is defined
+
+        - name: Enable the server, and wait until it is healthy
+          ballast.lb.pool_member:
+            pool: "{{ app_pool }}"
+            member: "{{ app_member_name }}"
+            state: enabled
+            # The playbook stops here if someone enabled the server during the update,
+            if_state: forced_offline
+            # or if new health checks have not passed after so many seconds.
+            wait_timeout: "{{ app_health_timeout | default(120) }}"
+          delegate_to: localhost
+          become: false
+
+    - name: Verify the release with traffic
+      when: not app_skipped and app_verify_live is defined
+      block:
+        - name: Run the verification
+          ansible.builtin.include_tasks: "{{ app_verify_live }}"
+      rescue:
+        - name: Take the server out of service again
+          ballast.lb.pool_member:
+            pool: "{{ app_pool }}"
+            member: "{{ app_member_name }}"
+            state: drained
+            deadline: "{{ app_drain_deadline | default(120) }}"
+          delegate_to: localhost
+          become: false
+
+        - name: Stop the deploy
+          ansible.builtin.fail:
+            msg: The release failed its verification on {{ inventory_hostname }}, which is out of service again.
+
+- name: Report servers that were skipped
+  hosts: app
+  gather_facts: false
+  tasks:
+    - name: Fail, because the server does not have the release
+      ansible.builtin.fail:
+        msg: >-
+          {{ inventory_hostname }} was not updated, because it was out of service: {{ app_before.states }}.
+          To update and enable it, run again with -e app_enable_out=true --limit {{ inventory_hostname }}
+      when: app_skipped | default(false)

@@ -168,7 +168,10 @@ impl Node {
             None => None,
         };
         if let (Some(go), Some(traffic)) = (&go, &shared.traffic) {
-            traffic.remember_names(&go.known);
+            traffic.remember(&go.known);
+        }
+        if let (Some(predecessor), Some(traffic)) = (&predecessor, &shared.traffic) {
+            predecessor.register(traffic);
         }
         let control = ControlPlane::start(Arc::clone(&shared), identity).await?;
         let reporting = start_otlp(&shared, control.store())?;
@@ -181,6 +184,10 @@ impl Node {
         if let (Some(predecessor), Some(control)) = (&node.predecessor, &mut node.control) {
             control.inform(predecessor);
         }
+        if let Some(traffic) = node.shared.traffic.clone() {
+            node.reporting.spawn("sampling responses", |stop| traffic.sample_responses(stop));
+        }
+        node.watch_connections();
         // Not before: until then the old process says that there is measured.
         if let Some((measuring, traffic)) =
             node.shared.measuring.clone().zip(node.shared.traffic.clone())
@@ -190,6 +197,19 @@ impl Node {
         let config = &node.shared.config;
         tracing::info!(node = config.name, role = config.role.as_str(), "serving");
         Ok(node)
+    }
+
+    /// Starts the tasks that look after connections. They keep running when this process is the old one.
+    fn watch_connections(&mut self) {
+        let Some((traffic, ha)) = self.shared.traffic.clone().zip(self.shared.ha.clone()) else {
+            return;
+        };
+        if let Some(predecessor) = self.predecessor.clone() {
+            self.reporting.spawn_finite("counting the old process's connections", |stop| {
+                predecessor.count_connections(Arc::clone(&traffic), stop)
+            });
+        }
+        self.reporting.spawn("lost addresses", |stop| traffic.close_at_lost_addresses(ha, stop));
     }
 
     /// A second descriptor of every listening socket that is not of a virtual server.

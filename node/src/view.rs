@@ -170,7 +170,11 @@ impl NodeView for View {
     fn status(&self) -> NodeStatus {
         let raft = self.store().as_ref().map(Store::status).unwrap_or_default();
         let traffic = self.traffic.as_deref();
+        if let Some(inherited) = traffic.and_then(|traffic| traffic.inherited_status.load_full()) {
+            return NodeStatus::clone(&inherited);
+        }
         NodeStatus {
+            old_processes: traffic.map(Traffic::old_processes).unwrap_or_default(),
             ha: self.ha.as_ref().map(Ha::status),
             dns: traffic.map(|t| t.names.statuses()).unwrap_or_default(),
             jwt_providers: traffic.map(Traffic::jwt_providers).unwrap_or_default(),
@@ -239,6 +243,15 @@ impl NodeView for View {
                 Applied { applied: true, errors, refused }
             };
             tokio::time::timeout(timeout, applied).await.unwrap_or_default()
+        })
+    }
+
+    fn verify_member(&self, pool: String, member: String) -> BoxFuture<'static, ()> {
+        let traffic = self.traffic.clone();
+        Box::pin(async move {
+            if let Some(traffic) = traffic {
+                traffic.prober.verify(pool, member).await;
+            }
         })
     }
 

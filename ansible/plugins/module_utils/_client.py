@@ -190,10 +190,15 @@ def check_authority(path: str) -> None:
 
 
 def accepts(url: str) -> bool:
-    """Whether something listens at this address."""
+    """Whether a node completes a TLS handshake: the kernel also accepts connections for a frozen process."""
     parts = urlsplit(url)
+    # Nothing is sent on this connection, and the request verifies the certificate on its own.
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     try:
-        socket.create_connection((str(parts.hostname), parts.port or 443), CONNECT_TIMEOUT_S).close()
+        with socket.create_connection((str(parts.hostname), parts.port or 443), CONNECT_TIMEOUT_S) as connection:
+            context.wrap_socket(connection, server_hostname=parts.hostname).close()
     except (OSError, ValueError):
         return False
     return True

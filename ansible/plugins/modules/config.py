@@ -29,6 +29,7 @@ options:
       - >-
         Or one resource with its C(kind), as in the files that C(ballastctl export --split) writes. Or a list of
         resources and declarations, which are applied together.
+      - The tags C(!file) and C(!env) are for C(ballastctl) only, and C(from_yaml) fails on them. Use lookups instead.
     type: raw
     required: true
   prune:
@@ -156,6 +157,8 @@ def apply(module: AnsibleModule, api: Client) -> dict[str, Any]:
     query = {"if_index": module.params["if_index"]}
     if module.params["prune"]:
         query.update((key, module.params[key]) for key in ("prune", "label", "delete_max_percent", "allow_empty"))
+    elif module.params["label"]:
+        module.warn("label has no effect without prune: resources with other labels are changed too")
     try:
         answer = write(module, api, "POST", ("apply",), declaration, query=query)
     except ClientError as error:

@@ -18,11 +18,14 @@ extends_documentation_fragment:
   - ballast.lb.change
 options:
   pool:
-    description: The pool.
-    type: str
+    description: The pool, or several that have the member. A drain starts only if all of them can do without it.
+    type: list
+    elements: str
     required: true
   member:
-    description: The member's name. Members without one are called C(address:port).
+    description:
+      - The member's name, or its C(address:port).
+      - Members that come from the pool's C(dns_members) can't be changed one by one, and the module fails for them.
     type: str
   address:
     description:
@@ -46,16 +49,25 @@ options:
       - "C(present): it is in the pool, with the given settings. A new one is enabled; others keep their state."
       - >-
         C(enabled): it serves once health checks that start afterwards have passed. With C(wait), the module returns
-        when they have passed on every node, and fails with their result after C(wait_timeout).
+        when new checks have passed on every node, even if the member was enabled already, and fails with their result
+        after C(wait_timeout).
       - >-
         C(drained): it gets no new clients. With C(wait), the module returns once no request or connection is in
         flight; from then on clients that belong to it are served by others too (C(forced_offline)).
       - "C(disabled): it serves only clients that belong to it by persistence."
-      - "C(forced_offline): it gets nothing from now on. Requests finish; WebSockets and TCP connections are cut."
+      - >-
+        C(forced_offline): it gets nothing from now on. WebSockets and TCP connections are cut. Requests finish; with
+        C(wait), the module returns when they have.
       - "C(absent): it is not in the pool, or there is no such pool."
     type: str
     choices: [present, enabled, drained, disabled, forced_offline, absent]
     default: present
+  if_state:
+    description:
+      - Fails without a change unless the member is in this state. Of two runs that race, only one gets the member.
+      - A wait always fails if someone else changes the member's state meanwhile.
+    type: str
+    choices: [enabled, disabled, draining, forced_offline]
   deadline:
     description:
       - >-
@@ -103,26 +115,33 @@ EXAMPLES = r"""
 
 RETURN = r"""
 member:
-  description: The member as the pool has it.
+  description: The member as the first pool has it.
   returned: unless it is absent
   type: dict
   sample: {address: 10.0.0.21, port: 8080, admin_state: forced_offline}
+states:
+  description: Its state in each pool that has it.
+  returned: success
+  type: dict
+  sample: {web: enabled, api: forced_offline}
 observed:
   description: What each node that answers sees of it, such as C(health), C(reason) and C(in_flight).
-  returned: if C(wait) is set, and C(state) is C(enabled) or C(drained)
+  returned: if C(wait) is set, and C(state) is C(enabled), C(drained) or C(forced_offline)
   type: list
   elements: dict
 """
 
 import contextlib
 import ipaddress
+import math
+import random
 import time
 from typing import Any, Callable
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils._client import Client, ClientError
-from ..module_utils._module import CHANGE, check_carried_out, foreseen, poll, run, write
+from ..module_utils._client import Answer, Client, ClientError
+from ..module_utils._module import CHANGE, PAUSE_S, check_carried_out, foreseen, poll, run, write
 from ..module_utils._resource import find_despite_lost_quorum
 from ..module_utils._values import Arguments, in_options
 
@@ -130,11 +149,15 @@ from ..module_utils._values import Arguments, in_options
 FINISH_S = 30
 # How long a node must be silent before it is skipped, in seconds. One lost status request says little.
 SILENT_AFTER_S = 3
+# How long a conditional write is retried while other members of the pool change, in seconds.
+CONTENTION_S = 120
 SETTINGS = ("address", "port", "weight", "priority", "connection_limit")
 # What the API calls what an operator does with a member, by the state that it leads to.
 ACTIONS = {"enabled": "enable", "disabled": "disable", "draining": "drain", "forced_offline": "force-offline"}
+# The first action of each state that takes a member out of service.
+TAKE_OUT = {"drained": "drain", "disabled": "disable", "forced_offline": "force-offline"}
 ARGUMENTS: Arguments = {
-    "pool": {"type": "str", "required": True},
+    "pool": {"type": "list", "elements": "str", "required": True},
     "member": {"type": "str"},
     "address": {"type": "str"},
     "port": {"type": "int"},
@@ -146,6 +169,7 @@ ARGUMENTS: Arguments = {
         "choices": ["present", "enabled", "drained", "disabled", "forced_offline", "absent"],
         "default": "present",
     },
+    "if_state": {"type": "str", "choices": list(ACTIONS)},
     "deadline": {"type": "int"},
     "force": {"type": "bool", "default": False},
     "min_healthy": {"type": "int"},
@@ -155,13 +179,13 @@ ARGUMENTS: Arguments = {
 
 
 class Member:
-    """The member that the module is about."""
+    """The member in one pool. Creating it changes nothing, and fails if the task can't work."""
 
-    def __init__(self, module: AnsibleModule, api: Client) -> None:
+    def __init__(self, module: AnsibleModule, api: Client, pool_name: str) -> None:
         parameters = module.params
         self.module = module
         self.api = api
-        self.pool = parameters["pool"]
+        self.pool = pool_name
         self.name = canonical(parameters["member"]) if parameters["member"] else name_of(parameters)
         self.settings = {key: parameters[key] for key in SETTINGS if parameters[key] is not None}
         pool = find_despite_lost_quorum(api, ("pools", self.pool))
@@ -169,10 +193,48 @@ class Member:
             raise ClientError(f"there is no pool {self.pool}", code="not_found")
         self.is_monitored = bool(pool and pool["spec"].get("monitors"))
         self.before = (self.find(pool) or self.find_by_address(pool)) if pool else None
+        # The revision of the pool that `after` is from.
+        self.revision = pool["revision"] if pool else 0
         # Since when each node has been silent.
         self.silent: dict[str, float] = {}
         self.after = self.before
         self.observed: list[dict[str, Any]] = []
+        if pool and pool["spec"].get("dns_members"):
+            self.refuse_dns(pool["spec"]["dns_members"])
+        if not self.before and "address" not in self.settings and parameters["state"] != "absent":
+            raise ClientError(f"pool {self.pool} has no member {self.name}; with address and port it would be added")
+        self.check_if_state()
+
+    def refuse_dns(self, entries: list[dict[str, Any]]) -> None:
+        """Fails if the server is a member through DNS, where this module can't change it."""
+        state = self.module.params["state"]
+        is_added = state == "present" and "address" in self.settings
+        # A static member may share its address with one from DNS, but draining it would not drain the server.
+        if is_added or (self.before and state != "drained"):
+            return
+        address = name_of(self.before or self.settings) if self.before or "address" in self.settings else self.name
+        hosts = [it["host"] for it in entries if self.name in (it["host"], f"{it['host']}:{it.get('port')}")]
+        nodes = self.api.get("pools", self.pool, query={"status": True})["status"]["nodes"]
+        for seen in (it for node in nodes for it in node.get("members", [])):
+            if "@" in seen["member"] and (seen["member"] == self.name or seen["address"] == address):
+                hosts.append(seen["member"].partition("@")[0])
+        if hosts:
+            raise ClientError(
+                f"{address} in pool {self.pool} comes from the DNS name {hosts[0]}, and can't be changed on its own. "
+                "To drain one address, remove it from DNS or use an agent monitor; to drain all, set admin_state in "
+                "dns_members",
+                code="member_from_dns",
+            )
+
+    def check_if_state(self) -> None:
+        """Fails unless the member is in the state that the task requires."""
+        wanted, found = self.module.params["if_state"], self.before["admin_state"] if self.before else "absent"
+        if wanted in (None, found):
+            return
+        message = f"member {self.name} of pool {self.pool} is {found}, not {wanted}; the history shows who changed it"
+        if not self.module.check_mode:
+            raise ClientError(message, code="member_changed")
+        self.module.warn(f"this works only if a task before it changes the state: {message}")
 
     def find(self, pool: dict[str, Any]) -> Any:
         """The member in its pool, or None."""
@@ -191,8 +253,13 @@ class Member:
         self.name = name
         return member
 
-    def bring_to(self, state: str) -> None:
-        """Brings it into a state."""
+    def check_guard(self, state: str) -> None:
+        """Fails if the pool can't do without the member, and changes nothing."""
+        if self.before and state in TAKE_OUT:
+            self.request("POST", TAKE_OUT[state], dry_run=True)
+
+    def start(self, state: str) -> None:
+        """Makes the changes that need no waiting."""
         if state == "absent":
             if self.before:
                 self.send("DELETE")
@@ -202,54 +269,101 @@ class Member:
         elif any(self.before.get(key) != value for key, value in self.settings.items()):
             self.send("PATCH", body=self.settings)
         if state == "drained":
-            self.drain()
+            if self.after["admin_state"] != "forced_offline":
+                self.set_state("draining")
         elif state != "present":
             self.set_state(state)
-        if state == "enabled" and self.is_waiting():
+
+    def finish(self, state: str) -> None:
+        """Waits for the effect, if the task asks for that."""
+        if state == "drained" and self.module.params["wait"] and self.after["admin_state"] == "draining":
+            if self.is_waiting():
+                self.wait("free", self.busy_nodes)
+            # Nothing is left to be cut. Clients that belong to it would come back otherwise.
+            self.send("POST", "force-offline", if_unchanged=True)
+        if not self.is_waiting():
+            return
+        if state in ("drained", "forced_offline"):
+            # After a drain too: a client may have come back just before.
+            self.wait("free", self.busy_nodes)
+        elif state == "enabled":
             self.wait("healthy", self.sick_nodes)
             if not self.is_monitored and self.before != self.after:
                 self.module.warn(f"pool {self.pool} has no monitor, so member {self.name} was enabled unchecked")
 
     def add(self, admin_state: str) -> None:
         """Puts it into the pool."""
-        if "address" not in self.settings:
-            raise ClientError(f"pool {self.pool} has no member {self.name}; with address and port it would be added")
         named = {} if self.name == name_of(self.settings) else {"name": self.name}
         self.send("PUT", body={**named, **self.settings, "admin_state": admin_state})
 
-    def drain(self) -> None:
-        """Takes it out of service, and waits until nothing is in flight."""
-        if self.after["admin_state"] != "forced_offline":
-            self.set_state("draining")
-            if self.is_waiting():
-                self.wait("free", self.busy_nodes)
-        if self.module.params["wait"]:
-            # Nothing is left to be cut. Clients that belong to it would come back otherwise.
-            self.set_state("forced_offline")
-        if self.is_waiting():
-            # One may have come back just before.
-            self.wait("free", self.busy_nodes)
-
     def set_state(self, admin_state: str) -> None:
-        """Sets what the operator wants of it, unless that is so."""
-        if self.after["admin_state"] == admin_state:
-            return
+        """Sets what the operator wants of it, unless that would have no effect."""
         deadline = self.module.params["deadline"] if admin_state == "draining" else None
+        until_s = self.after.get("drain_until_ms", math.inf) / 1_000
+        ends_sooner = deadline is not None and time.time() + deadline < until_s
+        # Enabling a member that is enabled changes nothing, but starts new health checks.
+        starts_checks = admin_state == "enabled" and self.is_monitored and self.is_waiting()
+        if self.after["admin_state"] == admin_state and not ends_sooner and not starts_checks:
+            return
         self.send("POST", ACTIONS[admin_state], body=None if deadline is None else {"deadline_s": deadline})
 
-    def send(self, method: str, *action: str, body: Any = None) -> None:
-        """Writes, and remembers what the member is afterwards."""
+    def send(self, method: str, *action: str, body: Any = None, if_unchanged: bool = False) -> None:
+        """Writes, and remembers what the member is afterwards. `if_unchanged`: only if nobody has changed it."""
+        is_conditional = self.after and (if_unchanged or self.module.params["if_state"]) and not self.module.check_mode
+        deadline = time.monotonic() + CONTENTION_S
+        while True:
+            try:
+                condition = {"If-Match": f'"{self.revision}"'} if is_conditional else {}
+                answer = self.request(method, *action, body=body, headers=condition)
+                break
+            except ClientError as error:
+                if error.code != "revision_mismatch" or time.monotonic() > deadline:
+                    raise
+            time.sleep(random.uniform(0, PAUSE_S))
+            self.check_unchanged(find_despite_lost_quorum(self.api, ("pools", self.pool)))
+        pool = answer.json()
+        found = self.find(pool) if pool else None
+        if action:
+            # The response may already show a later change.
+            self.after = {**self.after, "admin_state": next(key for key, it in ACTIONS.items() if it in action)}
+            self.check_unchanged(pool)
+        self.after, self.revision = found, pool["revision"] if pool else self.revision
+        for entry in answer.header("X-Ballast-Not-Applied").split(", "):
+            if entry.endswith("=unreachable"):
+                # The write has waited for it already.
+                self.silent[entry.partition("=")[0]] = -math.inf
+        check_carried_out(self.module, answer, self.api, changed=self.before != self.after)
+
+    def request(self, method: str, *action: str, body: Any = None, dry_run: bool = False, **more: Any) -> Answer:
+        """Sends one write."""
         parameters = self.module.params
         guard = {"force": parameters["force"] or None, "min_healthy": parameters["min_healthy"]}
+        query = {**({} if "enable" in action else guard), **({"dry_run": True} if dry_run else {})}
         path = ("pools", self.pool, "members", self.name, *action)
         try:
-            answer = write(self.module, self.api, method, path, body, query={} if "enable" in action else guard)
+            return write(self.module, self.api, method, path, body, query=query, **more)
         except ClientError as error:
             if error.code == "too_few_healthy_members":
                 raise ClientError(f"{error} (force: true)", **error.facts) from error
             raise
-        self.after = self.find(answer.json())
-        check_carried_out(self.module, answer, self.api, changed=True)
+
+    def check_unchanged(self, pool: Any) -> None:
+        """Fails if `pool` shows that someone else has changed the member's state or address."""
+        if pool and pool["revision"] < self.revision:
+            # Another node responded, which is behind.
+            return
+        found = self.find(pool) if pool else None
+        if not found:
+            change = "removed"
+        elif found["admin_state"] != self.after["admin_state"]:
+            change = f"set to {found['admin_state']}"
+        elif name_of(found) != name_of(self.after):
+            change = f"moved to {name_of(found)}"
+        else:
+            self.revision = pool["revision"]
+            return
+        message = f"member {self.name} of pool {self.pool} was {change} by another change; the history shows by whom"
+        raise ClientError(message, code="member_changed")
 
     def is_waiting(self) -> bool:
         """Whether what nodes see of it matters."""
@@ -261,15 +375,13 @@ class Member:
         if deadline is not None and wanted == "free":
             timeout_s = max(timeout_s, deadline + FINISH_S)
         what = f"member {self.name} of pool {self.pool} to be {wanted}"
-        try:
-            poll(what, timeout_s, lambda: look() or self.silent_nodes())
-        except ClientError as error:
-            error.facts.setdefault("changed", self.before != self.after)
-            raise
+        poll(what, timeout_s, lambda: look() or self.silent_nodes())
 
     def look(self) -> list[dict[str, Any]]:
         """What each traffic node that responds sees of it."""
-        nodes = self.api.get("pools", self.pool, query={"status": True})["status"]["nodes"]
+        pool = self.api.get("pools", self.pool, query={"status": True})
+        self.check_unchanged(pool)
+        nodes = pool["status"]["nodes"]
         self.silent = {it["node"]: self.silent.get(it["node"], time.monotonic()) for it in nodes if "error" in it}
         seen = [{"node": node["node"], **it} for node in nodes for it in node.get("members", [])]
         self.observed = [it for it in seen if it["member"] == self.name]
@@ -315,21 +427,50 @@ def name_of(member: dict[str, Any]) -> str:
     return "{}:{}".format(f"[{address}]" if ":" in address else address, member["port"])
 
 
+def warn_of_other_uses(module: AnsibleModule, api: Client, members: list[Member]) -> None:
+    """Warns of other enabled members at the same address: restarting the server would fail their requests."""
+    own = {(it.pool, it.name) for it in members}
+    addresses = {name_of(it.after) for it in members}
+    seen = [it for node in api.get("status")["nodes"] if node["status"] for it in node["status"]["members"]]
+    serving = [it for it in seen if it["address"] in addresses and it["admin_state"] == "enabled"]
+    for address, pool, name in sorted({(it["address"], it["pool"], it["member"]) for it in serving}):
+        if (pool, name) not in own:
+            module.warn(f"{address} still gets traffic as member {name} of pool {pool}")
+
+
 def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
-    """Brings the member into the state."""
+    """Brings the member into the state, in every pool."""
+    state, pools = module.params["state"], dict.fromkeys(it.strip() for it in module.params["pool"])
+    if not pools or "" in pools:
+        raise ClientError("pool must be the name of a pool, or a list of them")
+    members: list[Member] = []
     try:
-        member = Member(module, api)
-        member.bring_to(module.params["state"])
+        members = [Member(module, api, pool) for pool in pools]
+        # The first pool's own write is guarded before anything has changed.
+        for member in members[1:]:
+            member.check_guard(state)
+        for member in members:
+            member.start(state)
+        if state in TAKE_OUT:
+            warn_of_other_uses(module, api, members)
+        for member in members:
+            member.finish(state)
     except ClientError as error:
+        error.facts["changed"] = any(it.before != it.after for it in members)
         return foreseen(module, in_options(error))
-    changed = member.before != member.after
-    result: dict[str, Any] = {"changed": changed}
+    changed = [it for it in members if it.before != it.after]
+    result: dict[str, Any] = {
+        "changed": bool(changed),
+        "states": {it.pool: it.after["admin_state"] for it in members if it.after},
+    }
     if changed:
-        result["diff"] = {"before": member.before or {}, "after": member.after or {}}
-    if member.after:
-        result["member"] = member.after
-    if member.observed:
-        result["observed"] = member.observed
+        diffs = [{"before": it.before or {}, "after": it.after or {}} for it in changed]
+        result["diff"] = diffs if len(members) > 1 else diffs[0]
+    if members[0].after:
+        result["member"] = members[0].after
+    observed = [seen for it in members for seen in it.observed]
+    if observed:
+        result["observed"] = observed
     return result
 
 

@@ -3,9 +3,10 @@
 //! Invariant: a node's report counts only once the node has applied the change that is waited for.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 use crate::spec::node::NodeRole;
-use crate::spec::pool::AdminState;
+use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
 use crate::status::{Health, MemberStatus, NodeReport, NodeStatus};
 
 /// How long a node must be silent before it is skipped, in ms. One lost status request says little.
@@ -95,8 +96,13 @@ impl MemberWait {
         };
         let reason = &member.reason;
         match (self.goal, member.health) {
+            (MemberGoal::Idle, _) if member.in_flight > 0 => {
+                Some(format!("{} in flight", member.in_flight))
+            }
             (MemberGoal::Idle, _) => {
-                (member.in_flight > 0).then(|| format!("{} in flight", member.in_flight))
+                let old = status.old_processes.iter().find(|it| it.counted_index < self.index)?;
+                let why = old.error.as_deref().unwrap_or("its connections are not counted yet");
+                Some(format!("old process {}: {why}", old.pid))
             }
             (_, Health::Checking) => Some(format!("checking, {reason}")),
             (MemberGoal::Checked, _) => None,
@@ -107,6 +113,38 @@ impl MemberWait {
             }
         }
     }
+}
+
+/// The member of that name, or else the only one at that `address:port`.
+pub fn find_member<'a>(pool: &'a PoolSpec, name_or_address: &str) -> Option<&'a MemberSpec> {
+    let Ok(address) = name_or_address.parse::<SocketAddr>() else {
+        return pool.member(name_or_address);
+    };
+    pool.member(&address.to_string()).or_else(|| {
+        let mut found = pool.members.iter().filter(|member| member.socket_address() == address);
+        found.next().filter(|_| found.next().is_none())
+    })
+}
+
+/// How another change has invalidated a wait for `member`, which was set to `state`. `pool` is its pool at present.
+/// Check this after the nodes' reports, so that it is the more recent of the two.
+pub fn conflicting_change(
+    member: &MemberSpec,
+    state: AdminState,
+    pool: Option<&PoolSpec>,
+) -> Option<String> {
+    let name = member.name();
+    let change = match pool.and_then(|pool| pool.member(&name)) {
+        None => "removed".to_owned(),
+        Some(now) if now.admin_state != state => format!("set to {}", now.admin_state.as_str()),
+        Some(now) if now.socket_address() != member.socket_address() => {
+            format!("moved to {}", now.socket_address())
+        }
+        Some(_) => return None,
+    };
+    Some(format!(
+        "{name} was {change} by another change during the wait; the history shows by whom"
+    ))
 }
 
 #[cfg(test)]

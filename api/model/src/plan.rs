@@ -1,6 +1,6 @@
 //! Declarations, and the plan of what making one would change.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -221,7 +221,22 @@ fn plan_item(config: &Config, complete: &AnyDraft) -> PlanItem {
     }
     let mut fields = diff(&shown(&existing.to_draft()), &shown(complete));
     fields.iter_mut().for_each(hide_secret);
+    fields.iter_mut().for_each(name_declared_secret);
+    fields.dedup();
     PlanItem { action: PlanAction::Update, resource, fields }
+}
+
+/// Points a change inside an encrypted value at the field that the author declared, not at its nonce and ciphertext.
+fn name_declared_secret(field: &mut FieldDiff) {
+    for (stored, declared) in [
+        ("/spec/private_key_sealed/", "/spec/private_key_pem"),
+        ("/spec/secret_sealed/", "/spec/secret"),
+        ("/spec/secrets_sealed/", "/spec/secrets"),
+    ] {
+        if field.pointer.starts_with(stored) {
+            declared.clone_into(&mut field.pointer);
+        }
+    }
 }
 
 /// What became of a resource between two times, without secrets. What operators want of members counts for nothing, and
@@ -352,6 +367,17 @@ fn pool_warnings(config: &Config, draft: &Draft<PoolSpec>) -> Vec<Warning> {
             ),
         );
     }
+    let renamed = previous.map(|pool| renamed(&pool.spec, &draft.spec)).unwrap_or_default();
+    if !renamed.is_empty() {
+        warn(
+            "members_enabled_again",
+            format!(
+                "pool {}: a new name enables members that are out of service: {}; set admin_state to keep them out",
+                draft.name,
+                renamed.join(", ")
+            ),
+        );
+    }
     if draft.spec.tls.as_ref().is_some_and(|tls| !tls.verify) {
         warn(
             "member_tls_unverified",
@@ -384,6 +410,33 @@ fn returning(before: &PoolSpec, after: &PoolSpec) -> Vec<String> {
     out.filter(|(name, _)| enabled.contains(name))
         .map(|(name, state)| format!("{name} ({})", state.as_str().replace('_', " ")))
         .collect()
+}
+
+/// Members that are out of service and that `after` enables under another name, as `old → new`. A member without a
+/// name, and an entry of `dns_members`, also gets another name with another port.
+fn renamed(before: &PoolSpec, after: &PoolSpec) -> Vec<String> {
+    /// Name, host and state of each.
+    fn entries(pool: &PoolSpec) -> Vec<(String, String, AdminState)> {
+        let dns = pool.dns_members.iter().map(|it| (it.name(), it.host.clone(), it.admin_state));
+        let members = pool.members.iter();
+        let members =
+            members.map(|it| (it.name().into_owned(), it.address.to_string(), it.admin_state));
+        members.chain(dns).collect()
+    }
+    if before.member_states().is_empty() {
+        return Vec::new();
+    }
+    let (before, after) = (entries(before), entries(after));
+    let [old_names, new_names] = [&before, &after]
+        .map(|entries| entries.iter().map(|(name, ..)| name).collect::<BTreeSet<_>>());
+    let gone = before
+        .iter()
+        .filter(|(name, _, state)| *state != AdminState::Enabled && !new_names.contains(name));
+    let gone: BTreeMap<_, _> = gone.map(|(name, host, _)| (host, name)).collect();
+    let added = after
+        .iter()
+        .filter(|(name, _, state)| *state == AdminState::Enabled && !old_names.contains(name));
+    added.filter_map(|(name, host, _)| Some(format!("{} → {name}", gone.get(host)?))).collect()
 }
 
 fn server_warnings(draft: &Draft<VirtualServerSpec>) -> Vec<Warning> {

@@ -8,12 +8,14 @@ use crate::spec::node::NodeRole;
 use crate::spec::pool::AdminState;
 
 mod kernel;
+mod old_process;
 mod store;
 
 pub use kernel::{
     AttachPhase, FlowPeerStatus, KernelDriver, KernelInterface, KernelMember, KernelStatus,
     KernelSysctl, KernelTable, KernelVirtualServer, ServedBy, SysctlState,
 };
+pub use old_process::OldProcess;
 pub use store::{DiskStatus, PendingMember};
 
 /// What all nodes report, gathered by the node that was asked.
@@ -65,6 +67,9 @@ pub struct NodeStatus {
     pub version: String,
     /// When the process started, in ms since the Unix epoch.
     pub started_at_ms: u64,
+    /// Processes that an upgrade or reload has replaced and that still have connections, the most recent first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub old_processes: Vec<OldProcess>,
     /// Its part in the replication.
     pub raft: RaftStatus,
     /// What each plane has applied.
@@ -428,4 +433,10 @@ pub struct VirtualServerStatus {
     pub received_bytes_total: u64,
     /// Bytes sent to clients.
     pub sent_bytes_total: u64,
+    /// HTTP responses of the last 10 to 60 s, depending on the traffic, except 503s for lack of a member.
+    #[serde(default)]
+    pub recent_response_count: u64,
+    /// Those of them with a 5xx status.
+    #[serde(default)]
+    pub recent_5xx_count: u64,
 }

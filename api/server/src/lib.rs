@@ -149,6 +149,11 @@ pub trait NodeView: Send + Sync + 'static {
     /// to false after `timeout`.
     fn wait_applied(&self, index: u64, timeout: Duration) -> BoxFuture<'static, Applied>;
 
+    /// Starts new health checks of a member. Once this resolves, the member's status is not `up` until they have passed.
+    fn verify_member(&self, _pool: String, _member: String) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Tells what would become of a described request on this node, with what serves requests.
     ///
     /// Resolves to an error, in a sentence, where this node does not serve its virtual server.
@@ -270,6 +275,7 @@ impl Api {
         let app = Arc::new(App::new(store, node, shutdown));
         let events = tokio::spawn(events::collect(Arc::clone(&app)));
         let refusals = tokio::spawn(refusals::report(Arc::clone(&app)));
+        app.writes.spawn(write::pending::report_health(Arc::clone(&app)));
         let regions = tokio::spawn(regions::keep(Arc::clone(&app)));
         Self { app, events, refusals, regions }
     }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use ballast_clock::now_ms;
 use ballast_model::api::DrainRequest;
+use ballast_model::member_wait::find_member;
 use ballast_model::{
     AdminState, AnyDraft, AnyResource, Edit, FieldErrors, Kind, MemberSpec, MemberState, PoolSpec,
     Precondition, Rejection, ResourceRef,
@@ -15,6 +16,7 @@ use crate::contention::{self, Retries};
 use crate::failure::{Answer, Failure};
 use crate::resources::{self, merge};
 
+mod dns;
 mod guard;
 pub(crate) mod parameters;
 mod wait;
@@ -28,7 +30,9 @@ const DRAIN_MAX_S: u64 = 24 * 60 * 60;
 /// Enables, disables or drains a member, or forces it offline, and waits as the caller asks.
 pub(crate) async fn set_state(mut call: Call, admin_state: AdminState) -> Answer {
     let wait = Wait::take(&mut call, admin_state)?;
+    select_by_address(&mut call);
     let call = &call;
+    dns::refuse(call, None).await?;
     let drain_until_ms = match admin_state {
         AdminState::Draining => drain_until_ms(call.json_or_default()?)?,
         AdminState::Disabled | AdminState::Enabled | AdminState::ForcedOffline => None,
@@ -41,6 +45,17 @@ pub(crate) async fn set_state(mut call: Call, admin_state: AdminState) -> Answer
     match wait {
         Some(wait) => wait.finish(call, response).await,
         None => Ok(response),
+    }
+}
+
+/// Replaces an address in the path with the name of the member that has it.
+fn select_by_address(call: &mut Call) {
+    let snapshot = call.snapshot();
+    let pool = snapshot.state.config.pools.get(call.name());
+    let member = pool.and_then(|pool| find_member(&pool.spec, call.path_part("member")));
+    let part = call.path.iter_mut().find(|(key, _)| key == "member");
+    if let Some((member, (_, value))) = member.zip(part) {
+        *value = member.name().into_owned();
     }
 }
 
@@ -110,6 +125,10 @@ pub(crate) async fn put(call: &Call) -> Answer {
         member.name = Some(name.clone());
     }
     check_name(&member, name)?;
+    if member.admin_state != AdminState::Enabled {
+        // Adding a second member at the address would not take the server out of service.
+        dns::refuse(call, Some(member.socket_address())).await?;
+    }
     change_member(call, member.admin_state == AdminState::Draining, |pool| {
         let mut member = member.clone();
         let Some(present) = pool.member_mut(name) else {
@@ -128,6 +147,7 @@ pub(crate) async fn put(call: &Call) -> Answer {
 
 pub(crate) async fn patch(call: &Call) -> Answer {
     let patch = call.json_value()?;
+    dns::refuse(call, None).await?;
     let name = &member_name(call);
     let state = patch.get("admin_state").and_then(|state| state.as_str());
     change_member(call, state == Some(AdminState::Draining.as_str()), |pool| {
@@ -150,6 +170,7 @@ pub(crate) async fn patch(call: &Call) -> Answer {
 }
 
 pub(crate) async fn delete(call: &Call) -> Answer {
+    dns::refuse(call, None).await?;
     change_member(call, false, |pool| {
         member_mut(call, pool)?;
         let name = member_name(call);

@@ -10,7 +10,9 @@ use ballast_model::plan::Plan;
 use ballast_model::status::{
     CertificateState, Health, MemberStatus, NodeReport, NodeStatus, OutageCause, PoolOutage,
 };
-use ballast_model::{AdminState, Config, Diagnostic, Kind, MemberSpec, PoolSpec, Resource};
+use ballast_model::{
+    AdminState, Config, Diagnostic, DnsMember, Kind, MemberSpec, PoolSpec, Resource,
+};
 use ballast_tls::leaf;
 
 use crate::call::Call;
@@ -42,17 +44,32 @@ fn outages(now: &Config, next: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
     outages
 }
 
-/// Pools that stay and whose members are checked in another way.
+/// Pools that stay and whose members are checked in another way, or are all replaced.
 fn unchecked(now: &Config, next: &Config) -> Vec<Diagnostic> {
     let pools = next.pools.iter().filter(|pool| {
-        let is_there = now.pools.get(&pool.name).is_some();
-        is_there && !pool.spec.monitors.is_empty() && !is_checked_alike(now, next, &pool.name)
+        let Some(before) = now.pools.get(&pool.name) else { return false };
+        !pool.spec.monitors.is_empty()
+            && (!is_checked_alike(now, next, &pool.name)
+                || before.revision != pool.revision && replaces_all(&before.spec, &pool.spec))
     });
     let problem = |pool: &Resource<PoolSpec>| ServingProblem::HealthUnknown {
         pool: pool.name.clone(),
         monitors: pool.spec.monitors.clone(),
     };
     pools.map(|pool| problem(pool).into()).collect()
+}
+
+/// Whether every member that would serve is at an address that has not been checked, as after a change of all ports.
+fn replaces_all(before: &PoolSpec, after: &PoolSpec) -> bool {
+    let members = before.members.iter().map(|member| member.socket_address().to_string());
+    let known: BTreeSet<_> =
+        members.chain(before.dns_members.iter().map(DnsMember::name)).collect();
+    let members = after.members.iter().filter(|member| takes_clients(member));
+    let hosts = after.dns_members.iter().filter(|dns| dns.admin_state == AdminState::Enabled);
+    let serving =
+        members.map(|it| it.socket_address().to_string()).chain(hosts.map(DnsMember::name));
+    let serving: BTreeSet<_> = serving.collect();
+    !known.is_empty() && !serving.is_empty() && serving.is_disjoint(&known)
 }
 
 fn is_checked_alike(now: &Config, next: &Config, pool: &str) -> bool {

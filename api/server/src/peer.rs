@@ -51,6 +51,8 @@ pub(crate) const AUDIT_EXPORT: &str = "audit-export";
 pub(crate) const MEASURED: &str = "measured";
 /// Path of [`copies`], below `/peer/v1/`.
 pub(crate) const PACKETS: &str = "packets";
+/// Path of [`verify_member`], below `/peer/v1/`.
+pub(crate) const VERIFY_MEMBER: &str = "verify-member";
 /// Longest wait that a peer may ask for, in ms.
 const WAIT_MAX_MS: u64 = 60_000;
 
@@ -59,6 +61,13 @@ const WAIT_MAX_MS: u64 = 60_000;
 pub(crate) struct WaitApplied {
     pub(crate) index: u64,
     pub(crate) timeout_ms: u64,
+}
+
+/// Requests new health checks of a member.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct VerifyMember {
+    pub(crate) pool: String,
+    pub(crate) member: String,
 }
 
 /// Asks the owner of a traffic group to hand it over.
@@ -115,6 +124,7 @@ pub fn peer_router(node: Arc<dyn NodeView>) -> Router {
         .route(&format!("/{AUDIT_EXPORT}"), post(audit_export))
         .route(&format!("/{MEASURED}"), post(measured))
         .route(&format!("/{PACKETS}"), post(copies))
+        .route(&format!("/{VERIFY_MEMBER}"), post(verify_member))
         .merge(packets::peer::router())
         .with_state(Arc::clone(&node))
         .merge(
@@ -175,6 +185,14 @@ async fn wait_applied(
 ) -> Json<Applied> {
     let timeout = Duration::from_millis(ask.timeout_ms.min(WAIT_MAX_MS));
     Json(node.wait_applied(ask.index, timeout).await)
+}
+
+async fn verify_member(
+    State(node): State<Arc<dyn NodeView>>,
+    Json(request): Json<VerifyMember>,
+) -> Json<()> {
+    node.verify_member(request.pool, request.member).await;
+    Json(())
 }
 
 async fn ha_timeline(State(node): State<Arc<dyn NodeView>>) -> Json<Vec<HaTransition>> {

@@ -29,10 +29,11 @@ pub(crate) mod audit;
 mod clocks;
 pub(crate) mod lists;
 mod members;
-mod missing_certificates;
+pub(crate) mod missing_certificates;
 pub(crate) mod packets;
 mod replication;
-mod store;
+mod server_errors;
+pub(crate) mod store;
 mod tokens;
 pub(crate) mod unserved;
 
@@ -94,12 +95,12 @@ pub(crate) async fn gather(app: &App) -> ClusterStatus {
     let snapshot = app.snapshot();
     let raft = app.store.status();
     let reports = reports_with_clocks(app, &snapshot.state.config);
-    let ((nodes, clocks), audit) = tokio::join!(reports, audit::problem(app, &snapshot.state));
+    let ((nodes, clocks), audit) = tokio::join!(reports, audit::problems(app, &snapshot.state));
     let mut diagnostics = problems(&snapshot.state.config, &raft, &nodes);
     let without_certificate = missing_certificates::problems(app, &snapshot.state, &nodes).await;
     diagnostics.splice(..0, without_certificate);
     diagnostics.extend(clocks.problem().map(Diagnostic::from));
-    diagnostics.extend(store::dropped(&snapshot.state).map(Diagnostic::from));
+    diagnostics.extend(store::dropped(&snapshot.state));
     diagnostics.extend(unconfirmed::problems(app, &snapshot));
     diagnostics.extend(crate::identity::problems(&snapshot.state));
     diagnostics.extend(issuance_problems(&snapshot.state));
@@ -177,6 +178,7 @@ pub(crate) fn problems(
     let [unforwarded, other_packets] = packets::problems(config, nodes);
     problems.extend(unforwarded);
     problems.extend(listener_problems(nodes));
+    problems.extend(server_errors::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
     problems.extend(certificate_problems(nodes, true));
     let now_s = i64::try_from(now_ms() / 1_000).unwrap_or(i64::MAX);
@@ -245,10 +247,7 @@ fn quorum_problem(
         let node = all.find(|node| node.spec.node_id == *id);
         node.map_or_else(|| format!("number {id}"), |node| node.name.clone())
     });
-    let missing: Vec<_> = missing.collect();
-    let voter_count = raft.voters.len();
-    let answering_count = voter_count - missing.len();
-    Some(ClusterProblem::QuorumLost { answering_count, voter_count, missing })
+    Some(store::quorum_lost(raft, missing.collect(), nodes))
 }
 
 fn node_problems(

@@ -162,7 +162,8 @@ impl HealthMachine {
         Ok(())
     }
 
-    fn last_failed(&self) -> bool {
+    /// Whether the last probe failed.
+    pub fn last_failed(&self) -> bool {
         self.last.as_ref().is_some_and(|last| !last.passed)
     }
 

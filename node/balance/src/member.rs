@@ -69,7 +69,13 @@ impl Member {
     /// say; the reason holds both.
     pub fn status(&self, pool: &str, now_ms: u64) -> MemberStatus {
         let state = &*self.state;
+        // Read first: the prober clears it after it has set the new health.
+        let is_verifying = state.notes.is_verifying();
         let mut report = state.health.report();
+        if is_verifying && report.health == Health::Up {
+            report.health = Health::Checking;
+            report.reason = format!("waiting for new health checks; {}", report.reason);
+        }
         if state.is_rechecking() {
             let problem = MemberProblem::Rechecking {};
             report.reason = format!("{problem}; {}", report.reason);

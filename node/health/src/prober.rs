@@ -14,7 +14,7 @@ use ballast_model::event::EventBody;
 use ballast_model::status::{MemberStatus, PlaneStatus};
 use ballast_model::{Config, MonitorSpec, Resource};
 use tokio::runtime::Handle;
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::probe::{Link, probe};
@@ -28,6 +28,8 @@ pub const PROBE_IN_FLIGHT_MAX_COUNT: usize = 512;
 
 /// Reports of other nodes that wait to be adopted.
 const ADOPTION_QUEUE_MAX_COUNT: usize = 64;
+/// Requests for new checks that wait for the scheduler. Further callers wait for room.
+const VERIFY_QUEUE_MAX_COUNT: usize = 64;
 
 /// How a prober works.
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +55,7 @@ pub struct Prober {
     applied_index: watch::Receiver<u64>,
     first_round_done: watch::Receiver<bool>,
     adoptions: mpsc::Sender<Adoption>,
+    verifications: mpsc::Sender<VerifyRequest>,
     advice: watch::Receiver<AdviceMap>,
     events: broadcast::Sender<EventBody>,
     task: Mutex<Option<JoinHandle<()>>>,
@@ -73,6 +76,14 @@ struct Desired {
 struct Adoption {
     node: String,
     members: Vec<MemberStatus>,
+}
+
+/// A request for new checks of one member.
+#[derive(Debug)]
+struct VerifyRequest {
+    pool: String,
+    member: String,
+    started: oneshot::Sender<()>,
 }
 
 /// What is carried out.
@@ -107,13 +118,16 @@ impl Prober {
             index_sender.send_replace(applied.index);
             applied_sender.send_replace(applied);
         };
-        let task = runtime.spawn(run(scheduler, desired_receiver, adoption_receiver, report));
+        let (verifications, requests) = mpsc::channel(VERIFY_QUEUE_MAX_COUNT);
+        let task =
+            runtime.spawn(run(scheduler, desired_receiver, adoption_receiver, requests, report));
         Self {
             desired,
             applied,
             applied_index,
             first_round_done,
             adoptions,
+            verifications,
             advice,
             events,
             task: Mutex::new(Some(task)),
@@ -183,6 +197,15 @@ impl Prober {
         }
     }
 
+    /// Checks a member at once, without affecting its traffic. From when this returns, its status is `checking` instead
+    /// of `up` until new checks have passed.
+    pub async fn verify(&self, pool: String, member: String) {
+        let (started, has_started) = oneshot::channel();
+        if self.verifications.send(VerifyRequest { pool, member, started }).await.is_ok() {
+            let _stopped = has_started.await;
+        }
+    }
+
     /// How many of a pool's members take traffic, in percent, rounded down: those that are up or
     /// unmonitored among those that are not disabled or forced offline. None where there is no such
     /// pool or nothing in it counts.
@@ -209,6 +232,7 @@ async fn run(
     mut scheduler: Scheduler,
     mut desired: watch::Receiver<Desired>,
     mut adoptions: mpsc::Receiver<Adoption>,
+    mut verifications: mpsc::Receiver<VerifyRequest>,
     report: impl Fn(Applied),
 ) {
     loop {
@@ -233,6 +257,10 @@ async fn run(
             }
             Some(Adoption { node, members }) = adoptions.recv() => {
                 scheduler.adopt(&node, &members, now_ms());
+            }
+            Some(VerifyRequest { pool, member, started }) = verifications.recv() => {
+                scheduler.verify(&pool, &member);
+                let _caller_gone = started.send(());
             }
             Some(done) = scheduler.next_done() => scheduler.finish(done, now_ms()),
             () = sleep => scheduler.start_due(),

@@ -35,9 +35,11 @@ use crate::targets::{
 mod agents;
 mod lines;
 mod recheck;
+mod verify;
 
 use agents::Said;
 use lines::Lines;
+use verify::Verification;
 
 /// Most targets that one node probes.
 pub(crate) const TARGET_MAX_COUNT: usize = 200_000;
@@ -101,6 +103,7 @@ struct Target {
     said: Option<Said>,
     /// The member's [epoch](ballast_balance::MemberHealth::epoch) in which its probes started.
     epoch: u32,
+    verification: Option<Verification>,
     /// Counts its entries in line and its probes.
     turn: u64,
     under_way: Option<AbortHandle>,
@@ -311,6 +314,7 @@ impl Scheduler {
         }
         for member in watched.members.values() {
             self.judge(&watched, member, now_ms);
+            self.publish_verification(member);
         }
         self.publish_advice(&watched);
         if !pool.spec().monitors.is_empty() {
@@ -342,6 +346,7 @@ impl Scheduler {
             machine: HealthMachine::new(settings(&monitor.spec), health, now_ms),
             said: None,
             epoch: 0,
+            verification: None,
             turn: 0,
             under_way: None,
         };
@@ -438,10 +443,12 @@ impl Scheduler {
         let heard = match outcome {
             Outcome::Found(probe) => {
                 target.found(probe, now_ms);
+                target.count_for_verification(begin);
                 true
             }
             Outcome::Said { word, took_us } => {
                 target.hear(word, took_us, now_ms);
+                target.count_for_verification(begin);
                 true
             }
             Outcome::NotTried { why } => {
@@ -461,6 +468,7 @@ impl Scheduler {
         if let Some(member) = watched.members.get(&member) {
             let was_checking = member.state.health.current() == Health::Checking;
             self.judge(watched, member, now_ms);
+            self.publish_verification(member);
             if was_checking && member.state.health.current() != Health::Checking {
                 self.decided();
             }

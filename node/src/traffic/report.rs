@@ -8,6 +8,9 @@ use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::status::{
     CertificateStatus, JwtProviderStatus, OutageCause, PlaneStatus, PoolOutage,
 };
+use ballast_telemetry::recent::SAMPLE_INTERVAL;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 use super::Traffic;
 
@@ -27,6 +30,15 @@ impl Traffic {
             planes.push(PlaneStatus { plane: "kernel".to_owned(), applied_index, error: None });
         }
         planes
+    }
+
+    /// Samples the response counters until `stop`, so that the status has recent error rates.
+    pub(crate) async fn sample_responses(self: Arc<Self>, stop: CancellationToken) {
+        while stop.run_until_cancelled(sleep(SAMPLE_INTERVAL)).await.is_some() {
+            for server in self.records.counters.all() {
+                server.sample();
+            }
+        }
     }
 
     /// Pools that have no member for new clients.

@@ -5,13 +5,15 @@
 
 use std::array;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
 
 use ballast_model::status::VirtualServerStatus;
 
 use crate::histogram::{Histogram, HistogramShard};
 use crate::phase::{Phase, Phases};
 use crate::reason::FailureReason;
+use crate::recent::{ResponseWindow, Responses};
 
 /// A number that one thread adds to and any thread reads.
 #[derive(Debug, Default)]
@@ -33,6 +35,8 @@ impl Counter {
 pub struct VirtualServerCounters {
     name: String,
     shards: Box<[Arc<CounterShard>]>,
+    /// Locked by sampling and status reports only.
+    window: Mutex<ResponseWindow>,
 }
 
 /// What one worker counts for one virtual server. On cache lines of its own.
@@ -163,7 +167,8 @@ impl VirtualServerCounters {
     /// Counters at zero, for `worker_count` workers.
     pub fn new(name: &str, worker_count: usize) -> Self {
         let shards = (0..worker_count.max(1)).map(|_| Arc::default()).collect();
-        Self { name: name.to_owned(), shards }
+        let window = Mutex::new(ResponseWindow::new(Instant::now()));
+        Self { name: name.to_owned(), shards, window }
     }
 
     /// The virtual server's name.
@@ -222,7 +227,10 @@ impl VirtualServerCounters {
     /// What this node reports of the virtual server.
     pub fn status(&self) -> VirtualServerStatus {
         let totals = self.totals();
+        let recent = self.window().recent(Instant::now(), self.responses());
         VirtualServerStatus {
+            recent_response_count: recent.count,
+            recent_5xx_count: recent.error_count,
             name: self.name.clone(),
             connections: totals.connections,
             connections_total: totals.connections_total,
@@ -231,6 +239,25 @@ impl VirtualServerCounters {
             received_bytes_total: totals.received_bytes_total,
             sent_bytes_total: totals.sent_bytes_total,
         }
+    }
+
+    /// Records the totals from which the status derives recent responses. Call it every
+    /// [`SAMPLE_INTERVAL`](crate::recent::SAMPLE_INTERVAL).
+    pub fn sample(&self) {
+        self.window().sample(Instant::now(), self.responses());
+    }
+
+    /// Without the 503s for lack of a member: the status reports that as a problem of its own, and only while it lasts.
+    fn responses(&self) -> Responses {
+        let unserved = self.sum(|shard| &shard.failures[FailureReason::NoMember.index()]);
+        let [others @ .., errors]: [u64; STATUS_CLASS_COUNT] =
+            array::from_fn(|class| self.sum(|shard| &shard.responses[class]));
+        let error_count = errors.saturating_sub(unserved);
+        Responses { count: others.into_iter().fold(error_count, u64::wrapping_add), error_count }
+    }
+
+    fn window(&self) -> MutexGuard<'_, ResponseWindow> {
+        self.window.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn sum(&self, counter: impl Fn(&CounterShard) -> &Counter) -> u64 {

@@ -17,6 +17,7 @@ pub mod pool;
 pub mod process;
 pub mod prometheus;
 pub mod reason;
+pub mod recent;
 pub mod registry;
 pub mod tail;
 pub mod trace;

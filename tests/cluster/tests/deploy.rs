@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ballast_client::{ClientError, MemberAction, Method, Request, WriteOptions};
 use ballast_model::status::Health;
-use ballast_model::{MemberSpec, PoolSpec};
-use ballast_test_support::{Cluster, Lab, Load, LoadOptions, Origin};
+use ballast_model::{AdminState, MemberSpec, PoolSpec};
+use ballast_test_support::{Cluster, Lab, Load, LoadOptions, Origin, wait_for};
 use futures_util::future::{join_all, try_join_all};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -56,6 +56,8 @@ async fn a_deploy_keeps_a_healthy_member_and_gives_a_broken_one_no_traffic() -> 
         let report = load.stop().await?;
         ensure!(report.ok > 0 && report.failed_count() == 0, "{report}");
     }
+    outdated_health(&cluster, &origins[0]).await.context("enabling an enabled member")?;
+    server_errors(&cluster, fronts[1]).await.context("only 5xx responses")?;
     members_at_once(&cluster).await.context("members at once")?;
 
     cluster.nodes[1].sigkill()?;
@@ -81,8 +83,52 @@ async fn drain_waits_until_idle(cluster: &Cluster, front: SocketAddr) -> Result<
     ensure!(said.contains("not idle") && said.contains("1 in flight"), "{said}");
     let error = wait_by_api(cluster, "drain", "idle", 1_000).await.err();
     ensure!(error.as_ref().and_then(ClientError::code) == Some("member_not_idle"), "{error:?}");
+    let said = failure(ctl(cluster, "force-offline shop app1 --wait --wait-timeout-s 1").await)?;
+    ensure!(said.contains("1 in flight"), "{said}");
+    let cli = async { failure(ctl(cluster, "drain shop app1 --wait").await) };
+    let (said, ()) = tokio::try_join!(cli, enable_once_draining(cluster))?;
+    ensure!(said.contains("app1 was set to enabled"), "{said}");
+    let api = async { Ok(wait_by_api(cluster, "drain", "idle", 60_000).await.err()) };
+    let (error, ()) = tokio::try_join!(api, enable_once_draining(cluster))?;
+    ensure!(error.as_ref().and_then(ClientError::code) == Some("member_changed"), "{error:?}");
     held.write_all(b"rest").await?;
     ctl(cluster, "drain shop app1 --wait").await.map(drop)
+}
+
+async fn enable_once_draining(cluster: &Cluster) -> Result<()> {
+    wait_for("app1 to be draining", LIMIT, async || {
+        let pool = cluster.client().get::<PoolSpec>("shop").await;
+        pool.is_ok_and(|pool| pool.spec.members[0].admin_state == AdminState::Draining)
+    })
+    .await?;
+    ctl(cluster, "enable shop app1").await.map(drop)
+}
+
+/// `app1` is enabled and up, and stays up for a hundred failed checks.
+async fn outdated_health(cluster: &Cluster, origin: &Origin) -> Result<()> {
+    set_health(origin, 500).await?;
+    let error =
+        wait_by_api(cluster, "enable", "healthy", 1_000).await.err().context("it passed")?;
+    ensure!(error.to_string().matches("checking").count() == 2, "on each node: {error}");
+    set_health(origin, 200).await?;
+    ctl(cluster, "enable shop app1 --wait").await.map(drop)
+}
+
+/// The errors pass through another node than the one that is asked.
+async fn server_errors(cluster: &Cluster, front: SocketAddr) -> Result<()> {
+    for (status, is_failing) in [(500, true), (200, false)] {
+        let url = format!("http://{front}/?status={status}");
+        let options = LoadOptions { rate: Some(200.0), ..LoadOptions::new(url) };
+        let load = Load::start(cluster.operator(), &options).await?;
+        cluster
+            .wait_for_status("the status to follow the responses", LIMIT, |status| {
+                status.diagnostics.iter().any(|it| it.code == "virtual_server_failing")
+                    == is_failing
+            })
+            .await?;
+        load.stop().await?;
+    }
+    Ok(())
 }
 
 /// `app1` is drained.

@@ -2,6 +2,7 @@
 
 mod acme;
 mod ansible;
+mod ansible_deploy;
 mod ansible_pair;
 mod ansible_roles;
 mod audit_export;

@@ -70,21 +70,44 @@ fn span(s: i64) -> String {
     }
 }
 
+fn why_no_quorum(
+    voter_count: usize,
+    missing: &[String],
+    disk_full: &[String],
+    advertising: &[String],
+) -> String {
+    let mut causes = Vec::new();
+    if !missing.is_empty() {
+        causes.push(format!("缺少：{}", missing.join("、")));
+    }
+    causes.extend(disk_full.iter().map(|node| format!("{node} 的磁盘已满，无法投票")));
+    causes.extend(
+        advertising.iter().map(|node| format!("{node} 仍在发送 VRRP 通告：请检查到它的集群链路")),
+    );
+    match (missing, causes.len()) {
+        (_, 0) => "尚未选出领导者".to_owned(),
+        ([peer], 1) if voter_count == 2 => {
+            format!("缺少：{peer}。仍可排空成员；若 {peer} 无法恢复，请在“节点”页面选择“单独继续”")
+        }
+        _ => causes.join("；"),
+    }
+}
+
 fn cluster(problem: &ClusterProblem) -> String {
     let called = |node: &Option<String>, id: &u64| match node {
         Some(node) => format!("节点 {node}"),
         None => format!("编号 {id}"),
     };
     match problem {
-        ClusterProblem::QuorumLost { answering_count, voter_count, missing } => {
+        ClusterProblem::QuorumLost {
+            answering_count,
+            voter_count,
+            missing,
+            disk_full,
+            advertising,
+        } => {
             let needed_count = voter_count / 2 + 1;
-            let which = match missing.as_slice() {
-                [] => "全部应答，正在选举".to_owned(),
-                [peer] if *voter_count == 2 => format!(
-                    "缺少：{peer}。仍可排空成员；若 {peer} 无法恢复，请在“节点”页面选择“单独继续”"
-                ),
-                some => format!("缺少：{}", some.join("、")),
-            };
+            let which = why_no_quorum(*voter_count, missing, disk_full, advertising);
             format!(
                 "配置当前只读，流量不受影响：{voter_count} 个投票节点中有 {answering_count} 个应答，需要 {needed_count} 个；{which}"
             )
@@ -105,7 +128,7 @@ fn cluster(problem: &ClusterProblem) -> String {
         ),
         ClusterProblem::DiskFull { node } => {
             format!(
-                "{node} 的磁盘已满，无法保存更改：请在其状态目录所在的文件系统上释放至少 16 MiB"
+                "{node} 的磁盘已满，可能无法保存更改或投票：请在其状态目录所在的文件系统上释放至少 16 MiB"
             )
         }
         ClusterProblem::DiskNearlyFull { node, free_bytes } => {
@@ -190,6 +213,12 @@ fn serving(problem: &ServingProblem) -> String {
                 false => format!("拒绝{clients}"),
             };
             format!("虚拟服务器 {names} {turned_away}{}：{}", on(nodes), cause(why))
+        }
+        ServingProblem::ServerErrors { virtual_server, error_count, response_count, nodes } => {
+            format!(
+                "虚拟服务器 {virtual_server}：最近 {response_count} 个响应中有 {error_count} 个是 5xx 错误{}；可用 `ballastctl tail --status 5xx` 查看来源",
+                on(nodes)
+            )
         }
         ServingProblem::NotListening { virtual_server, node, address, error } => {
             format!("虚拟服务器 {virtual_server}：节点 {node} 未监听 {address}：{error}")

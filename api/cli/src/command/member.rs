@@ -1,10 +1,11 @@
 //! `member`: what operators do with a pool's members.
 
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ballast_client::{Client, ClientError, MemberAction, MemberGuard, Written};
-use ballast_model::member_wait::{MemberGoal, MemberWait};
+use ballast_model::member_wait::{MemberGoal, MemberWait, conflicting_change, find_member};
+use ballast_model::status::NodeReport;
 use ballast_model::{AdminState, MemberSpec, PoolSpec, Resource};
 use clap::{Args, Subcommand};
 use tokio::time::Instant;
@@ -27,17 +28,17 @@ pub(crate) enum Member {
     Enable(Enable),
     /// Give it requests of persistent sessions only
     Disable(TakeOut),
-    /// Give it requests of persistent sessions only, and none after the deadline
+    /// Stop sending it new clients; persistent sessions stay until the deadline
     Drain(Drain),
     /// Give it no requests; cut tunnels and TCP connections
-    ForceOffline(TakeOut),
+    ForceOffline(ForceOffline),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Target {
     /// The pool
     pool: String,
-    /// The member's name; its address and port where it has no other
+    /// The member's name, or its address and port
     member: String,
 }
 
@@ -66,6 +67,21 @@ pub(crate) struct TakeOut {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct ForceOffline {
+    #[command(flatten)]
+    target: Target,
+    /// Refuse if fewer healthy members would remain
+    #[arg(long, value_name = "N")]
+    min_healthy: Option<u32>,
+    /// Wait until no request to it is in flight on any live node
+    #[arg(long)]
+    wait: bool,
+    /// How long to wait, in seconds
+    #[arg(long, value_name = "N", requires = "wait", default_value_t = WAIT_DEFAULT_S)]
+    wait_timeout_s: u64,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Drain {
     #[command(flatten)]
     target: Target,
@@ -75,7 +91,7 @@ pub(crate) struct Drain {
     /// Refuse if fewer healthy members would remain [default: 1 if a virtual server uses the pool]
     #[arg(long, value_name = "N", conflicts_with = "force")]
     min_healthy: Option<u32>,
-    /// When the last sessions are cut, in seconds from now; never where it is left out
+    /// When the last sessions are cut, in seconds from now. Without it, never: this replaces an earlier deadline
     #[arg(long, value_name = "N")]
     deadline_s: Option<u64>,
     /// Wait until no request or connection to it is in flight on any live node
@@ -107,29 +123,53 @@ impl Member {
             }
             Self::ForceOffline(it) => {
                 guard.min_healthy = it.min_healthy;
-                (it.target, MemberAction::ForceOffline, it.wait, None)
+                let until = (MemberGoal::Idle, it.wait_timeout_s);
+                (it.target, MemberAction::ForceOffline, it.wait, Some(until))
             }
         };
-        let target = target.canonical();
         let (client, options, start) = (context.client()?, write_options(wait), Instant::now());
-        let Target { pool, member } = &target;
+        let pool = &target.pool;
         let mut written: Written<Resource<PoolSpec>> =
-            client.guarded_member_action(pool, member, action, guard, &options).await?;
+            client.guarded_member_action(pool, &target.member, action, guard, &options).await?;
+        let Some(member) = find_member(&written.value.spec, &target.member).cloned() else {
+            return Err(changed(format!("{pool}/{} was removed by another change", target.member)));
+        };
+        let name = member.name();
         if !has_enabled_member(&written.value.spec) {
             note(&format!(
                 "note: pool {} has no enabled member, and rejects new clients",
                 safe(pool)
             ));
         }
+        // A warning is not worth failing a change that is stored.
+        if let Ok(status) = client.status().await {
+            if action != MemberAction::Enable {
+                warn_of_other_uses(&status.nodes, pool, &member);
+            }
+            let nodes = status.nodes.iter().filter_map(|node| node.status.as_ref());
+            let mut changes = nodes.flat_map(|node| &node.raft.pending_members);
+            if changes.any(|it| it.pool == *pool && it.member == name) {
+                note("note: the change is pending, and gets its own index when the quorum returns");
+            }
+        }
+        let change = Change {
+            client: &client,
+            pool: &written.value,
+            member: &member,
+            state: state_of(action),
+        };
         if let Some((goal, timeout_s)) = until.filter(|_| wait) {
-            let waiting = MemberWait::new(goal, pool, member, written.index, &written.not_applied);
-            if let Some(pending) = poll(&client, waiting, start, timeout_s).await? {
-                let state = match goal {
-                    MemberGoal::Idle => "draining, but not idle",
-                    _ => "enabled, but not healthy",
+            let waiting = MemberWait::new(goal, pool, &name, written.index, &written.not_applied);
+            if let Some(pending) = change.poll(waiting, start, timeout_s).await? {
+                let (code, goal) = match goal {
+                    MemberGoal::Idle => ("member_not_idle", "idle"),
+                    _ => ("member_not_healthy", "healthy"),
                 };
-                let why = format!("{pool}/{member} is {state} after {timeout_s} s: {pending}");
-                return Err(Failure::Unfinished(why));
+                let state = state(&member);
+                let why = format!(
+                    "{pool}/{name} is {state}, but not {goal} after {timeout_s} s: {pending}"
+                );
+                return Err(Failure::Wait { code, why });
             }
             // Nodes that were only slow have applied it by now.
             written.not_applied.retain(|entry| !entry.ends_with("=timeout"));
@@ -137,17 +177,92 @@ impl Member {
                 let pool = safe(pool);
                 note(&format!("note: pool {pool} has no monitor, so the member was not checked"));
             }
+        } else if wait {
+            change.check_in_force().await?;
         }
-        let sentence = sentence(&target, &written.value.spec);
-        print_written(context.output, &written, &sentence)
+        print_written(context.output, &written, &format!("{pool}/{name}: {}", state(&member)))
     }
 }
 
-impl Target {
-    /// An address may be written in any form; the status has only one.
-    fn canonical(self) -> Self {
-        let address = self.member.parse::<SocketAddr>();
-        Self { member: address.map_or(self.member, |address| address.to_string()), ..self }
+/// A state change that is stored.
+struct Change<'a> {
+    client: &'a Client,
+    /// The pool as the write returned it.
+    pool: &'a Resource<PoolSpec>,
+    member: &'a MemberSpec,
+    state: AdminState,
+}
+
+impl Change<'_> {
+    /// Polls the status until the goal is reached. Returns what is still missing `timeout_s` after `start`.
+    async fn poll(
+        &self,
+        mut wait: MemberWait,
+        start: Instant,
+        timeout_s: u64,
+    ) -> Result<Option<String>, Failure> {
+        loop {
+            let status = async {
+                let status = self.client.status().await?;
+                self.check_in_force().await.map(|()| status)
+            };
+            let status = status.await;
+            let elapsed = start.elapsed();
+            let elapsed_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
+            let pending = match status {
+                Ok(status) => wait.pending(&status.nodes, elapsed_ms),
+                // The node may be restarting.
+                Err(Failure::Client(error @ ClientError::Transport { .. })) => Some(error.chain()),
+                Err(failure) => return Err(failure),
+            };
+            if pending.is_none() || elapsed.as_secs() >= timeout_s {
+                return Ok(pending);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Fails if another change has replaced this one.
+    async fn check_in_force(&self) -> Result<(), Failure> {
+        let pool = match self.client.get::<PoolSpec>(&self.pool.name).await {
+            // Another node responded, which is behind.
+            Ok(pool) if pool.revision < self.pool.revision => return Ok(()),
+            Ok(pool) => Some(pool.spec),
+            Err(error) if error.code() == Some("not_found") => None,
+            Err(error) => return Err(error.into()),
+        };
+        match conflicting_change(self.member, self.state, pool.as_ref()) {
+            Some(why) => Err(changed(format!("{}/{why}", self.pool.name))),
+            None => Ok(()),
+        }
+    }
+}
+
+fn changed(why: String) -> Failure {
+    Failure::Wait { code: "member_changed", why }
+}
+
+fn state_of(action: MemberAction) -> AdminState {
+    match action {
+        MemberAction::Disable => AdminState::Disabled,
+        MemberAction::Drain { .. } => AdminState::Draining,
+        MemberAction::Enable => AdminState::Enabled,
+        MemberAction::ForceOffline => AdminState::ForcedOffline,
+    }
+}
+
+/// Warns of other enabled members at the same address: restarting the server would fail their requests.
+fn warn_of_other_uses(nodes: &[NodeReport], pool: &str, member: &MemberSpec) {
+    let (name, address) = (member.name(), member.socket_address().to_string());
+    let seen = nodes.iter().flat_map(|node| &node.status).flat_map(|status| &status.members);
+    let others: BTreeSet<_> = seen
+        .filter(|it| it.address == address && it.admin_state == AdminState::Enabled)
+        .filter(|it| it.pool != pool || it.member != name)
+        .map(|it| format!("{}/{}", it.pool, it.member))
+        .collect();
+    if !others.is_empty() {
+        let others = Vec::from_iter(others).join(", ");
+        note(&format!("warning: {address} still gets traffic as member {}", safe(&others)));
     }
 }
 
@@ -155,37 +270,6 @@ fn has_enabled_member(pool: &PoolSpec) -> bool {
     let declared = pool.members.iter().map(|member| member.admin_state);
     let mut states = declared.chain(pool.dns_members.iter().map(|dns| dns.admin_state));
     states.any(|state| state == AdminState::Enabled)
-}
-
-/// Polls the status until the goal is reached. Returns what is still missing `timeout_s` after `start`.
-async fn poll(
-    client: &Client,
-    mut wait: MemberWait,
-    start: Instant,
-    timeout_s: u64,
-) -> Result<Option<String>, Failure> {
-    loop {
-        let status = client.status().await;
-        let elapsed = start.elapsed();
-        let pending = match status {
-            Ok(status) => {
-                wait.pending(&status.nodes, u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX))
-            }
-            // The node may be restarting.
-            Err(error @ ClientError::Transport { .. }) => Some(error.chain()),
-            Err(error) => return Err(error.into()),
-        };
-        if pending.is_none() || elapsed.as_secs() >= timeout_s {
-            return Ok(pending);
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-fn sentence(target: &Target, pool: &PoolSpec) -> String {
-    let member = pool.members.iter().find(|member| member.name() == target.member.as_str());
-    let state = member.map_or_else(|| "gone".to_owned(), state);
-    format!("{}/{}: {state}", target.pool, target.member)
 }
 
 /// What the operator wants of a member, with the deadline where there is one.

@@ -22,6 +22,13 @@ diagnoses! {
             nodes: Vec<String>,
             cause: Diagnostic,
         }
+        /// At least 90 % of a virtual server's recent responses have a 5xx status.
+        ServerErrors(Critical, "virtual_server_failing") {
+            virtual_server: String,
+            error_count: u64,
+            response_count: u64,
+            nodes: Vec<String>,
+        }
         /// A node does not listen on an address of a virtual server.
         NotListening(Critical, "not_listening") {
             virtual_server: String,
@@ -147,7 +154,8 @@ impl Diagnosis for ServingProblem {
                 _ => return cause.resource.clone(),
             },
             Self::NotListening { virtual_server, node, .. } => server(virtual_server).on(node),
-            Self::RevocationListEnded { virtual_server, .. }
+            Self::ServerErrors { virtual_server, .. }
+            | Self::RevocationListEnded { virtual_server, .. }
             | Self::RevocationListEnding { virtual_server, .. } => server(virtual_server),
             Self::MemberDown { pool, member, .. } | Self::MemberFailing { pool, member, .. } => {
                 Subject::member(pool, member)
@@ -179,6 +187,12 @@ impl fmt::Display for ServingProblem {
                 let (nodes, cause) = (named(" on ", nodes), &cause.message);
                 write!(f, "virtual server{plural} {names} {turn_away} {clients}{nodes}: {cause}")
             }
+            Self::ServerErrors { virtual_server, error_count, response_count, nodes } => write!(
+                f,
+                "virtual server {virtual_server}: {error_count} of the last {response_count} responses{} were \
+                 5xx errors; `ballastctl tail --status 5xx` shows where they come from",
+                named(" on ", nodes)
+            ),
             Self::NotListening { virtual_server, node, address, error } => write!(
                 f,
                 "virtual server {virtual_server}: node {node} does not listen on {address}: {error}"

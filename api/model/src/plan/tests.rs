@@ -277,3 +277,46 @@ fn what_members_need_for_a_mode_is_told_when_it_changes() {
         plan(&config, 2, &[pool("p", 80), server(serde_json::json!({ "mode": "nat" }))], &options);
     assert!(told.warnings.iter().any(|it| it.contains("no monitor")), "{told:?}");
 }
+
+#[test]
+fn renaming_a_member_that_is_out_of_service_is_warned_of() {
+    let draft = |name: Option<&str>, address: &str, admin_state| {
+        let (name, address) = (name.map(str::to_owned), address.parse().unwrap());
+        let members = vec![MemberSpec { name, admin_state, ..MemberSpec::new(address) }];
+        AnyDraft::Pool(Draft::new("web", PoolSpec { members, ..PoolSpec::default() }))
+    };
+    let (out, enabled, options) =
+        (AdminState::ForcedOffline, AdminState::Enabled, PlanOptions::default());
+    for (old, new, address, state, expected) in [
+        (Some("app1"), Some("web1"), "10.0.0.1:80", enabled, Some("app1 → web1")),
+        (None, None, "10.0.0.1:81", enabled, Some("10.0.0.1:80 → 10.0.0.1:81")),
+        (Some("app1"), Some("web1"), "10.0.0.1:80", out, None),
+        (Some("app1"), Some("web1"), "10.0.0.2:80", enabled, None),
+    ] {
+        let (config, _) =
+            applied(&Config::default(), vec![draft(old, "10.0.0.1:80", out)], &options);
+        let made = plan(&config, 2, &[draft(new, address, state)], &options);
+        let warning = made.diagnostics.iter().find(|it| it.code == "members_enabled_again");
+        assert_eq!(warning.is_some(), expected.is_some(), "{made:?}");
+        assert!(warning.zip(expected).is_none_or(|(it, text)| it.message.contains(text)));
+    }
+}
+
+#[test]
+fn a_changed_secret_is_one_change_of_the_declared_field() {
+    let draft = |text: &str| {
+        let sealed =
+            crate::Sealed { key_id: 1, nonce: text.to_owned(), ciphertext: text.to_owned() };
+        let spec = CertificateSpec {
+            chain_pem: CHAIN_PEM.to_owned(),
+            private_key_sealed: Some(sealed),
+            fingerprint_sha256: Some("f".to_owned()),
+            ..CertificateSpec::default()
+        };
+        vec![AnyDraft::Certificate(Draft::new("c", spec))]
+    };
+    let (config, _) = applied(&Config::default(), draft("old"), &PlanOptions::default());
+    let made = plan(&config, 2, &draft("new"), &PlanOptions::default());
+    let pointers: Vec<_> = made.items[0].fields.iter().map(|it| &it.pointer).collect();
+    assert_eq!(pointers, ["/spec/private_key_pem"]);
+}

@@ -34,7 +34,7 @@ pub(crate) fn of_take_out(name: &str) -> Option<ParameterText> {
             json!({ "type": "string", "enum": ["applied", "idle"] }),
             "applied: respond when every live node has applied the change; others are named in \
              X-Ballast-Not-Applied. idle: also wait until nothing is in flight to the member, or \
-             fail with 424 member_not_idle",
+             fail with 424 member_not_idle; 409 member_changed if its state is changed meanwhile",
         )),
         _ => of_change(name),
     }
@@ -45,8 +45,9 @@ pub(crate) fn of_enable(name: &str) -> Option<ParameterText> {
         (
             json!({ "type": "string", "enum": ["applied", "healthy"] }),
             "applied: respond when every live node has applied the change and checked the member, \
-             whatever the result. healthy: wait until the checks pass on every live node, or fail \
-             with 424 member_not_healthy and their result",
+             whatever the result. healthy: wait until new checks pass on every live node, or fail \
+             with 424 member_not_healthy and their result; 409 member_changed if its state is \
+             changed meanwhile",
         )
     })
 }

@@ -3,23 +3,28 @@
 use std::time::Duration;
 
 use axum::response::Response;
-use ballast_model::AdminState;
-use ballast_model::member_wait::{MemberGoal, MemberWait};
+use ballast_model::member_wait::{MemberGoal, MemberWait, conflicting_change};
+use ballast_model::{AdminState, NodeRole};
+use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::member_name;
 use crate::call::Call;
 use crate::dispatch::INDEX_HEADER;
 use crate::failure::{Answer, Failure};
+use crate::peer::{VERIFY_MEMBER, VerifyMember};
 use crate::status::reports;
 use crate::write::{WAIT_DEFAULT_MS, WAIT_MAX_MS};
 
 /// The pause between two status requests starts at the first value and doubles up to the second.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(500));
+/// How long a node may take to start new health checks.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the caller waits for beyond `wait=applied`.
 pub(super) struct Wait {
     goal: MemberGoal,
+    state: AdminState,
     start: Instant,
     timeout: Duration,
 }
@@ -44,19 +49,18 @@ impl Wait {
         call.query.retain(|(key, _)| key != "wait");
         call.query.push(("wait".to_owned(), "applied".to_owned()));
         let timeout_ms = call.number("wait_timeout_ms", WAIT_DEFAULT_MS, 0, WAIT_MAX_MS)?;
-        let wait = Self { goal, start: Instant::now(), timeout: Duration::from_millis(timeout_ms) };
+        let wait =
+            Self { goal, state, start: Instant::now(), timeout: Duration::from_millis(timeout_ms) };
         Ok((!call.flag("dry_run")?).then_some(wait))
     }
 
     /// Returns the `response` of the write once the goal is reached.
     pub(super) async fn finish(self, call: &Call, response: Response) -> Answer {
         let (app, member) = (&call.app, member_name(call));
-        let is_monitored = || {
-            let snapshot = app.snapshot();
-            let pool = snapshot.state.config.pools.get(call.name());
-            pool.is_some_and(|pool| !pool.spec.monitors.is_empty())
-        };
-        if self.goal == MemberGoal::Checked && !is_monitored() {
+        let pool = || app.snapshot().state.config.pools.get(call.name()).cloned();
+        let written = pool();
+        let is_monitored = written.as_ref().is_some_and(|pool| !pool.spec.monitors.is_empty());
+        if self.goal == MemberGoal::Checked && !is_monitored {
             return Ok(response);
         }
         let headers = response.headers().clone();
@@ -64,10 +68,29 @@ impl Wait {
         let index = header(INDEX_HEADER).and_then(|index| index.parse().ok()).unwrap_or_default();
         let not_applied = header("x-ballast-not-applied").unwrap_or_default();
         let not_applied: Vec<_> = not_applied.split(", ").map(str::to_owned).collect();
+        if self.state == AdminState::Enabled && is_monitored {
+            verify(call, &member, &not_applied).await;
+        }
+        let check_unchanged = || {
+            let Some(before) = written.as_ref().and_then(|pool| pool.spec.member(&member)) else {
+                return Err(Failure::not_found(format!(
+                    "member {member} in pools/{}",
+                    call.name()
+                )));
+            };
+            let change = conflicting_change(before, self.state, pool().as_ref().map(|it| &it.spec));
+            change.map_or(Ok(()), |detail| {
+                Err(Failure::new(409, "member_changed", "The member was changed meanwhile", detail))
+            })
+        };
         let mut wait = MemberWait::new(self.goal, call.name(), &member, index, &not_applied);
         let mut pause = PAUSES.0;
         let pending = loop {
             let nodes = reports(app, &app.snapshot().state.config).await;
+            // `wait=applied` promises nothing about the member's state afterwards.
+            if self.goal != MemberGoal::Checked {
+                check_unchanged()?;
+            }
             let elapsed = self.start.elapsed();
             let elapsed_ms = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
             let Some(pending) = wait.pending(&nodes, elapsed_ms) else { return Ok(response) };
@@ -96,4 +119,27 @@ impl Wait {
             _ => Ok(response),
         }
     }
+}
+
+/// Has every traffic node start new checks: if the member was enabled already, the write has started none.
+async fn verify(call: &Call, member: &str, not_applied: &[String]) {
+    let (app, snapshot) = (&call.app, call.app.snapshot());
+    let request = &VerifyMember { pool: call.name().to_owned(), member: member.to_owned() };
+    let nodes = snapshot.state.config.nodes.iter().filter(|node| {
+        node.spec.role == NodeRole::Traffic
+            && !not_applied.contains(&format!("{}=unreachable", node.name))
+    });
+    join_all(nodes.map(|node| async move {
+        let id = node.spec.node_id;
+        if id == app.store.node_id() {
+            return app.node.verify_member(request.pool.clone(), request.member.clone()).await;
+        }
+        let result: Result<(), _> =
+            app.store.peers().call(id, VERIFY_MEMBER, request, VERIFY_TIMEOUT).await;
+        // The wait skips a silent node too, and nodes of version 0.2 do not know the request.
+        if let Err(error) = result {
+            tracing::warn!(node = node.name, member, %error, "requesting new health checks failed");
+        }
+    }))
+    .await;
 }

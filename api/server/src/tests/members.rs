@@ -281,3 +281,24 @@ async fn keep_the_last_member(node: &Node) {
     act(last, "drain?wait=healthy").await.expect_problem(400, "invalid_parameter");
     act(last, "drain?force=true").await.expect(200);
 }
+
+#[tokio::test]
+async fn replacing_or_removing_every_member_is_warned_of() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let declaration = |ports: [u16; 2]| {
+        let members = ports.map(|port| json!({ "address": "10.0.0.1", "port": port }));
+        json!({
+            "monitors": [{ "name": "tcp", "spec": { "type": "tcp" } }],
+            "pools": [{ "name": "web", "spec": { "monitors": ["tcp"], "members": members } }],
+        })
+    };
+    node.post(&admin, "/api/v1/apply", declaration([80, 81])).await.expect(200);
+    for (ports, is_unknown) in [([80, 91], false), ([90, 91], true)] {
+        let plan = node.post(&admin, "/api/v1/plan", declaration(ports)).await.expect(200).json();
+        assert_eq!(plan["diagnostics"][0]["code"] == "health_unknown", is_unknown, "{plan}");
+    }
+    let emptied = node.put(&admin, "/api/v1/pools/web?dry_run=true", pool(&[])).await;
+    let expected = json!(["pool web: no enabled member would be left"]);
+    assert_eq!(emptied.expect(200).json()["warnings"], expected);
+}

@@ -1,5 +1,7 @@
 //! Sentences about a member that status reports show.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::{Acquire, Release};
 use std::sync::{Mutex, PoisonError};
 
 use ballast_model::status::MemberError;
@@ -11,6 +13,7 @@ pub struct MemberNotes {
     last_error: Mutex<Option<Box<MemberError>>>,
     /// Locked by compilation and status reports.
     agent: Mutex<Option<Box<str>>>,
+    verifying: AtomicBool,
 }
 
 impl MemberNotes {
@@ -30,6 +33,15 @@ impl MemberNotes {
     /// What the member's agent has changed, in a sentence.
     pub fn agent(&self) -> Option<String> {
         self.agent.lock().unwrap_or_else(PoisonError::into_inner).as_deref().map(str::to_owned)
+    }
+
+    /// Notes whether a caller waits for new health checks. This changes the member's status, not its traffic.
+    pub fn set_verifying(&self, is_verifying: bool) {
+        self.verifying.store(is_verifying, Release);
+    }
+
+    pub(crate) fn is_verifying(&self) -> bool {
+        self.verifying.load(Acquire)
     }
 
     pub(crate) fn set_agent(&self, text: Option<String>) {

@@ -40,7 +40,8 @@ impl Target {
     /// The time from the start of the last probe to the next one. `has_result` is false if the probe could not be sent.
     pub(super) fn interval(&self, has_result: bool) -> Duration {
         let interval = Duration::from_millis(self.monitor.spec.interval_ms);
-        let needs_more = has_result && self.machine.health() == Health::Checking;
+        let is_verifying = self.verification.as_ref().is_some_and(|it| !it.has_failed);
+        let needs_more = has_result && (is_verifying || self.machine.health() == Health::Checking);
         if needs_more { interval.min(RECHECK_INTERVAL) } else { interval }
     }
 }

@@ -89,6 +89,8 @@ pub(crate) const ALERTS: &[Alert] = &[
         query: &[
             "sum by (job, cluster, virtual_server, reason) (",
             r#"  rate(ballast_virtual_server_failures_total{reason=~"$turned_away"}[5m])"#,
+            ") > 0.1 or sum by (job, cluster, virtual_server, reason) (",
+            r#"  rate(ballast_packet_dropped_total{reason=~"no_member|no_port|no_room|no_route"}[5m])"#,
             ") > 0.1",
         ],
         hold: "2m",
@@ -96,7 +98,7 @@ pub(crate) const ALERTS: &[Alert] = &[
                  wants, don't count.",
         summary: "Virtual server {{ $labels.virtual_server }} turns clients away: {{ $labels.reason }}",
         advice: "The table of reasons says what this one means and what to do. `ballastctl status` names the members, \
-                 limits or nodes that cause it.",
+                 limits or nodes that cause it. For the kernel modes, the reasons are in packets.md.",
         page: "reasons.md",
     },
     Alert {
@@ -281,6 +283,23 @@ pub(crate) const ALERTS: &[Alert] = &[
         page: "certificates.md#when-it-fails",
     },
     Alert {
+        name: "BallastVirtualServerFailing",
+        severity: Critical,
+        query: &[
+            r#"sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class="5xx"}[2m]))"#,
+            r#"  / sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class!="none"}[2m]))"#,
+            "  >= 0.9",
+            "  and on (job, cluster, virtual_server)",
+            r#"    sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class="5xx"}[2m])) > 0.15"#,
+        ],
+        hold: "1m",
+        reason: "The threshold of the status problem virtual_server_failing: nine responses in ten, and ten errors a minute.",
+        summary: "Nearly all responses of virtual server {{ $labels.virtual_server }} are errors (5xx)",
+        advice: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members, even if their health \
+                 checks pass: roll back the last release.",
+        page: "members.md#errors-although-monitors-pass",
+    },
+    Alert {
         name: "BallastErrors",
         severity: Warning,
         query: &[
@@ -448,6 +467,17 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "The audit trail does not reach syslog",
         advice: "Pending entries are sent when the receiver is back, as long as they are among the last 1,000 changes. \
                  `ballastctl status` shows the error. Check that every node has `audit.syslog` set.",
+        page: "history.md#export",
+    },
+    Alert {
+        name: "BallastAuditEntriesLost",
+        severity: Warning,
+        query: &["max by (job, cluster) (ballast_audit_export_entries_lost) == 1"],
+        hold: "1m",
+        reason: "The entries are gone for good, so waiting does not help.",
+        summary: "Audit entries were removed before they reached syslog",
+        advice: "`ballastctl status` shows their indexes. Save the nodes' own logs for that time, which still list the \
+                 requests. The alert ends after a day.",
         page: "history.md#export",
     },
     Alert {

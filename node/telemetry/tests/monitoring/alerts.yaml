@@ -78,11 +78,14 @@ tests:
       - { series: 'ballast_virtual_server_failures_total{job="lb", instance="lb1", virtual_server="shop", reason="bad_request"}', values: "0+500x60" }
       - { series: 'ballast_virtual_server_failures_total{job="lb", instance="lb1", virtual_server="shop", reason="rate_limited"}', values: "0+500x60" }
       - { series: 'ballast_virtual_server_failures_total{job="lb", instance="lb1", virtual_server="api", reason="queue_full"}', values: "0x30 1x30" }
+      - { series: 'ballast_packet_dropped_total{job="lb", instance="lb1", virtual_server="dns", reason="no_member"}', values: "0+5x60" }
+      - { series: 'ballast_packet_dropped_total{job="lb", instance="lb1", virtual_server="dns", reason="denied"}', values: "0+500x60" }
     promql_expr_test:
       - expr: 'ALERTS{alertname="BallastClientsTurnedAway", alertstate="firing"}'
         eval_time: 10m
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastClientsTurnedAway", alertstate="firing", severity="critical", job="lb", virtual_server="shop", reason="no_member"}', value: 1 }
+          - { labels: 'ALERTS{alertname="BallastClientsTurnedAway", alertstate="firing", severity="critical", job="lb", virtual_server="dns", reason="no_member"}', value: 1 }
 
   # The second pool was disabled for the night, with its servers. The third has one member that is worked on.
   - name: pools and members that are down
@@ -267,10 +270,13 @@ tests:
       - { series: 'ballast_audit_export_failing{job="lb", cluster="a", instance="a2"}', values: "0x20" }
       - { series: 'ballast_audit_export_lag_seconds{job="lb", cluster="b", instance="b2"}', values: "0+60x20" }
       - { series: 'ballast_audit_export_lag_seconds{job="lb", cluster="c", instance="c2"}', values: "25x20" }
+      - { series: 'ballast_audit_export_entries_lost{job="lb", cluster="a", instance="a1"}', values: "1x20" }
+      - { series: 'ballast_audit_export_entries_lost{job="lb", cluster="c", instance="c2"}', values: "0x20" }
     promql_expr_test:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 10m
         exp_samples:
+          - { labels: 'ALERTS{alertname="BallastAuditEntriesLost", alertstate="firing", severity="warning", job="lb", cluster="a"}', value: 1 }
           - { labels: 'ALERTS{alertname="BallastAuditExportBehind", alertstate="firing", severity="warning", job="lb", cluster="a"}', value: 1 }
           - { labels: 'ALERTS{alertname="BallastAuditExportBehind", alertstate="firing", severity="warning", job="lb", cluster="b"}', value: 1 }
 
@@ -288,6 +294,21 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastErrors", alertstate="firing", severity="warning", job="lb", virtual_server="shop"}', value: 1 }
+
+  # The first fails entirely, the second half of its requests, the third its only request of each minute.
+  - name: nearly only errors
+    interval: 15s
+    input_series:
+      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="shop", class="2xx"}', values: "0+1x40" }
+      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="shop", class="5xx"}', values: "0+99x40" }
+      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="api", class="2xx"}', values: "0+50x40" }
+      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="api", class="5xx"}', values: "0+50x40" }
+      - { series: 'ballast_virtual_server_requests_total{job="lb", instance="lb1", virtual_server="rare", class="5xx"}', values: "0+0.25x40" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="BallastVirtualServerFailing", alertstate="firing"}'
+        eval_time: 4m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastVirtualServerFailing", alertstate="firing", severity="critical", job="lb", virtual_server="shop"}', value: 1 }
 
   # After 70 minutes, one virtual server answers much later than before. The other always takes that long.
   - name: slow answers

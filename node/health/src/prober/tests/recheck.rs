@@ -134,3 +134,34 @@ async fn slow_start_begins_when_the_checks_pass() {
     fixture.pass(400).await;
     assert_eq!(*fixture.pool().shares(now_ms(), |_| false).parts, [1, 16]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_is_verified_keeps_its_traffic_and_is_up_only_after_new_checks() {
+    for is_broken in [false, true] {
+        let fixture = Fixture::deployed(1, |_| {}).await;
+        let shown = || fixture.prober.statuses()[0].health;
+        fixture.set_failing(1, is_broken);
+        fixture.prober.verify("pool".to_owned(), "127.0.0.1:1".to_owned()).await;
+        assert_eq!(shown(), Health::Checking);
+        fixture.pass(50).await;
+        assert_eq!(shown(), Health::Checking, "one check is less than `rise`");
+        assert_eq!((fixture.pick(false), fixture.has_share()), (Ok(0), true));
+        fixture.pass(10_000).await;
+        assert_eq!(shown(), if is_broken { Health::Checking } else { Health::Up });
+        assert_eq!(fixture.probed(1).len(), if is_broken { 2 } else { 3 });
+        fixture.pass(140_000).await;
+        assert_eq!(shown(), if is_broken { Health::Down } else { Health::Up });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_probe_that_began_before_a_verification_does_not_count() {
+    let fixture = Fixture::deployed(1, |_| {}).await;
+    for _ in 0..2 {
+        fixture.prober.verify("pool".to_owned(), "127.0.0.1:1".to_owned()).await;
+        fixture.pass(1).await;
+    }
+    fixture.pass(10_000).await;
+    assert_eq!(fixture.probed(1).len(), 4, "the first, the one in progress, and `rise` more");
+    assert_eq!(fixture.prober.statuses()[0].health, Health::Up);
+}

@@ -1,0 +1,35 @@
+use super::*;
+
+/// The window after these numbers of good and failed responses, one pair for each interval.
+fn after(intervals: &[(u64, u64)]) -> (u64, u64) {
+    let (mut now, mut totals) = (Instant::now(), Responses::default());
+    let mut window = ResponseWindow::new(now);
+    for (good, failed) in intervals {
+        now += SAMPLE_INTERVAL;
+        totals.count += good + failed;
+        totals.error_count += failed;
+        window.sample(now, totals);
+        assert!(window.0.len() <= 13);
+    }
+    let recent = window.recent(now, totals);
+    (recent.count, recent.error_count)
+}
+
+#[test]
+fn with_much_traffic_the_last_ten_seconds_count() {
+    assert_eq!(after(&[(1_000, 0), (1_000, 0), (0, 50), (0, 50)]), (100, 100));
+    assert_eq!(after(&[(1_000, 0), (1_000, 0), (0, 50)]), (1_050, 50));
+}
+
+#[test]
+fn with_little_traffic_the_window_grows_to_a_minute() {
+    assert_eq!(after(&[(0, 1); 100]), (12, 12));
+    assert_eq!(after(&[(0, 4); 100]), (20, 20));
+}
+
+#[test]
+fn errors_expire_without_traffic() {
+    let idle = |count| [vec![(0, 50)], vec![(0, 0); count]].concat();
+    assert_eq!(after(&idle(5)), (50, 50));
+    assert_eq!(after(&idle(13)), (0, 0));
+}

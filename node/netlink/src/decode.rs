@@ -86,6 +86,12 @@ pub(super) fn device(body: &[u8]) -> Option<Device> {
     (!device.name.is_empty()).then_some(device)
 }
 
+/// The MTU in `RTM_NEWLINK`.
+pub(super) fn mtu(body: &[u8]) -> Option<u32> {
+    let mut attributes = attributes(body.get(LINK_HEADER_BYTES..)?);
+    read_u32(attributes.find(|(kind, _)| *kind == libc::IFLA_MTU)?.1, 0)
+}
+
 /// The device's number and the address of `RTM_NEWADDR` or `RTM_DELADDR`.
 pub(super) fn address(body: &[u8]) -> Option<(u32, DeviceAddress)> {
     let family = i32::from(*body.first()?);

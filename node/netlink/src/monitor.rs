@@ -10,7 +10,7 @@ use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
 
 use super::decode::{self, Message};
-use super::{ANSWER_MAX_BYTES, Device};
+use super::{ANSWER_MAX_BYTES, Device, Link};
 
 /// Notices that are read before others have their turn; the rest waits for the next time.
 const NOTICE_MAX_COUNT: usize = 1_024;
@@ -23,6 +23,7 @@ pub struct Monitor {
     socket: Socket,
     /// As they were listed last, without those of which there was news since: all of that is news.
     known: BTreeMap<u32, Device>,
+    mtus: BTreeMap<u32, u32>,
 }
 
 impl Monitor {
@@ -34,12 +35,17 @@ impl Monitor {
         let mut socket = Socket::new(NETLINK_ROUTE)?;
         socket.bind(&SocketAddr::new(0, GROUPS))?;
         socket.set_non_blocking(true)?;
-        Ok(Self { socket, known: BTreeMap::new() })
+        Ok(Self { socket, known: BTreeMap::new(), mtus: BTreeMap::new() })
     }
 
     /// Takes note of a list. Of what changed after it was begun there is news, or was since.
     pub fn note(&mut self, devices: &[Device]) {
         self.known = devices.iter().map(|device| (device.index, device.clone())).collect();
+    }
+
+    /// Makes a change of these links' MTUs news too.
+    pub fn note_mtus(&mut self, links: &[Link]) {
+        self.mtus = links.iter().map(|link| (link.index, link.mtu)).collect();
     }
 
     /// Reads what the kernel told; whether there was any news.
@@ -95,6 +101,8 @@ impl Monitor {
                     told.addresses.clone_from(&known.addresses);
                     told == *known
                 });
+                let mtus = self.mtus.get(&told.index).zip(decode::mtu(message.body));
+                let is_known = is_known && mtus.is_none_or(|(known, told)| *known == told);
                 (!is_known).then_some(told.index)
             }
             libc::RTM_DELLINK => decode::device(message.body).map(|device| device.index),

@@ -24,6 +24,8 @@ pub struct Neighbour {
     pub address: IpAddr,
     /// Whether its hardware address is known.
     pub is_known: bool,
+    /// Its MAC address, while that is known.
+    pub mac: Option<[u8; 6]>,
     /// Whether somebody has made the entry for good.
     pub is_permanent: bool,
 }
@@ -73,8 +75,9 @@ fn neighbour(body: &[u8]) -> Option<Neighbour> {
     let family = i32::from(*body.first()?);
     let interface = decode::read_u32(body, 4)?;
     let state = u16::from_ne_bytes(*body.get(8..)?.first_chunk()?);
-    let mut attributes = decode::attributes(body.get(NEIGHBOUR_HEADER_BYTES..)?);
-    let (_, address) = attributes.find(|(kind, _)| *kind == libc::NDA_DST)?;
+    let attributes = body.get(NEIGHBOUR_HEADER_BYTES..)?;
+    let find = |wanted| decode::attributes(attributes).find(|(kind, _)| *kind == wanted);
+    let (_, address) = find(libc::NDA_DST)?;
     let known = libc::NUD_PERMANENT
         | libc::NUD_NOARP
         | libc::NUD_REACHABLE
@@ -85,6 +88,7 @@ fn neighbour(body: &[u8]) -> Option<Neighbour> {
         interface,
         address: decode::ip(family, address)?,
         is_known: state & known != 0,
+        mac: find(libc::NDA_LLADDR).and_then(|(_, mac)| mac.try_into().ok()),
         is_permanent: state & libc::NUD_PERMANENT != 0,
     })
 }

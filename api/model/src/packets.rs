@@ -101,6 +101,9 @@ pub struct PacketVerdict {
     /// Why it is dropped: a name of [`DropReason`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drop: Option<String>,
+    /// For `no_member`: whether the virtual server, or every available member of the pool, is at its `connection_limit`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub at_connection_limit: bool,
 }
 
 /// What becomes of a packet.
@@ -159,7 +162,7 @@ macro_rules! drop_reasons {
 
 drop_reasons! {
     NoMember, "no_member",
-        "No member of the pool takes new clients: look at its health, and at what operators have disabled.";
+        "No member of the pool takes new clients: they are down or disabled, or a `connection_limit` of the members or the virtual server is reached.";
     Denied, "denied",
         "The client is in one of `deny_regions`, or in none of `allow_regions`.";
     PacketRate, "packet_rate",
@@ -206,6 +209,10 @@ impl fmt::Display for PacketVerdict {
         match self.fate {
             PacketFate::Answered => f.write_str(
                 "the node answers with a SYN cookie; a member hears of the client once that has answered",
+            ),
+            PacketFate::Dropped if self.at_connection_limit => f.write_str(
+                "dropped as no_member: the virtual server, or every available member of its pool, has reached its \
+                 connection_limit",
             ),
             PacketFate::Dropped => {
                 let code = name(&self.drop);

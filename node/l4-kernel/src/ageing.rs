@@ -1,4 +1,4 @@
-//! Ends flows past their time, and counts those that are open.
+//! Ends flows past their time, counts those that are in flight, and syncs long-lived ones that other nodes do not know yet.
 //!
 //! The flows are gone through in rounds, a few thousand at once, so that no core is held for long.
 //!
@@ -21,12 +21,16 @@ use crate::image::{Image, Seen};
 use crate::maps::Maps;
 use crate::maps::flows::{Flows, Pass};
 use crate::maps::raw::BATCH_COUNT;
+use crate::network::return_hops::StaleMacs;
+use crate::ownership::Ownership;
 use crate::tally::Tally;
 
 /// How long a flow is remembered of which one side has said that it ends, in s.
 const CLOSING_S: u32 = 120;
 /// How long one is that has ended, or whose member is being asked: packets of it may be on their way, in s.
 const CLOSED_S: u32 = 10;
+/// How long a half-closed connection whose end can't be seen here counts as in flight after its last packet, in s.
+const FINISHING_S: u32 = 3;
 /// Flows of a batch that are past their time when the rounds are too slow.
 const BEHIND_COUNT: usize = BATCH_COUNT / 4;
 
@@ -48,6 +52,7 @@ pub(crate) struct Round {
     /// The first virtual servers, as they were when it began.
     services: Vec<Service>,
     idle_clients: IdleClients,
+    pub(crate) stale_macs: StaleMacs,
     pub(crate) seen: Seen,
     pub(crate) tally: Tally,
     pub(crate) handshakes: Census,
@@ -70,17 +75,19 @@ impl Round {
             pass: Pass::new(TCP),
             services: maps.services.read_array(image.service_end())?,
             idle_clients: IdleClients::new(image),
+            stale_macs: StaleMacs::default(),
             seen: Seen::default(),
             tally: Tally::default(),
             handshakes: Census::default(),
         })
     }
 
-    /// Looks at some more flows. `tell` hears of those that end, and that other nodes know.
+    /// Looks at some more flows. `tell` gets those that are to be synced, and the ends of those that were.
     pub(crate) fn step(
         &mut self,
         maps: &Maps,
         image: &Image,
+        ownership: &Ownership,
         now_s: u32,
         tell: impl Fn(FlowEvent),
     ) -> io::Result<Step> {
@@ -112,12 +119,31 @@ impl Round {
                     Err(error) => failure = Err(error),
                 }
             }
-            self.idle_clients.prompt(protocol, key, flow);
+            if self.stale_macs.has(&flow.back) {
+                maps.flows.forget_return_hop(protocol, key);
+            }
             tally.flow_count += 1;
             seen.services.insert(flow.service);
             seen.members.insert(flow.member);
             if flow.flags & flow_flags::TO_CLIENT == 0 {
-                tally.count(flow);
+                self.idle_clients
+                    .prompt(protocol, key, flow, || ownership.is_copy(key, flow, now_s));
+                let epoch = || services.get(flow.service as usize).map_or(0, |it| it.epoch);
+                if needs_sync(protocol, flow, epoch)
+                    && let Some(flow) = maps.flows.mark_synced(protocol, key)
+                {
+                    tell(FlowEvent {
+                        kind: event::FLOW,
+                        protocol: protocol.into(),
+                        key: *key,
+                        flow,
+                    });
+                }
+                match is_in_flight(flow, now_s) {
+                    true if ownership.is_elsewhere(key, flow, now_s) => tally.count_copy(flow),
+                    true => tally.count(flow),
+                    false => {}
+                }
                 if protocol == TCP {
                     handshakes.count(key, flow, now_s);
                 }
@@ -138,6 +164,33 @@ pub(crate) fn pause(flow_count: u64, max_count: u32, is_awaited: bool) -> Durati
     // A table that is nearly full needs its slots back.
     let is_many = (BATCH_COUNT as u64..u64::from(max_count) / 4 * 3).contains(&flow_count);
     if is_many && !is_awaited { LONG_PAUSE } else { PAUSE }
+}
+
+/// Whether a flow is to be synced that the XDP program has not reported; `epoch` is that of its virtual server.
+///
+/// Without NAT another node can find the member by the lookup table, but only until that changes, and only if its own is the
+/// same. So every TCP connection that a round finds open is synced; short ones mostly end before. UDP flows linger after a
+/// single datagram, so they are synced only when the table has changed.
+fn needs_sync(protocol: u8, flow: &Flow, epoch: impl Fn() -> u32) -> bool {
+    let is_nat = flow.flags & flow_flags::TRANSLATED != 0;
+    let has_new_table = || flow.epoch != 0 && flow.epoch != epoch();
+    flow.flags & (flow_flags::TOLD | flow_flags::HEARD | flow_flags::LOCAL) == 0
+        && match flow.state {
+            flow_state::OPEN => protocol == TCP || is_nat || has_new_table(),
+            flow_state::CLOSING => !is_nat && has_new_table(),
+            _ => false,
+        }
+}
+
+/// Whether a flow may still keep its member busy. The member's FIN is not seen without NAT, nor for a copy.
+fn is_in_flight(flow: &Flow, now_s: u32) -> bool {
+    let sees_end =
+        flow.flags & (flow_flags::TRANSLATED | flow_flags::HEARD) == flow_flags::TRANSLATED;
+    match flow.state {
+        flow_state::CLOSED => false,
+        flow_state::CLOSING => sees_end || now_s.saturating_sub(flow.seen_s) <= FINISHING_S,
+        _ => true,
+    }
 }
 
 /// What other nodes are told of a flow that was removed, if they know it from this one.

@@ -5,8 +5,9 @@
 //!  flow table ─ read ┤ Outbox ═ parts of messages ═► Inbox ───┤
 //!                    │ per node   (`ballast-share`)           └─ not yet ─► waits
 //! ```
-//! Told are flows of NAT once both sides have answered, flows whose member the table would not give, and their ends; each
-//! again within a minute while its packets pass here. A process that has just started is told everything that is known,
+//! Synced are NAT flows once both sides have answered, other TCP connections that a round of ageing finds open, flows whose
+//! member the table would not give, and their ends; each again within a minute while its packets pass here.
+//! A process that has just started is told everything that is known,
 //! whoever has carried it; otherwise what was heard is not told on.
 //!
 //! Entries of the source persistence table are synced the same way, as flows of a protocol of their own.
@@ -17,6 +18,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ballast_l4_packet::flow::reverse;
@@ -48,6 +50,9 @@ const EVENT_MAX_COUNT: usize = 64 * 1024;
 /// Least room in a part for which flows are read.
 const READ_MIN_COUNT: usize = 256;
 
+/// Nodes round times to whole seconds at different moments, so the same packet's time differs by this much, in s.
+const ROUNDING_S: u32 = 1;
+
 /// [`FlowCursor::map`] of the persistence table.
 const CLIENTS_MAP: u8 = 2;
 
@@ -68,6 +73,8 @@ struct Inner {
     refresh: Mutex<Refresh>,
     /// Room for what the program has said. Fresh memory would cost more than all the rest of gathering.
     events: Mutex<Vec<FlowEvent>>,
+    /// When other nodes may last have learned of flows in another way than by events.
+    exposed_s: AtomicU32,
 }
 
 /// What became of a flow that another node told of.
@@ -90,6 +97,7 @@ impl FlowExchange {
             inbox: Mutex::default(),
             refresh: Mutex::default(),
             events: Mutex::default(),
+            exposed_s: AtomicU32::new(0),
         }))
     }
 
@@ -108,8 +116,9 @@ impl FlowExchange {
         if node_ids.is_empty() {
             return self.0.outboxes().push(Vec::new());
         }
+        let are_exposed = self.0.table.now_s() <= self.0.exposed_s.load(Relaxed).saturating_add(1);
         let mut news: Vec<ToldFlow> =
-            last_words(&events).filter_map(|event| self.0.name(event)).collect();
+            last_words(&events, are_exposed).filter_map(|event| self.0.name(event)).collect();
         self.0.refresh(is_incomplete, &mut news);
         self.0.outboxes().push(news)
     }
@@ -245,6 +254,7 @@ impl Inner {
         max_count: usize,
         out: &mut Vec<FlowEvent>,
     ) -> Option<FlowCursor> {
+        self.exposed_s.store(self.table.now_s(), Relaxed);
         let clients = |place| FlowCursor { map: CLIENTS_MAP, place };
         if from.map == CLIENTS_MAP {
             return self.table.read_clients(from.place, max_count, out).map(clients);
@@ -312,7 +322,14 @@ impl Inner {
     /// Takes a flow over that another node tells of, unless this one knows better.
     fn adopt(&self, told: &ToldFlow) -> Adopted {
         let own = self.table.find(told.protocol, &told.key);
-        if own.is_some_and(|own| knows_better(&own, told)) {
+        if let Some(own) = own.filter(|own| knows_better(own, told)) {
+            let unsynced =
+                own.flags & (flow_flags::TOLD | flow_flags::HEARD | flow_flags::LOCAL) == 0;
+            // The former owner of the address would never hear of this connection's end.
+            if unsynced && told.lasting.is_some() {
+                self.exposed_s.store(self.table.now_s(), Relaxed);
+                self.table.sync(told.protocol, &told.key);
+            }
             return Adopted::Known;
         }
         let Some(lasting) = &told.lasting else {
@@ -345,13 +362,13 @@ impl Inner {
 }
 
 /// The last word about each flow, in order; nothing of those that have begun and ended since, which are most where
-/// connections are short.
-fn last_words(events: &[FlowEvent]) -> impl Iterator<Item = &FlowEvent> {
+/// connections are short. With `are_exposed`, other nodes may know even those, and need their ends.
+fn last_words(events: &[FlowEvent], are_exposed: bool) -> impl Iterator<Item = &FlowEvent> {
     // For each flow the place of the last word, and whether the first one was about its end.
     let mut words = HashMap::<(u32, FlowKey), (usize, bool)>::new();
     let has_ended = |event: &FlowEvent| event.flow.state == flow_state::CLOSED;
     for (at, event) in events.iter().enumerate() {
-        let was_known = !flow_state::is_active(event.flow.state);
+        let was_known = are_exposed || !flow_state::is_active(event.flow.state);
         let word = words.entry((event.protocol, event.key)).or_insert((at, was_known));
         word.0 = at;
     }
@@ -363,11 +380,17 @@ fn last_words(events: &[FlowEvent]) -> impl Iterator<Item = &FlowEvent> {
 
 /// Whether this node is right about a flow, and not the one that tells of it.
 fn knows_better(own: &Flow, told: &ToldFlow) -> bool {
-    if own.flags & flow_flags::HEARD != 0 || told.lasting.is_none() {
-        own.seen_s > told.seen_s
+    let is_ending = told.lasting.as_ref().is_none_or(|lasting| {
+        lasting.state == flow_state::CLOSING && own.state == flow_state::OPEN
+    });
+    if own.flags & flow_flags::HEARD != 0 {
+        // A message that was delayed makes its flows look more recent, on top of the rounding.
+        own.seen_s > told.seen_s.saturating_add(2 * ROUNDING_S)
+    } else if is_ending {
+        own.seen_s > told.seen_s.saturating_add(ROUNDING_S)
     } else {
-        // Whole seconds: of two that were seen at the same time this node's is the one that packets come to.
-        own.seen_s.saturating_add(1) >= told.seen_s
+        // Of two that were seen at the same time, this node's is the one that packets come to.
+        own.seen_s.saturating_add(ROUNDING_S) >= told.seen_s
     }
 }
 

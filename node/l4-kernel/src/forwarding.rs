@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use ballast_balance::PoolMap;
 use ballast_l4_packet::layout::{Flow, FlowKey, SAMPLE_MAX_BYTES, Settings, flow_flags};
 use ballast_model::packets::FiveTuple;
-use ballast_model::{Snapshot, Transport};
+use ballast_model::{Mode, Snapshot, Transport};
 use tokio::task::JoinHandle;
 
 use crate::ageing::{self, Round, Step};
@@ -24,6 +24,7 @@ use crate::image::{Image, Scene};
 use crate::maps::{ByMember, Maps};
 use crate::network::Network;
 use crate::options::KernelOptions;
+use crate::ownership::Ownership;
 use crate::pins::Pins;
 use crate::program::Program;
 use crate::store::{FlowStore, monotonic_s};
@@ -35,6 +36,7 @@ use crate::ways::NextHop;
 pub(crate) mod connections;
 mod devices;
 pub(crate) mod handshakes;
+mod limits;
 mod loading;
 mod outcomes;
 mod report;
@@ -51,6 +53,10 @@ use sysctls::{Needs, Sysctls};
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long lists of networks stay as they are before they are reckoned anew.
 const BLOCK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the neighbour table is checked for stale return hops.
+const NEIGHBOUR_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a removed member keeps its place at least: another node may be about to sync its flows.
+const MEMBER_GRACE: Duration = Duration::from_secs(3);
 /// A look may take a fiftieth of the time, a step of ageing a twentieth unless it is behind.
 const LOOK_SHARE: u32 = 50;
 const AGEING_SHARE: u32 = 20;
@@ -82,6 +88,11 @@ pub(crate) struct Forwarding {
     tally: Tally,
     round: Option<Round>,
     round_number: u64,
+    /// Two earlier rounds, which ended at least [`MEMBER_GRACE`] apart, and when the later one did.
+    grace_rounds: (u64, u64, Instant),
+    /// Whether the next round skips the pause.
+    is_round_urgent: bool,
+    ownership: Ownership,
     upkeep: Upkeep,
     /// What has no room, or could not be written.
     problems: Vec<String>,
@@ -102,6 +113,9 @@ pub(crate) struct Forwarding {
 struct Due {
     look: Instant,
     ageing: Instant,
+    /// The same for an urgent round.
+    urgent_ageing: Instant,
+    neighbours: Instant,
     attach: Instant,
     blocks: Instant,
 }
@@ -142,6 +156,7 @@ impl Forwarding {
         problems.iter().filter(is_new).for_each(|problem| tracing::warn!("{problem}"));
         self.problems = problems;
         self.note_names(order);
+        self.renew_ownership(order);
         if self.image.is_any_doomed() && !was_any_doomed {
             // Their flows are to end now, also those that this round has passed.
             self.round = None;
@@ -160,6 +175,17 @@ impl Forwarding {
         order.store.note_names(Some(&self.image), is_used);
     }
 
+    /// Takes up which floating addresses the node holds.
+    fn renew_ownership(&mut self, order: Order<'_>) {
+        let ownership = Ownership::of(&order.snapshot.state.config, &self.network.devices);
+        if ownership.has_gained(&self.ownership) {
+            self.tally.take_over();
+            self.round.iter_mut().for_each(|round| round.tally.take_over());
+        }
+        self.is_round_urgent |= ownership != self.ownership;
+        self.ownership = ownership;
+    }
+
     /// Members have changed: they are looked at next.
     pub(crate) fn look_now(&mut self) {
         self.due.look = Instant::now();
@@ -176,11 +202,15 @@ impl Forwarding {
         if now >= self.due.attach {
             self.attach(order);
         }
+        if self.is_round_urgent {
+            self.due.ageing = self.due.ageing.min(self.due.urgent_ageing);
+        }
         if now >= self.due.ageing {
             let begun = Instant::now();
             let step = self.age(order);
             // A table that fills with ended flows makes the kernel forget silent ones that are open.
             let rest = begun.elapsed() * if step.is_behind { 1 } else { AGEING_SHARE };
+            self.due.urgent_ageing = begun + rest;
             self.due.ageing =
                 begun + if step.is_last { rest.max(self.round_pause()) } else { rest };
         }
@@ -214,6 +244,12 @@ impl Forwarding {
         };
         self.write_and_tell(&changes);
         self.network.keep_neighbours();
+        let now = Instant::now();
+        let is_nat = |served: &crate::image::Served| served.resource.spec.mode == Mode::Nat;
+        if now >= self.due.neighbours && self.image.served().any(is_nat) {
+            self.is_round_urgent |= self.network.check_return_hops();
+            self.due.neighbours = now + NEIGHBOUR_INTERVAL.max(now.elapsed() * LOOK_SHARE);
+        }
         self.set_clock();
     }
 
@@ -228,6 +264,7 @@ impl Forwarding {
             tracing::debug!(%error, "the network is not known");
             false
         });
+        self.renew_ownership(order);
         if let Err(error) = self.maps.set_own_macs(&self.network.links) {
             let note =
                 format!("writing the node's MAC addresses for the XDP program failed: {error}");
@@ -284,9 +321,11 @@ impl Forwarding {
             Some(round) => round,
             None => {
                 self.round_number += 1;
+                self.is_round_urgent = false;
                 match Round::begin(self.round_number, &self.maps, &self.image) {
                     Ok(mut round) => {
                         round.handshakes = self.handshakes.census();
+                        round.stale_macs = self.network.return_hops.stale();
                         round
                     }
                     Err(error) => {
@@ -297,7 +336,7 @@ impl Forwarding {
             }
         };
         let tell = |ended| order.store.tell([ended]);
-        let step = match round.step(&self.maps, &self.image, monotonic_s(), tell) {
+        let step = match round.step(&self.maps, &self.image, &self.ownership, monotonic_s(), tell) {
             Ok(step) => step,
             Err(error) => {
                 tracing::warn!(%error, "flows can't be read");
@@ -308,6 +347,12 @@ impl Forwarding {
             self.round = Some(round);
             return step;
         }
+        self.network.return_hops.settle(&round.stale_macs);
+        let (_, later, ended) = self.grace_rounds;
+        if ended.elapsed() >= MEMBER_GRACE {
+            self.grace_rounds = (later, round.number, Instant::now());
+        }
+        round.seen.grace_round = Some(self.grace_rounds.0);
         let changes = self.image.end_round(round.number, &round.seen);
         let has_other_names =
             !changes.names.services.is_empty() || !changes.names.members.is_empty();
@@ -410,6 +455,8 @@ impl Forwarding {
     /// Writes changes into the maps, and has the program look at them.
     fn write(&mut self, changes: &Changes) -> Vec<String> {
         let mut problems = self.maps.write(changes);
+        // Flows that the old tables gave have to be synced before a failover.
+        self.is_round_urgent |= !changes.services.is_empty();
         let before = self.settings;
         if changes.has_other_listeners() {
             self.settings.listeners_epoch = self.settings.listeners_epoch.wrapping_add(1).max(1);

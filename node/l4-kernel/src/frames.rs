@@ -1,5 +1,5 @@
 //! Sends the frames that XDP can't, because it turns one frame into at most one other: the ACK that completes a member's
-//! handshake after a SYN cookie, and fragments.
+//! handshake after a SYN cookie, the RST to the client of a connection that is cut, and fragments.
 //!
 //! Invariant: nothing is queued here. A frame that can't be sent at once is lost, as on any congested link.
 #![expect(unsafe_code, reason = "only the C library has the address of a packet socket")]
@@ -93,6 +93,11 @@ fn handle(record: &[u8], socket: &OwnedFd, ids: &mut fragment::Ids) -> Option<()
         frame_event::SYN_ACK => {
             let mut wire = Wire::new(frame.to_vec(), event.interface);
             ballast_l4_packet::acknowledge(&mut wire)?;
+            vec![wire.content().to_vec()]
+        }
+        frame_event::CUT => {
+            let mut wire = Wire::new(frame.to_vec(), event.interface);
+            ballast_l4_packet::reset_client(&mut wire)?;
             vec![wire.content().to_vec()]
         }
         frame_event::OVERSIZED => fragment::split(frame, event.mtu as usize, ids)?,

@@ -1,6 +1,6 @@
 //! Makes idle clients of a dead member send a packet, so that `on_member_down: reset` reaches them too.
 //!
-//! A connection is reset when its next packet goes to a member that does not know it. A client that only listens sends
+//! Both ends of a connection are reset when its client sends the next packet. A client that only listens sends
 //! none, and the node can't send an acceptable RST because it tracks no sequence numbers. So it sends an ACK outside the
 //! client's window, which the client must answer with an ACK of its own (RFC 9293 §3.10.7.4).
 //!
@@ -51,15 +51,20 @@ impl IdleClients {
         Self { members, sockets: [AddressFamily::INET, AddressFamily::INET6].map(raw_socket) }
     }
 
-    /// Prompts the client of this flow if its member is one of them.
-    pub(crate) fn prompt(&self, protocol: u8, key: &FlowKey, flow: &Flow) {
-        // A flow that was only heard of is prompted by the node that carries it.
-        let others = flow_flags::TO_CLIENT | flow_flags::LOCAL | flow_flags::HEARD;
+    /// Prompts the client of this flow if its member is one of them. For a copy, that is left to the node that forwards it.
+    pub(crate) fn prompt(
+        &self,
+        protocol: u8,
+        key: &FlowKey,
+        flow: &Flow,
+        is_copy: impl Fn() -> bool,
+    ) {
         if self.members.is_empty()
             || protocol != TCP
-            || flow.flags & others != 0
+            || flow.flags & flow_flags::LOCAL != 0
             || !matches!(flow.state, flow_state::OPEN | flow_state::CLOSING)
             || !self.members.contains(&(flow.member, flow.generation))
+            || is_copy()
         {
             return;
         }

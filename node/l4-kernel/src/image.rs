@@ -98,6 +98,8 @@ pub(crate) struct Seen {
     pub(crate) services: FxHashSet<u32>,
     pub(crate) members: FxHashSet<u32>,
     pub(crate) left_by: HashSet<Entry>,
+    /// Members that were removed during this round or later keep their places, even without flows.
+    pub(crate) grace_round: Option<u64>,
 }
 
 impl Image {
@@ -192,7 +194,8 @@ impl Image {
     pub(crate) fn end_round(&mut self, round: u64, seen: &Seen) -> Changes {
         let mut changes = Changes::default();
         self.listeners.release(round, &seen.left_by, &mut changes);
-        self.pools.release_members(round, |place| seen.members.contains(&place), &mut changes);
+        let settled = seen.grace_round.unwrap_or(round);
+        self.pools.release_members(settled, |place| seen.members.contains(&place), &mut changes);
         let led_to = self.listeners.services();
         let is_idle = |place: u32| !seen.services.contains(&place) && !led_to.contains(&place);
         self.served.retain(|_, served| {
@@ -376,8 +379,13 @@ impl Image {
             declared.flags |= service_flags::LEAST_CONNECTIONS;
         }
         let last_epoch = self.epochs.get(taken.place as usize).copied();
+        let choice = |it: &Service| {
+            let by_source = it.flags & service_flags::BY_SOURCE;
+            (it.pool, it.region_list, by_source, it.ipv4_sticky_bits, it.ipv6_sticky_bits)
+        };
         declared.epoch = match &before {
-            Some(served) => served.declared.epoch,
+            Some(served) if choice(&served.declared) == choice(&declared) => served.declared.epoch,
+            Some(served) => next(served.declared.epoch),
             None => next(last_epoch.unwrap_or(0)),
         };
         let mut served = Served {

@@ -30,6 +30,7 @@ mod maps;
 mod network;
 mod obstacles;
 mod options;
+mod ownership;
 mod pins;
 mod program;
 mod rights;

@@ -10,6 +10,10 @@ use ballast_netlink::{Device, Link, Monitor, Netlink, RouteMonitor};
 
 use crate::ways::{NextHop, Reached, Ways};
 
+pub(crate) mod return_hops;
+
+use return_hops::ReturnHops;
+
 /// Addresses that nobody has (RFC 5737, RFC 3849): the way there is that to everybody who is not near. Nothing is sent.
 const ELSEWHERE: [IpAddr; 2] = [
     IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
@@ -25,6 +29,7 @@ pub(crate) struct Network {
     pub(crate) links: Vec<Link>,
     pub(crate) devices: Vec<Device>,
     pub(crate) ways: Ways,
+    pub(crate) return_hops: ReturnHops,
     /// The routers on the way to everybody else: answers go there after a takeover, before a client has shown the way.
     routers: Vec<NextHop>,
     /// Next hops whose hardware addresses are kept fresh.
@@ -46,6 +51,7 @@ impl Network {
             links: Vec::new(),
             devices: Vec::new(),
             ways: Ways::default(),
+            return_hops: ReturnHops::default(),
             routers: Vec::new(),
             kept: HashSet::new(),
             doubts_kept: false,
@@ -73,6 +79,7 @@ impl Network {
         self.devices = self.netlink.devices()?;
         self.devices_monitor.note(&self.devices);
         self.links = self.netlink.links()?;
+        self.devices_monitor.note_mtus(&self.links);
         let routes = self.netlink.routes_to(&ELSEWHERE)?.into_iter().flatten();
         self.routers = routes.filter_map(|route| Some((route.interface, route.gateway?))).collect();
         self.doubts_kept = true;
@@ -126,6 +133,12 @@ impl Network {
         let hops: Vec<_> =
             lacking.chain(before.difference(&self.kept)).filter(is_ours).copied().collect();
         hops.into_iter().for_each(|hop| self.seek(hop));
+    }
+
+    /// Reads the neighbour table; whether a MAC address that responses may be sent to has become stale.
+    pub(crate) fn check_return_hops(&mut self) -> bool {
+        let neighbours = self.netlink.neighbours();
+        neighbours.is_ok_and(|neighbours| self.return_hops.follow(&neighbours, &self.routers))
     }
 
     /// Has the kernel seek a hardware address. It keeps the address fresh if the hop is in `kept`.

@@ -137,16 +137,44 @@ pub fn forwarding(gateways: &[IpAddr]) -> Vec<Finding> {
         });
         if gateways.iter().any(|address| Family::of(address.is_ipv4()) == family) {
             let what = sysctls::name(family.global());
-            findings.push(if sysctls.is_on(family.global()) == Some(true) {
-                finding(what, Grade::Fine, "the node routes for members in mode nat", None)
-            } else {
+            let remedy = Some("set it to 1, also in /etc/sysctl.d");
+            if sysctls.is_on(family.global()) != Some(true) {
                 let found =
                     "it is 0, so members in mode nat cannot reach other networks through this node";
-                finding(what, Grade::Limited, found, Some("set it to 1, also in /etc/sysctl.d"))
-            });
+                findings.push(finding(what, Grade::Limited, found, remedy));
+                continue;
+            }
+            let exceptions = interfaces_not_forwarding(&sysctls, family);
+            if exceptions.is_empty() {
+                findings.push(finding(
+                    what,
+                    Grade::Fine,
+                    "the node routes for members in mode nat",
+                    None,
+                ));
+            }
+            let found = "it is 0, so the node does not route what arrives on this interface, which members in mode nat may need";
+            findings.extend(
+                exceptions.into_iter().map(|it| finding(it, Grade::Limited, found, remedy)),
+            );
         }
     }
     findings
+}
+
+/// The per-interface sysctls that override the machine-wide one. Only IPv4 has such.
+fn interfaces_not_forwarding(sysctls: &Sysctls, family: Family) -> Vec<String> {
+    let devices = Netlink::open().and_then(|mut netlink| netlink.devices()).unwrap_or_default();
+    let with_ipv4 = devices.iter().filter(|device| {
+        family == Family::Ipv4
+            && !device.loopback
+            && device.addresses.iter().any(|it| it.address.is_ipv4())
+    });
+    let paths = with_ipv4.map(|device| family.on(&device.name));
+    paths
+        .filter(|path| sysctls.is_on(path) == Some(false))
+        .map(|path| sysctls::name(&path))
+        .collect()
 }
 
 fn finding(

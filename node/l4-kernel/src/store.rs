@@ -79,6 +79,29 @@ impl Names {
         }
         names
     }
+
+    /// Keeps the names that flows may still need: removed members, and the former pools of virtual servers.
+    fn inherit(&mut self, before: &Self, image: &Image) {
+        for (place, member) in &before.members {
+            if image.pools().is_leaving(*place, member.0) {
+                self.members.entry(*place).or_insert(*member);
+            }
+        }
+        for (name, (place, generation)) in &before.member_places {
+            if image.pools().is_leaving(*place, *generation) {
+                self.member_places.entry(name.clone()).or_insert((*place, *generation));
+            }
+        }
+        let named: HashSet<_> = self.member_places.keys().map(|(pool, _)| pool).collect();
+        for (place, pools) in &mut self.pools {
+            let is_same = before.services.get(place) == self.services.get(place);
+            for former in before.pools.get(place).filter(|_| is_same).into_iter().flatten() {
+                if named.contains(former) && !pools.contains(former) {
+                    pools.push(Arc::clone(former));
+                }
+            }
+        }
+    }
 }
 
 impl FlowStore {
@@ -89,7 +112,10 @@ impl FlowStore {
 
     /// Notes who has which place by now; none: no virtual server is the kernel's. `is_wanted`: one is to be.
     pub(crate) fn note_names(&self, image: Option<&Image>, is_wanted: bool) {
-        let fresh = image.map(Names::of).unwrap_or_default();
+        let mut fresh = image.map(Names::of).unwrap_or_default();
+        if let Some(image) = image {
+            self.named(|before| fresh.inherit(before, image));
+        }
         let mut names = self.0.names.write().unwrap_or_else(PoisonError::into_inner);
         let version = if is_wanted { names.version + 1 } else { 0 };
         *names = Names { version, ..fresh };
@@ -224,6 +250,12 @@ impl FlowTable for FlowStore {
         if let Err(error) = removed {
             tracing::debug!(%error, "a flow that ended elsewhere stays until it is silent for long");
         }
+    }
+
+    fn sync(&self, protocol: u8, key: &FlowKey) {
+        let flow = self.maps().and_then(|maps| maps.flows.mark_synced(protocol, key));
+        let (kind, protocol, key) = (event::FLOW, protocol.into(), *key);
+        self.tell(flow.map(|flow| FlowEvent { kind, protocol, key, flow }));
     }
 
     fn names_version(&self) -> u64 {

@@ -14,6 +14,8 @@ pub(crate) struct Tally {
     pub(crate) flow_count: u64,
     services: FxHashMap<u32, Open>,
     members: FxHashMap<u32, u64>,
+    /// Other nodes' flows, by virtual server and member.
+    copies: FxHashMap<(u32, u32), u64>,
     /// The program's counters when the round had ended.
     service_counts: Vec<Counts>,
     member_counts: ByMember,
@@ -37,6 +39,19 @@ impl Tally {
         open.open += 1;
         open.half_open += u64::from(matches!(flow.state, flow_state::OPENING | flow_state::ASKING));
         *self.members.entry(flow.member).or_default() += 1;
+    }
+
+    /// Notes a flow that another node forwards.
+    pub(crate) fn count_copy(&mut self, flow: &Flow) {
+        *self.copies.entry((flow.service, flow.member)).or_default() += 1;
+    }
+
+    /// Counts the copies too, after a failover. Until the next round a member would otherwise look idle on every node.
+    pub(crate) fn take_over(&mut self) {
+        for ((service, member), count) in self.copies.drain() {
+            self.services.entry(service).or_default().open += count;
+            *self.members.entry(member).or_default() += count;
+        }
     }
 
     /// Notes what the program had counted by then.
@@ -100,5 +115,15 @@ mod tests {
         assert_eq!(now, Open { open: 9, half_open: 6 });
         assert_eq!(tally.member(2, &member(5, 1)), 7);
         assert_eq!(tally.service(9, &Counts::default(), 5), Open::default());
+    }
+
+    #[test]
+    fn copies_count_from_the_moment_of_a_takeover() {
+        let mut tally = Tally::default();
+        tally.count_copy(&Flow { service: 1, member: 2, ..Flow::default() });
+        assert_eq!(tally.member(2, &MemberCounts::default()), 0);
+        tally.take_over();
+        assert_eq!(tally.member(2, &MemberCounts::default()), 1);
+        assert_eq!(tally.service(1, &Counts::default(), 0).open, 1);
     }
 }

@@ -4,6 +4,7 @@
 
 use crate::begin::begin;
 use crate::checksum::Sum;
+use crate::cut::is_cut;
 use crate::frame::Frame;
 use crate::guard;
 use crate::layout::{
@@ -189,6 +190,10 @@ fn from_client<W: World>(
             }
             progress::from_client(frame, scene, packet, service, &mut flow);
             known = Some(flow);
+        } else if is_cut(world, packet, &flow) {
+            return Ok(Verdict::of(Fate::Spliced));
+        } else {
+            progress::supersede(scene, packet.protocol, &key, &mut flow);
         }
     }
     // One place sends them all: the verifier follows it once for each place that does.

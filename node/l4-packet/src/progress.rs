@@ -5,7 +5,7 @@
 use crate::carry::Scene;
 use crate::choice::choose;
 use crate::frame::Frame;
-use crate::layout::{Flow, Service, flow_flags, flow_state};
+use crate::layout::{Flow, FlowKey, Service, flow_flags, flow_state};
 use crate::packet::{Packet, tcp_flags};
 use crate::way;
 use crate::world::World;
@@ -167,8 +167,13 @@ pub(crate) fn open<W: World>(scene: &Scene<'_, W>, flow: &mut Flow, news: &mut N
 /// One side ends, or says that there is no such connection.
 #[inline(always)]
 fn end<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut Flow, news: &mut News) {
-    if flow.flags & flow_flags::COUNTED != 0 && flow_state::is_active(flow.state) {
-        scene.world.add_load(flow.member, -1);
+    // Without NAT the member's FIN is never seen, so the client's is the last that other nodes can hear.
+    if flow.flags & (flow_flags::COUNTED | flow_flags::TRANSLATED) != flow_flags::TRANSLATED
+        && flow_state::is_active(flow.state)
+    {
+        if flow.flags & flow_flags::COUNTED != 0 {
+            scene.world.add_load(flow.member, -1);
+        }
         news.for_nodes |= u32::from(flow.flags & flow_flags::TOLD);
     }
     if packet.tcp_flags & tcp_flags::RST != 0 {
@@ -178,6 +183,24 @@ fn end<W: World>(scene: &Scene<'_, W>, packet: &Packet, flow: &mut Flow, news: &
         flow.flags |= flow_flags::ENDED;
         flow.state = flow_state::CLOSING;
         news.for_other |= u32::from(flow.flags);
+    }
+}
+
+/// Has other nodes drop their copies of a flow that a new one is about to replace. The flow keeps its state, because the
+/// packet may yet be refused; it is then synced again.
+#[inline(always)]
+pub(crate) fn supersede<W: World>(
+    scene: &Scene<'_, W>,
+    protocol: u8,
+    key: &FlowKey,
+    flow: &mut Flow,
+) {
+    let (state, synced) = (flow.state, flow_flags::TOLD | flow_flags::HEARD);
+    if flow.flags & synced != 0 && state != flow_state::CLOSED {
+        flow.flags &= !synced;
+        (flow.state, flow.seen_s) = (flow_state::CLOSED, scene.now_s());
+        scene.world.tell_flow(protocol, key, flow);
+        flow.state = state;
     }
 }
 

@@ -61,6 +61,15 @@ fn respond<W: World>(frame: &mut W::Frame, world: &W, has_no_member: bool) -> Op
     })
 }
 
+/// Turns a client's TCP segment into the RST that answers it.
+pub fn reset_client(frame: &mut impl Frame) -> Option<()> {
+    let mut packet = Packet::default();
+    packet.read(frame)?;
+    packet.read_ports(frame)?;
+    let hop = way::back(frame, &packet)?;
+    reset(frame, &packet, &hop).map(drop)
+}
+
 /// Replaces a segment with the reset that a closed port sends (RFC 9293 §3.10.7.1).
 #[inline(always)]
 fn reset(frame: &mut impl Frame, packet: &Packet, hop: &Hop) -> Option<Verdict> {

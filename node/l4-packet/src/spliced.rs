@@ -16,6 +16,7 @@
 use crate::bytes::{set_half, set_word};
 use crate::carry::{Scene, counted, served, to_client, to_member};
 use crate::checksum::Sum;
+use crate::cut;
 use crate::frame::Frame;
 use crate::layout::{Drop, Flow, FrameEvent, flow_flags, flow_state, frame_event};
 use crate::options::{self, Shifts, SynOptions, Timestamps};
@@ -30,7 +31,7 @@ use crate::world::World;
 /// client's next packet tells the true one.
 const FIRST_WINDOW: u16 = 0x4000;
 
-/// Decides about a packet of a flow that a cookie began.
+/// Decides about a packet whose TCP header is rewritten: a cookie began its flow, or the flow is cut.
 #[inline(always)]
 pub fn spliced<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let Some(settings) = world.settings() else { return Verdict::PASS };
@@ -39,6 +40,9 @@ pub fn spliced<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     let scene = Scene::new(world, settings);
     let Some(mut flow) = world.flow(packet.protocol, &packet.key) else { return Verdict::PASS };
     let service = flow.service;
+    if cut::is_cut(world, &packet, &flow) && cut::make_reset(frame, world, &mut packet).is_none() {
+        return counted(world, service, Err(Drop::Malformed.into()));
+    }
     let both = tcp_flags::SYN | tcp_flags::ACK;
     let verdict = if flow.flags & flow_flags::TO_CLIENT == 0 {
         from_client(frame, &scene, &packet, &numbers, &mut flow)

@@ -3,12 +3,16 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
-use ballast_client::WriteOptions;
+use ballast_client::{ConnectionQuery, WriteOptions};
+use ballast_model::packets::connections::ConnectionState;
 use ballast_model::status::KernelDriver;
-use ballast_model::{Draft, Mode, MonitorKind, MonitorSpec, OnMemberDown, PoolSpec, Protocol};
-use ballast_test_support::{Host, process};
-use ballast_tests_failover::LIMIT;
+use ballast_model::{
+    Draft, Mode, MonitorKind, MonitorSpec, NodeRole, OnMemberDown, PoolSpec, Protocol,
+    TrafficGroupSpec, VirtualServerSpec,
+};
+use ballast_test_support::{Host, process, wait_for};
 use ballast_tests_failover::packets::{DIRECT, DIRECT_PORTS, GATEWAY, PacketWorld};
+use ballast_tests_failover::{LIMIT, VRID};
 use tokio::task::JoinSet;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -44,6 +48,51 @@ async fn idle_clients_of_a_dead_member_are_reset() -> Result<()> {
         .await?;
     world.world.origins[0].host().unplug()?;
     listeners.join_all().await.into_iter().collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_member_is_reset_too_and_no_node_keeps_its_connections() -> Result<()> {
+    let nodes = [("node-1", NodeRole::Traffic), ("node-2", NodeRole::Traffic)];
+    let world =
+        PacketWorld::start(&nodes, KernelDriver::Native, TrafficGroupSpec::new(VRID, [])).await?;
+    let (cluster, wait) = (&world.world.cluster, WriteOptions::new().wait_applied());
+    let mut monitor = MonitorSpec::new(MonitorKind::Tcp);
+    (monitor.interval_ms, monitor.timeout_ms) = (500, 500);
+    cluster.client().put(&Draft::new("alive", monitor), &wait).await?;
+    let mut pool = cluster.client().get::<PoolSpec>("members-v4").await?.to_draft();
+    (pool.spec.monitors, pool.spec.on_member_down) =
+        (vec!["alive".to_owned()], OnMemberDown::Reset);
+    pool.spec.members.truncate(1);
+    cluster.client().put(&pool, &wait).await?;
+    let mut listeners = JoinSet::new();
+    for (mode, last, port) in [(Mode::Nat, GATEWAY, 8_200), (Mode::Dr, DIRECT, DIRECT_PORTS[0])] {
+        let spec = world.server(mode, Protocol::Tcp, (last, port), "members-v4")?;
+        let ip = spec.addresses[0];
+        world.declare(mode.as_str(), VirtualServerSpec { addresses: vec![ip], ..spec }).await?;
+        listeners.spawn(listen(world.client_of(mode).clone(), (ip, port).into()));
+    }
+    let member = world.world.origins[0].host();
+    let clients = format!("dst {} or dst {}", world.world.client.ip(), world.world.observer.ip());
+    let mut query = ConnectionQuery::default();
+    (query.state, query.synced) = (Some(ConnectionState::Established), true);
+    let have = async |socket_count: usize| {
+        let mut ss = member.command("ss");
+        ss.args(["--tcp", "--numeric", "--no-header", "state", "established", &clients]);
+        let sockets = process::run(ss, LIMIT).await;
+        let listed = cluster.client().connections(&query).await;
+        sockets.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).lines().count() == socket_count)
+            && listed
+                .is_ok_and(|it| it.errors.is_empty() && it.matched_count == 2 * socket_count as u64)
+    };
+    wait_for("both nodes to know the connections", LIMIT, async || have(2).await).await?;
+    // The member lives on, and only fails its monitors.
+    for node in &cluster.nodes {
+        member
+            .ip_command(&format!("rule add to {} ipproto tcp blackhole", node.host().ip()))
+            .await?;
+    }
+    listeners.join_all().await.into_iter().collect::<Result<()>>()?;
+    wait_for("the member and the nodes to drop them", LIMIT, async || have(0).await).await
 }
 
 /// Connects, and only listens until the connection is reset.

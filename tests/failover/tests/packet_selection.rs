@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
 
 use anyhow::{Context, Result, ensure};
-use ballast_client::{MemberAction, WriteOptions};
+use ballast_client::{ConnectionQuery, MemberAction, WriteOptions};
 use ballast_model::packets::PacketQuestion;
 use ballast_model::status::KernelDriver;
 use ballast_model::{
@@ -98,8 +98,10 @@ async fn least_connections_counts_the_connections_from_before_a_failover() -> Re
         put_pool(&world, name, least(pool(&world, &[1, 2, 3]))).await?;
     }
     wait_for("the standby to know all connections", RETURN_LIMIT, async || {
-        let servers = world.kernel_status(1).await.unwrap_or_default().virtual_servers;
-        servers.iter().filter(|it| it.open_flows == u64::from(BURST_COUNT)).count() == MODES.len()
+        let mut query = ConnectionQuery::default();
+        (query.node, query.synced) = (Some("node-2".to_owned()), true);
+        let copies = world.world.cluster.client().connections(&query).await;
+        copies.is_ok_and(|it| it.matched_count == u64::from(BURST_COUNT) * MODES.len() as u64)
     })
     .await?;
     world.world.wait_for_standby(1).await?;

@@ -3,13 +3,16 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
+use ballast_client::{ConnectionQuery, MemberAction, WriteOptions};
 use ballast_model::packets::PacketQuestion;
+use ballast_model::packets::connections::ConnectionState;
 use ballast_model::status::{FlowPeerStatus, KernelDriver};
 use ballast_model::{
-    Failback, Mode, NodeRole, PacketSettings, TrafficGroupSpec, VirtualServerSpec,
+    Draft, Failback, MemberSpec, Mode, NodeRole, PacketSettings, PoolSpec, TrafficGroupSpec,
+    VirtualServerSpec,
 };
-use ballast_test_support::{Decapsulator, Load, Process, process, wait_for};
-use ballast_tests_failover::packets::{DIRECT, FREE, GATEWAY, PacketWorld, SOURCE, go_on};
+use ballast_test_support::{Decapsulator, Load, Process, Segment, process, wait_for};
+use ballast_tests_failover::packets::{DIRECT, FREE, GATEWAY, GROUP, PacketWorld, SOURCE, go_on};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
 
 const NODES: [(&str, NodeRole); 3] =
@@ -25,6 +28,16 @@ const CLIENT_COUNT: u16 = 40;
 /// Ports of the client that waits for its answer, below those of the others, and how long the member holds it back.
 const WAITING_PORTS: [u16; 2] = [20_000, 20_001];
 const WAITING_MS: u32 = 3_000;
+
+/// Opens 16 connections to each target and leaves them idle. Once a file is there, it checks each with an echo.
+const IDLE_CLIENT: &str = r#"speak=$1; shift; fds=()
+for target in "$@"; do for _ in {1..16}; do
+  exec {fd}<>"/dev/tcp/$target" && read -r _ <&$fd || exit 1; fds+=($fd)
+done; done
+echo ready
+until [ -e "$speak" ]; do sleep 0.05; done
+for fd in "${fds[@]}"; do echo again >&$fd && read -r word <&$fd && [ "$word" = again ] || exit 2; done"#;
+const IDLE_COUNT: u64 = 32;
 
 /// How the owner is lost.
 #[derive(Clone, Copy, Debug)]
@@ -46,13 +59,7 @@ async fn connections_outlive_the_owner_of_their_address_and_its_return() -> Resu
     let vip = world.world.address(GATEWAY);
     world.world.wait_for_holder(vip, 0).await?;
     world.declare_shop().await?;
-    let mut tunnel_ends = Vec::new();
-    for origin in &world.world.origins {
-        let gue_port = PacketSettings::DEFAULT.gue_port;
-        tunnel_ends.push(Decapsulator::start(origin.host(), gue_port).await?);
-        let address = format!("{}/32", world.world.address(TUNNELLED));
-        origin.host().ip_command(&format!("address add {address} dev lo")).await?;
-    }
+    let _tunnel_ends = tunnel_ends(&world).await?;
     let mut loads = Vec::new();
     for (name, mode, spec) in servers(&world)? {
         let shop = SocketAddr::new(spec.addresses[0], spec.ports[0]);
@@ -82,6 +89,113 @@ async fn connections_outlive_the_owner_of_their_address_and_its_return() -> Resu
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_response_follows_a_client_that_has_changed_its_mac_address() -> Result<()> {
+    let world = PacketWorld::of_one_node(KernelDriver::Native).await?;
+    world.declare_shop().await?;
+    let (client, vip) = (world.client_of(Mode::Nat), world.world.address(GATEWAY));
+    // The node has the client as a neighbour from the start, as it has a router.
+    let mut send = client.command("bash");
+    send.args(["-c", &format!("echo > /dev/udp/{vip}/9")]);
+    process::run(send, LIMIT).await?;
+    world.declare("nat", world.shop(Mode::Nat, GATEWAY, NAT_PORT)).await?;
+    let mut waiting = ask_and_wait(&world, WAITING_PORTS[0]).await?;
+    let device = Segment::Clients.interface();
+    let mut change = client.command("sh");
+    change.args(["-e", "-c"]).arg(format!(
+        "sysctl -w net.ipv4.conf.{device}.arp_notify=1; ip link set {device} address 02:00:00:00:61:fe"
+    ));
+    process::run(change, LIMIT).await?;
+    ensure!(waiting.wait(RETURN_LIMIT).await?.success(), "the client got no response");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn idle_connections_survive_member_changes_and_a_move_and_are_counted_once() -> Result<()> {
+    let nodes = vec!["node-1".to_owned(), "node-2".to_owned()];
+    let group = TrafficGroupSpec { nodes, ..TrafficGroupSpec::new(VRID, []) };
+    let world = PacketWorld::start(&NODES, KernelDriver::Native, group).await?;
+    let (api, wait) = (world.world.cluster.client(), WriteOptions::new().wait_applied());
+    let (origins, vip) = (&world.world.origins, world.world.address(DIRECT));
+    world.world.wait_for_holder(vip, 0).await?;
+    let _tunnel_ends = tunnel_ends(&world).await?;
+    let members = origins.iter().zip(1..).map(|(origin, number)| MemberSpec {
+        name: Some(format!("m{number}")),
+        ..MemberSpec::new(origin.tcp())
+    });
+    let mut pool = PoolSpec { members: members.collect(), ..PoolSpec::default() };
+    api.put(&Draft::new("shop", pool.clone()), &wait).await?;
+    let host = world.client_of(Mode::Dr);
+    let (speak, port) = (host.dir()?.join("speak"), origins[0].tcp().port());
+    let mut command = host.command("bash");
+    command.args(["-c", IDLE_CLIENT, "client"]).arg(&speak);
+    for (mode, last) in [(Mode::Dr, DIRECT), (Mode::Tunnel, TUNNELLED)] {
+        world.declare(mode.as_str(), world.shop(mode, last, port)).await?;
+        command.arg(format!("{}/{port}", world.world.address(last)));
+    }
+    world.world.wait_for_standby(1).await?;
+    let mut client = Process::start_ready("idle", command, &host.dir()?.join("idle.log")).await?;
+
+    pool.members.remove(1);
+    api.put(&Draft::new("shop", pool), &wait).await?;
+    api.member_action("shop", "m1", MemberAction::Drain { deadline_s: Some(600) }, &wait).await?;
+    expect_established(&world, true, [IDLE_COUNT; 2]).await?;
+    api.fail_over(GROUP, Some("node-2")).await?;
+    world.world.wait_for_holder(vip, 1).await?;
+    expect_established(&world, false, [0, IDLE_COUNT]).await?;
+    let mut query = ConnectionQuery::default();
+    query.member = Some("m3".to_owned());
+    expect_in_flight(&world, [0, api.connections(&query).await?.matched_count]).await?;
+
+    std::fs::write(speak, "")?;
+    let status = client.wait(LIMIT).await?;
+    ensure!(status.success(), "a connection was lost: {status}");
+    expect_established(&world, true, [0, 0]).await?;
+    expect_in_flight(&world, [0, 0]).await
+}
+
+/// Waits until the traffic nodes list so many established connections, with their copies if `synced`.
+async fn expect_established(world: &PacketWorld, synced: bool, wanted: [u64; 2]) -> Result<()> {
+    let mut query = ConnectionQuery::default();
+    (query.state, query.synced) = (Some(ConnectionState::Established), synced);
+    let mut found = None;
+    let waited = wait_for("the connections to be listed", LIMIT, async || {
+        let list = world.world.cluster.client().connections(&query).await.ok();
+        found = list.filter(|list| list.errors.is_empty()).map(|list| {
+            let count = |node| list.connections.iter().filter(|it| it.node == node).count() as u64;
+            [count("node-1"), count("node-2")]
+        });
+        found == Some(wanted)
+    });
+    waited.await.with_context(|| format!("wanted {wanted:?}, found {found:?}"))
+}
+
+/// Waits until the traffic nodes have so many connections in flight at the member `m3`.
+async fn expect_in_flight(world: &PacketWorld, wanted: [u64; 2]) -> Result<()> {
+    let mut found = [None; 2];
+    let waited = wait_for("the connections to be counted", LIMIT, async || {
+        for (node, found) in found.iter_mut().enumerate() {
+            let status = world.world.cluster.client_of(node).node_status().await.ok();
+            let mut members = status.into_iter().flat_map(|status| status.members);
+            *found = members.find(|it| it.member == "m3").map(|it| it.in_flight);
+        }
+        found == wanted.map(Some)
+    });
+    waited.await.with_context(|| format!("wanted {wanted:?}, found {found:?}"))
+}
+
+/// Has the origins unpack what is tunnelled to them.
+async fn tunnel_ends(world: &PacketWorld) -> Result<Vec<Decapsulator>> {
+    let mut tunnel_ends = Vec::new();
+    for origin in &world.world.origins {
+        let gue_port = PacketSettings::DEFAULT.gue_port;
+        tunnel_ends.push(Decapsulator::start(origin.host(), gue_port).await?);
+        let address = format!("{}/32", world.world.address(TUNNELLED));
+        origin.host().ip_command(&format!("address add {address} dev lo")).await?;
+    }
+    Ok(tunnel_ends)
+}
+
 /// The ways to the shop: members see clients, or an address of the group, or answer clients directly.
 fn servers(world: &PacketWorld) -> Result<Vec<(&'static str, Mode, VirtualServerSpec)>> {
     let source = world.addresses(SOURCE)?[0];
@@ -97,8 +211,8 @@ fn servers(world: &PacketWorld) -> Result<Vec<(&'static str, Mode, VirtualServer
     ])
 }
 
-/// A client that has asked and says no more, as in a download or a long poll. The other node has never talked to it.
-async fn wait_silently(world: &PacketWorld, port: u16) -> Result<Process> {
+/// A client that has asked and says no more, as in a download or a long poll.
+async fn ask_and_wait(world: &PacketWorld, port: u16) -> Result<Process> {
     let client = world.client_of(Mode::Nat);
     let shop = SocketAddr::from((world.world.address(GATEWAY), NAT_PORT));
     let mut curl = client.command("curl");
@@ -113,6 +227,12 @@ async fn wait_silently(world: &PacketWorld, port: u16) -> Result<Process> {
         found.is_ok_and(|socket| socket.contains("bytes_sent") && !socket.contains("unacked"))
     })
     .await?;
+    Ok(waiting)
+}
+
+/// The same, known to the other node, which has never talked to the client.
+async fn wait_silently(world: &PacketWorld, port: u16) -> Result<Process> {
+    let (client, waiting) = (world.client_of(Mode::Nat), ask_and_wait(world, port).await?);
     // It may be younger than a sync interval, and then nothing of it waits to be told yet. The question must not
     // change where its answers go.
     let (virtual_server, source) = ("nat".to_owned(), client.ip().into());

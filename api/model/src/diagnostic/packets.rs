@@ -18,6 +18,11 @@ diagnoses! {
         }
         /// Addresses that members see instead of clients' have no port left: new clients are turned away.
         PortsUsedUp(Critical, "source_ports_used_up") { virtual_server: String, nodes: Vec<String> }
+        /// A virtual server, or every available member of its pool, is at its `connection_limit`: new clients time out.
+        AtConnectionLimit(Critical, "connection_limit_reached") {
+            virtual_server: String,
+            nodes: Vec<String>,
+        }
         /// Members receive SYNs and complete no TCP handshake, whatever their monitors report.
         HandshakesFailing(Critical, "member_handshakes_failing") {
             virtual_server: String,
@@ -80,6 +85,7 @@ impl Diagnosis for PacketProblem {
                 }
             }
             Self::PortsUsedUp { virtual_server, .. }
+            | Self::AtConnectionLimit { virtual_server, .. }
             | Self::HandshakesFailing { virtual_server, .. }
             | Self::CookiesOn { virtual_server, .. } => Some(server(virtual_server)),
             Self::MemberOffLink { pool, member, .. } => Some(Subject::member(pool, member)),
@@ -104,6 +110,12 @@ impl fmt::Display for PacketProblem {
                 some_of(virtual_servers),
                 named(" through ", nodes)
             ),
+            Self::AtConnectionLimit { virtual_server, nodes } => write!(
+                f,
+                "virtual server {virtual_server} drops new connections{}: it, or every available member of its pool, \
+                 has reached its connection_limit; raise the limit or add members",
+                named(" on ", nodes)
+            ),
             Self::PortsUsedUp { virtual_server, nodes } => write!(
                 f,
                 "virtual server {virtual_server} turns new clients away{}: its source_addresses have no port left; \
@@ -122,8 +134,10 @@ impl fmt::Display for PacketProblem {
             } => {
                 let effect = match (is_whole_pool, are_ejected) {
                     (true, _) => "the pool has no working member",
-                    (false, true) => "new clients go to other members, except for periodic retries",
-                    (false, false) => "these clients time out",
+                    (false, true) => {
+                        "ejected members are retried periodically, and clients that reach one during a retry time out"
+                    }
+                    (false, false) => "any client that is sent there times out",
                 };
                 write!(
                     f,
@@ -194,10 +208,12 @@ impl fmt::Display for PacketProblem {
 fn handshake_cause(mode: Mode, uses_snat: bool) -> &'static str {
     match mode {
         Mode::Dr => {
-            "the virtual server's address is missing on the member's lo, or the service does not listen on it"
+            "the virtual server's address is missing on the member's lo, or the service does not listen on it; \
+             if the member's gateway is a node, IPv4 also needs accept_local=1 on that node's interface"
         }
         Mode::Tunnel => {
-            "the member's tunnel device is missing or has rp_filter=1, or the member lacks the virtual server's address"
+            "the member's tunnel device is missing or has rp_filter=1, or the member lacks the virtual server's address; \
+             if the member's gateway is a node, IPv4 also needs accept_local=1 on that node's interface"
         }
         Mode::Nat | Mode::Proxy if uses_snat => {
             "the source_addresses are not in the traffic group, or the member blocks them or has no route to them"

@@ -63,7 +63,7 @@ pub struct Connection {
     pub member_address: Option<SocketAddr>,
     /// Seconds since the client's last packet.
     pub idle_s: u32,
-    /// Whether it is a copy from another node, of which this node has not forwarded a packet.
+    /// Whether it is a copy of a connection that another node forwards.
     #[serde(default)]
     pub synced: bool,
 }

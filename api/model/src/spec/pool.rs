@@ -538,7 +538,7 @@ impl MemberSpec {
 fn member_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<IpAddr, D::Error> {
     IpAddr::deserialize(deserializer).map_err(|_| {
         D::Error::custom(
-            "must be an IP address; members that are named by host name stand in dns_members, as \
+            "must be an IP address without a port, which goes in \"port\"; host names go in dns_members, as \
              {\"host\": \"app1.internal\", \"port\": 80}",
         )
     })

@@ -161,7 +161,7 @@ pub struct KernelVirtualServer {
     /// Flows that began: connections of TCP, and what one client sends by UDP from one port.
     #[serde(default)]
     pub flows: u64,
-    /// Flows that are remembered now.
+    /// Flows in flight through this node, without the copies that a standby keeps.
     #[serde(default)]
     pub open_flows: u64,
     /// Whether new clients must answer a cookie now before a member hears of them.
@@ -170,6 +170,9 @@ pub struct KernelVirtualServer {
     /// Whether new clients were lately turned away because the `source_addresses` had no port left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub out_of_ports: bool,
+    /// Whether it is dropping new connections because it, or every available member of a pool, is at its `connection_limit`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub at_connection_limit: bool,
     /// Packets that were dropped, by reason; see [`DropReason`](crate::packets::DropReason).
     #[serde(default)]
     pub drops: BTreeMap<String, u64>,
@@ -222,7 +225,7 @@ pub struct KernelMember {
     /// Flows that began.
     #[serde(default)]
     pub flows: u64,
-    /// Flows that are remembered now.
+    /// Flows in flight through this node, without the copies that a standby keeps.
     #[serde(default)]
     pub open_flows: u64,
     /// Whether its address is this node's own, so that the node forwards nothing to it.
@@ -234,7 +237,7 @@ pub struct KernelMember {
     /// Whether it receives SYNs of this virtual server and completes no TCP handshake.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub handshakes_failing: bool,
-    /// Whether it gets no new clients for that reason. It is retried periodically.
+    /// Whether it is ejected for that reason. This stays set during the periodic retries, in which it gets clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ejected: bool,
 }

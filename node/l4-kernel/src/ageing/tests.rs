@@ -89,3 +89,27 @@ fn a_client_that_uses_its_port_again_keeps_its_new_flow_at_whichever_moment_it_c
         }
     }
 }
+
+#[test]
+fn open_connections_are_synced_once_and_datagram_flows_after_a_table_change() {
+    let synced = |protocol, state, flags, epoch| {
+        needs_sync(protocol, &Flow { state, flags, epoch, ..Flow::default() }, || 7)
+    };
+    assert!(synced(TCP, flow_state::OPEN, 0, 7));
+    assert!(!synced(TCP, flow_state::OPENING, 0, 6), "it may be forged");
+    for flags in [flow_flags::TOLD, flow_flags::HEARD, flow_flags::LOCAL] {
+        assert!(!synced(TCP, flow_state::OPEN, flags, 6));
+    }
+    for (protocol, state) in [(UDP, flow_state::OPEN), (TCP, flow_state::CLOSING)] {
+        assert_eq!([6, 7].map(|epoch| synced(protocol, state, 0, epoch)), [true, false]);
+    }
+}
+
+#[test]
+fn a_closing_flow_whose_end_is_not_seen_is_in_flight_only_while_packets_pass() {
+    let closing = |flags, seen_s| {
+        is_in_flight(&Flow { state: flow_state::CLOSING, flags, seen_s, ..Flow::default() }, 100)
+    };
+    assert!(closing(0, 99) && closing(flow_flags::TRANSLATED, 0));
+    assert!(!closing(0, 90) && !closing(flow_flags::TRANSLATED | flow_flags::HEARD, 90));
+}

@@ -35,6 +35,9 @@ pub trait FlowTable: Send + Sync + 'static {
     /// Removes a flow.
     fn remove(&self, protocol: u8, key: &FlowKey);
 
+    /// Has a flow of TCP or UDP reported among the events now, and again when it ends.
+    fn sync(&self, protocol: u8, key: &FlowKey);
+
     /// Rises whenever one of the names below may have changed. 0 while no virtual server of the configuration has a mode in
     /// which the kernel forwards packets; where one has, and the program can't be loaded here, it is not 0 all the same.
     fn names_version(&self) -> u64;

@@ -156,6 +156,14 @@ impl FlowTable for Fake {
         self.flows.lock().unwrap().remove(&(protocol, *key));
     }
 
+    fn sync(&self, protocol: u8, key: &FlowKey) {
+        let mut flow = self.find(protocol, key).unwrap();
+        flow.flags |= flow_flags::TOLD;
+        self.insert(protocol, key, &flow);
+        let event = FlowEvent { kind: event::FLOW, protocol: protocol.into(), key: *key, flow };
+        self.events.lock().unwrap().push(event);
+    }
+
     fn names_version(&self) -> u64 {
         self.names.lock().unwrap().version
     }
@@ -294,6 +302,7 @@ fn an_end_is_told_and_ends_nothing_that_has_gone_on_here() {
 fn connections_that_come_and_go_within_a_round_are_not_told_of() {
     let (one, other) = (node(10), node(500));
     one.tell(1, &other, 2);
+    one.table.pass_time(2);
     one.table.carry(4_000, flow_state::OPEN);
     one.table.carry(4_000, flow_state::CLOSED);
     assert_eq!(one.tell(1, &other, 2), 0);
@@ -360,4 +369,41 @@ fn a_flow_that_closes_in_two_steps_between_two_syncs_ends_on_the_peer() {
     one.table.carry(4_000, flow_state::CLOSED);
     one.tell(1, &other, 2);
     assert_eq!(other.table.find(TCP, &key(4_000)), None);
+}
+
+#[test]
+fn an_end_arrives_although_the_clocks_round_differently() {
+    let (one, other) = (node(100), node(200));
+    one.table.carry(4_000, flow_state::OPEN);
+    one.tell(1, &other, 2);
+    one.table.carry(4_000, flow_state::CLOSED);
+    one.table.pass_time(1);
+    one.tell(1, &other, 2);
+    assert_eq!(other.client_flow(4_000), None);
+}
+
+#[test]
+fn a_short_connection_that_a_full_transfer_has_caught_ends_on_the_peer() {
+    let (one, other) = (node(100), node(200));
+    // The event of its beginning is still in the ring buffer.
+    one.table.insert(TCP, &key(4_000), &one.table.flow(4_000, flow_state::OPEN));
+    one.tell(1, &other, 2);
+    assert!(other.client_flow(4_000).is_some());
+    one.table.carry(4_000, flow_state::OPEN);
+    one.table.carry(4_000, flow_state::CLOSED);
+    one.tell(1, &other, 2);
+    assert_eq!(other.client_flow(4_000), None);
+}
+
+#[test]
+fn a_former_owner_learns_that_its_connection_has_closed_on_the_new_one() {
+    let (former, owner) = (node(100), node(200));
+    owner.tell(2, &former, 1);
+    let closing = Flow { flags: 0, ..owner.table.flow(4_000, flow_state::CLOSING) };
+    owner.table.insert(TCP, &key(4_000), &closing);
+    former.table.carry(4_000, flow_state::OPEN);
+    former.tell(1, &owner, 2);
+    owner.tell(2, &former, 1);
+    assert_eq!(former.client_flow(4_000).map(|flow| flow.state), Some(flow_state::CLOSING));
+    assert_eq!(former.tell(1, &owner, 2), 0, "that settles it");
 }

@@ -14,11 +14,13 @@ use ballast_model::{Mode, Transport};
 use super::Forwarding;
 use crate::image::listeners::protocol;
 use crate::maps::Maps;
+use crate::ownership::Ownership;
 use crate::store::monotonic_s;
 
 /// The flow table, and the names that its indexes stood for when the listing was requested.
 pub(crate) struct Listing {
     maps: Arc<Maps>,
+    ownership: Ownership,
     services: HashMap<u32, String>,
     /// Pool, name and address, by index and generation.
     members: HashMap<(u32, u32), (String, String, SocketAddr)>,
@@ -37,6 +39,7 @@ impl Forwarding {
         });
         Listing {
             maps: Arc::clone(&self.maps),
+            ownership: self.ownership.clone(),
             services: services.map(|it| (it.place, it.resource.name.clone())).collect(),
             members: members.collect(),
         }
@@ -53,13 +56,12 @@ impl Listing {
         let members =
             self.members.iter().filter(|(_, (_, name, address))| filter.has_member(name, *address));
         let members: HashSet<_> = members.map(|(index, _)| *index).collect();
-        let hidden = flow_flags::TO_CLIENT
-            | flow_flags::LOCAL
-            | if filter.synced { 0 } else { flow_flags::HEARD };
+        let hidden = flow_flags::TO_CLIENT | flow_flags::LOCAL;
         let (mut listed, mut matched_count, now_s) = (Vec::new(), 0, monotonic_s());
         for transport in [Transport::Tcp, Transport::Udp] {
             self.maps.flows.for_each(protocol(transport), |key, flow| {
                 let matches = flow.flags & hidden == 0
+                    && (filter.synced || !self.ownership.is_copy(&key, &flow, now_s))
                     && self.services.contains_key(&flow.service)
                     && (filter.member.is_none()
                         || members.contains(&(flow.member, flow.generation)))
@@ -81,7 +83,7 @@ impl Listing {
         connection.virtual_server = self.services.get(&flow.service).cloned().unwrap_or_default();
         connection.state = state(flow);
         connection.idle_s = now_s.saturating_sub(flow.seen_s);
-        connection.synced = flow.flags & flow_flags::HEARD != 0;
+        connection.synced = self.ownership.is_copy(key, flow, now_s);
         let named = self.members.get(&(flow.member, flow.generation));
         connection.pool = named.map(|(pool, ..)| pool.clone());
         connection.member = named.map(|(_, name, _)| name.clone());

@@ -10,7 +10,7 @@
 //! A member is reported if such flows pile up and none completes, either while another member of the virtual server
 //! does well, or while the whole virtual server completes nothing.
 //!
-//! Invariant: a member is ejected only while another member of its pool is up and completes handshakes.
+//! Invariant: a member is ejected only while another member of its pool can take its clients and is not failing itself.
 
 use std::collections::{HashMap, HashSet};
 
@@ -82,7 +82,8 @@ pub(crate) struct Member<'a> {
     pub(crate) generation: u32,
     /// The uid of its pool.
     pub(crate) pool: &'a str,
-    pub(crate) is_ipv4: bool,
+    /// Whether it is enabled and reachable.
+    pub(crate) takes_clients: bool,
     pub(crate) counts: MemberCounts,
 }
 
@@ -95,6 +96,8 @@ pub(crate) struct Handshakes {
     watched: HashMap<FlowKey, u32>,
     /// Members that get no new clients, with the uid of their pool.
     ejected: HashMap<u32, String>,
+    /// Members that get clients again between two ejections.
+    on_trial: HashSet<u32>,
 }
 
 #[derive(Debug, Default)]
@@ -194,6 +197,11 @@ impl Handshakes {
         self.ejected.contains_key(&member)
     }
 
+    /// Whether a member is ejected, or on trial until its next ejection.
+    pub(crate) fn is_ejected_or_on_trial(&self, member: u32) -> bool {
+        self.is_ejected(member) || self.on_trial.contains(&member)
+    }
+
     /// The members that get no new clients.
     pub(crate) fn ejected(&self) -> impl Iterator<Item = u32> {
         self.ejected.keys().copied()
@@ -227,19 +235,27 @@ impl Handshakes {
         let working =
             working.filter(|(_, it)| !it.is_failing && it.completed_s.is_some_and(is_recent));
         let working: HashSet<u32> = working.map(|((_, member), _)| *member).collect();
+        let failing = self.records.iter().filter(|(_, record)| record.is_failing);
+        let failing = failing.map(|((_, member), _)| *member);
+        let broken: HashSet<u32> = failing.filter(|member| !working.contains(member)).collect();
         let mut ejected = HashMap::new();
+        self.on_trial.clear();
         for service in services {
+            // Untried members count: persistence or priorities may have kept all clients away from them.
             let others = service.members.iter().filter(|member| {
-                working.contains(&member.place) && !self.is_failing((service.place, member.place))
+                member.takes_clients
+                    && !broken.contains(&member.place)
+                    && !self.is_failing((service.place, member.place))
             });
-            let others: HashSet<_> = others.map(|member| (member.pool, member.is_ipv4)).collect();
+            let others: HashSet<_> = others.map(|member| member.pool).collect();
             for member in &service.members {
                 let record = self.records.get_mut(&(service.place, member.place));
                 let Some(record) = record.filter(|record| record.is_failing) else { continue };
-                let may_eject = !working.contains(&member.place)
-                    && others.contains(&(member.pool, member.is_ipv4));
+                let may_eject = broken.contains(&member.place) && others.contains(member.pool);
                 if record.stays_out(may_eject, member, now_s) {
                     ejected.insert(member.place, member.pool.to_owned());
+                } else if may_eject && record.ejection_s > 0 {
+                    self.on_trial.insert(member.place);
                 }
             }
         }

@@ -19,6 +19,7 @@ use crate::image::Image;
 use crate::maps::fit;
 use crate::maps::flows::{self, Flows};
 use crate::network::Network;
+use crate::ownership::Ownership;
 use crate::pins::{self, NoPins, Pins};
 use crate::program::{Loaded, Program};
 use crate::rights;
@@ -93,11 +94,21 @@ impl Forwarding {
             tally: Tally::default(),
             round: None,
             round_number: 0,
+            grace_rounds: (0, 0, now),
+            is_round_urgent: false,
+            ownership: Ownership::default(),
             upkeep: Upkeep::default(),
             problems: Vec::new(),
             notes,
             port_shortages: HashMap::new(),
-            due: Due { look: now, ageing: now, attach: now, blocks: now },
+            due: Due {
+                look: now,
+                ageing: now,
+                urgent_ageing: now,
+                neighbours: now,
+                attach: now,
+                blocks: now,
+            },
             has_predecessor: false,
             set_aside,
             is_whole: false,

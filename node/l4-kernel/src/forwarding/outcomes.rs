@@ -71,8 +71,10 @@ impl Forwarding {
                     && member.state.is_available(now_ms)
             });
             let up = up.map(|(pool, (member, place, generation))| {
-                let (is_ipv4, counts) = (member.address.is_ipv4(), members.of(place));
-                Member { place, generation, pool, is_ipv4, counts }
+                let reach = served.part.reach(&served.resource.spec);
+                let takes_clients = member.state.admin.takes_new()
+                    && reach.has(member.address.ip(), &self.network.ways);
+                Member { place, generation, pool, takes_clients, counts: members.of(place) }
             });
             Service {
                 place: served.place,

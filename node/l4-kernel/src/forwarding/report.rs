@@ -33,6 +33,7 @@ impl Forwarding {
         let drops = self.maps.drops(self.image.service_end()).unwrap_or_default();
         let members = self.maps.member_counts(self.image.member_ranges()).unwrap_or_default();
         self.note_shortages(&drops);
+        self.note_limit_drops(&drops);
         let mut virtual_servers = BTreeMap::new();
         let mut listed_count = 0;
         let mut served: Vec<&Served> = self.image.served().filter(|it| it.left.is_none()).collect();
@@ -97,7 +98,8 @@ impl Forwarding {
         let explained = self.maps.explained().map_err(failed)?;
         let explained = explained.ok_or("the program did not say what it would do")?;
         let now_ms = ballast_clock::now_ms();
-        Ok(explain::verdict_of(&explained, tuple, &sent, &self.image, now_ms))
+        let verdict = explain::verdict_of(&explained, tuple, &sent, &self.image, now_ms);
+        Ok(PacketVerdict { at_connection_limit: self.is_dropped_at_limit(&explained), ..verdict })
     }
 
     fn add(
@@ -113,6 +115,7 @@ impl Forwarding {
         server.bytes_out += counts.bytes_out;
         server.flows += counts.flows;
         server.cookies |= served.standing.asks_cookies;
+        server.at_connection_limit |= self.drops_at_limit(served);
         let shortage = self.port_shortages.get(&served.place);
         server.out_of_ports |= shortage.is_some_and(|(_, at)| at.elapsed() < SHORTAGE_TOLD);
         let counted = drops.iter().flat_map(|drops| drops.0).zip(DropReason::ALL);
@@ -139,7 +142,7 @@ impl Forwarding {
                     is_node: self.network.ways.is_local(member.address.ip()),
                     off_link: is_direct && matches!(way, Reached::By(way) if !way.is_on_link),
                     handshakes_failing: self.handshakes.is_failing((served.place, place)),
-                    ejected: self.handshakes.is_ejected(place),
+                    ejected: self.handshakes.is_ejected_or_on_trial(place),
                 }
             })
         });

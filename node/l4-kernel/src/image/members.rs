@@ -100,6 +100,12 @@ impl MemberPlaces {
         ended.into_iter().map(|(place, _)| place).collect()
     }
 
+    /// Whether this member has left and still has its place.
+    pub(crate) fn is_leaving(&self, place: u32, generation: u32) -> bool {
+        self.leaving.contains_key(&place)
+            && self.generations.get(place as usize) == Some(&generation)
+    }
+
     /// Whether somebody has left and may have flows still.
     pub(crate) fn is_any_leaving(&self) -> bool {
         !self.leaving.is_empty()

@@ -47,7 +47,7 @@ fn table_name(pool_uid: &str, reach: Reach) -> u64 {
 
 impl Reach {
     /// Whether a member can be reached; what is not known yet can.
-    fn has(self, address: std::net::IpAddr, ways: &Ways) -> bool {
+    pub(crate) fn has(self, address: std::net::IpAddr, ways: &Ways) -> bool {
         let way = ways.to(address);
         let is_there =
             way != Reached::Never && !matches!(way, Reached::By(way) if !way.is_ethernet);
@@ -429,9 +429,20 @@ impl Pools {
         self.members.is_any_leaving()
     }
 
+    /// Whether this member has left and still has its place.
+    pub(crate) fn is_leaving(&self, place: u32, generation: u32) -> bool {
+        self.members.is_leaving(place, generation)
+    }
+
     /// The place of a pool's table.
     pub(crate) fn place(&self, uid: &str, reach: Reach) -> Option<u32> {
         self.entries.get(uid)?.table(reach).map(|table| table.place)
+    }
+
+    /// Whether a pool's table is empty only because its members are at their limits or ejected.
+    pub(crate) fn is_full(&self, uid: &str, reach: Reach) -> bool {
+        let table = self.entries.get(uid).and_then(|entry| entry.table(reach));
+        table.is_some_and(|table| !table.is_down && !table.shares.is_any())
     }
 
     /// Whether the node itself is a member of a pool.

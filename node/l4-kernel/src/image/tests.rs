@@ -164,6 +164,9 @@ fn members_keep_their_places_and_leave_them_once_no_flow_is_there() {
     assert_ne!(place_of(&changes, 4).unwrap().0, left);
     let seen = Seen { members: [left].into_iter().collect(), ..Seen::default() };
     assert!(image.end_round(2, &seen).names.members.is_empty());
+    assert!(image.pools().is_leaving(left, member.generation));
+    let just_now = Seen { grace_round: Some(0), ..Seen::default() };
+    assert!(image.end_round(3, &just_now).names.members.is_empty(), "flows may be on their way");
     assert_eq!(image.end_round(3, &Seen::default()).names.members, [(left, 0)]);
 }
 

@@ -4,6 +4,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::io;
+use std::mem::offset_of;
 use std::path::Path;
 use std::sync::atomic::Ordering::SeqCst;
 
@@ -12,14 +13,14 @@ use aya::{Ebpf, EbpfLoader};
 use ballast_l4_packet::layout::program::{
     FLOW_BUCKETS, FLOW_SLOTS, TCP_OVERFLOW, UDP_OVERFLOW, WRITES_IN_ORDER,
 };
-use ballast_l4_packet::layout::{Flow, FlowKey};
+use ballast_l4_packet::layout::{Flow, FlowKey, flow_flags};
 use ballast_l4_packet::packet::protocol::TCP;
 use ballast_l4_packet::table::{
     self, Bucket, Memory, Place, SHAPE_AT, Shape, Slot, WAY_COUNT, Ways,
 };
 use rustc_hash::FxHashSet;
 
-use super::raw::{BATCH_COUNT, NO_EXIST, RawMap};
+use super::raw::{BATCH_COUNT, EXIST, NO_EXIST, RawMap};
 
 pub(super) mod shared;
 
@@ -116,6 +117,41 @@ impl Flows {
     /// As [`table::enter`].
     pub fn enter(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
         table::enter(self, self.shape, protocol, key, flow, is_new)
+    }
+
+    /// Marks a flow as synced, so that the XDP program reports its end. Returns the flow as it is afterwards.
+    pub(crate) fn mark_synced(&self, protocol: u8, key: &FlowKey) -> Option<Flow> {
+        const STATE_AT: usize = offset_of!(Slot, flow.state);
+        const { assert!(offset_of!(Slot, flow.flags) == STATE_AT + 1) };
+        let bit = u32::from_ne_bytes([0, flow_flags::TOLD, 0, 0]);
+        let in_slot = |slot| _ = self.slots.field::<STATE_AT>(slot).fetch_or(bit, SeqCst);
+        self.amend(protocol, key, in_slot, |flow| flow.flags |= flow_flags::TOLD);
+        self.get(protocol, key).ok()?
+    }
+
+    /// Makes a flow's responses follow the routing table until its client sends a packet.
+    pub(crate) fn forget_return_hop(&self, protocol: u8, key: &FlowKey) {
+        const INTERFACE_AT: usize = offset_of!(Slot, flow.back.interface);
+        let in_slot = |slot| self.slots.field::<INTERFACE_AT>(slot).store(0, SeqCst);
+        self.amend(protocol, key, in_slot, |flow| flow.back.interface = 0);
+    }
+
+    /// Changes one field of a flow that the XDP program may be using. The overflow can only be written a flow at a time.
+    fn amend(
+        &self,
+        protocol: u8,
+        key: &FlowKey,
+        in_slot: impl FnOnce(u32),
+        in_overflow: impl FnOnce(&mut Flow),
+    ) {
+        let (place, overflow) = (self.shape.place(protocol, key), self.overflow_of(protocol));
+        if let Some((way, _)) = self.in_slot(place, key) {
+            in_slot(self.shape.slot(place.bucket, way));
+        } else if let Ok(Some(mut flow)) = overflow.get(key) {
+            in_overflow(&mut flow);
+            // It fails if the flow has just been removed.
+            let _removed = overflow.set(key, &flow, EXIST);
+        }
     }
 
     /// Removes a flow, and returns it as it was at that moment.

@@ -20,6 +20,8 @@ type Batch<K, V> = (Vec<(K, V)>, Option<Cursor>);
 
 /// Fails where the element is there already.
 pub(crate) const NO_EXIST: u64 = 1;
+/// `BPF_EXIST`: only an element that is there is written.
+pub(crate) const EXIST: u64 = 2;
 /// What the kernel says of maps that know no batches (linux/errno.h), beside `EINVAL`.
 const NOT_SUPPORTED: i32 = 524;
 

@@ -119,3 +119,33 @@ fn a_sysctl_that_cannot_be_restored_is_a_fault() {
     assert_eq!(fs::read_to_string(PATH).unwrap(), "1\n");
     site.runtime.block_on(plane.shutdown(false));
 }
+
+#[test]
+fn a_new_mtu_is_news() {
+    let _site = Site::new();
+    ip("link add v2 type veth peer name v3");
+    let mut monitor = ballast_netlink::Monitor::open().unwrap();
+    let mut netlink = ballast_netlink::Netlink::open().unwrap();
+    // The other devices are still coming up.
+    ip("link del v0");
+    monitor.drain().unwrap();
+    monitor.note(&netlink.devices().unwrap());
+    monitor.note_mtus(&netlink.links().unwrap());
+    ip("link set v2 txqueuelen 7");
+    assert!(!monitor.drain().unwrap());
+    ip("link set v2 mtu 1400");
+    assert!(monitor.drain().unwrap());
+}
+
+#[test]
+fn an_interface_that_does_not_forward_is_found_although_the_machine_does() {
+    let _site = Site::new();
+    let limited = || {
+        let findings = preflight::forwarding(&[[10, 77, 0, 10].into()]).into_iter();
+        findings.filter(|it| it.grade != Grade::Fine).map(|it| it.what).collect::<Vec<_>>()
+    };
+    fs::write("/proc/sys/net/ipv4/ip_forward", "1").unwrap();
+    assert_eq!(limited(), [""; 0]);
+    fs::write("/proc/sys/net/ipv4/conf/v0/forwarding", "0").unwrap();
+    assert_eq!(limited(), ["net.ipv4.conf.v0.forwarding"]);
+}

@@ -59,7 +59,8 @@ fn flows_stay_with_their_member_while_it_serves() {
         assert_eq!(site.member_of(6, CLIENT, SERVER), member);
     }
     let told = site.model.take_told();
-    assert_eq!(told.iter().filter(|(protocol, ..)| *protocol == 6).count(), 1);
+    let states: Vec<_> = told.iter().map(|(protocol, _, flow)| (*protocol, flow.state)).collect();
+    assert_eq!(states, [(6, flow_state::OPENING), (6, flow_state::CLOSING)]);
     // UDP leaves a member that is down, TCP waits for it.
     site.model.members[usize::from(other)].flags = member_flags::SERVES;
     site.write();
@@ -68,6 +69,8 @@ fn flows_stay_with_their_member_while_it_serves() {
     // A new client with the same port, once the connection has ended, is chosen for anew.
     assert_eq!(send(&mut site, &syn), Outcome::Returned);
     assert_eq!(u16::from(site.member_of(6, CLIENT, SERVER)), elsewhere + 1);
+    let told = site.model.take_told();
+    assert!(told.iter().any(|(protocol, _, it)| (*protocol, it.state) == (6, flow_state::CLOSED)));
     // Another member took the place: its flows are none of this one's.
     site.model.members.iter_mut().for_each(|member| member.generation += 1);
     site.write();

@@ -1,6 +1,8 @@
 //! Clients who have to show that they are there: cookies with NAT, wrong acknowledgements with the other modes.
 
-use ballast_l4_packet::layout::{Drop, POOL_IS_DOWN, Pool, flow_state, mode, service_flags};
+use ballast_l4_packet::layout::{
+    Drop, POOL_IS_DOWN, Pool, flow_flags, flow_state, mode, service_flags,
+};
 use ballast_l4_packet::model::Wire;
 
 use crate::packets::{ACK, FIN, Kind, Packet, RST, SYN};
@@ -175,7 +177,7 @@ fn come_again(site: &mut Site, server: &str, client: &str) {
     site.assert_same();
 }
 
-/// With cookies or without, a member that was forced offline gets nothing more of its clients.
+/// With cookies or without, a member that was forced offline gets a reset, and nothing more of its clients.
 #[test]
 fn connections_leave_a_member_that_serves_no_more() {
     let [server, client, _] = IPV4;
@@ -191,9 +193,51 @@ fn connections_leave_a_member_that_serves_no_more() {
         site.model.members[usize::from(member)].flags = 0;
         site.model.slots[0].0.fill(u16::from(member % 3));
         site.write();
-        let (_, frame) = site.send(&segment(client, server, ACK, [101, 8], None).frame());
+        let next = segment(client, server, ACK, [101, 8], None).frame();
+        let (_, frame) = site.send(&next);
+        assert_eq!((&frame[..6], Segment::read(&frame).flags), (&member_link(member)[..], RST));
+        let (_, frame) = site.send(&next);
         assert_ne!(frame[..6], member_link(member));
         site.assert_same();
+    }
+}
+
+#[test]
+fn a_cut_connection_is_reset_at_both_ends_and_on_other_nodes() {
+    for family @ [server, client, _] in [IPV4, IPV6] {
+        for (mode, outer_count) in [(mode::NAT, 0), (mode::DR, 0), (mode::IP_TUNNEL, 1)] {
+            let mut site = asking(mode, family);
+            site.model.services[1].flags &= !service_flags::COOKIES;
+            site.write();
+            site.send(&segment(client, server, SYN, [100, 0], None).frame());
+            let next = segment(client, server, ACK, [101, 8], None).frame();
+            site.send(&next);
+            site.change_flows(|flow| flow.flags |= flow_flags::TOLD);
+            let member = site.member_of(6, client, server);
+            // It was the last member.
+            site.model.members[usize::from(member)].flags = 0;
+            site.model.pools[1] = Pool { chunk_at: POOL_IS_DOWN, ..Pool::default() };
+            site.write();
+            site.model.take_told();
+            let (_, mut frame) = site.send(&next);
+            assert_eq!(frame[..6], member_link(member));
+            frame.drain(14..14 + outer_count * if family == IPV4 { 20 } else { 40 });
+            crate::packets::assert_sums(&frame[14..]);
+            let reset = Segment::read(&frame);
+            assert_eq!((reset.flags, reset.sequence), (RST, 101));
+            let [(6, _, flow)] = site.model.take_told()[..] else { panic!("its end") };
+            assert_eq!(flow.state, flow_state::CLOSED);
+
+            let [(event, copy)] = site.model.take_handed_over().try_into().expect("one frame");
+            let mut wire = Wire::new(copy, event.interface);
+            ballast_l4_packet::reset_client(&mut wire).expect("a segment");
+            let reset = Segment::read(wire.content());
+            assert_eq!(
+                (&wire.content()[..6], reset.flags, reset.sequence),
+                (&CLIENT_LINK[..], RST, 8)
+            );
+            site.assert_same();
+        }
     }
 }
 

@@ -308,7 +308,7 @@ fn play(site: &mut Site, (server, clients): (&str, &str), event: Event) {
 
 #[test]
 fn both_ways_agree_whatever_happens_between_packets() {
-    let parts = ["ballast_too_big", "ballast_answer"];
+    let parts = ["ballast_too_big", "ballast_answer", "ballast_spliced"];
     let config = ProptestConfig {
         cases: 3,
         max_shrink_iters: 0,

@@ -65,6 +65,8 @@ pub mod frame_event {
     pub const SYN_ACK: u32 = 1;
     /// A frame that is ready to be sent but exceeds the MTU: the node fragments it.
     pub const OVERSIZED: u32 = 2;
+    /// A client's segment for a member that no longer serves: the node answers it with a RST.
+    pub const CUT: u32 = 3;
 }
 
 /// Header of a record in the ring buffer `FRAMES`; the frame follows it. XDP sends at most one frame for each that it
@@ -76,7 +78,7 @@ pub struct FrameEvent {
     pub kind: u32,
     /// The interface to send by.
     pub interface: u32,
-    /// The largest IP packet that may be sent, in bytes; 0 for a SYN-ACK.
+    /// The largest IP packet that may be sent, in bytes; 0 unless the frame is oversized.
     pub mtu: u32,
     /// When the frame arrived, in s since the machine started.
     pub at_s: u32,

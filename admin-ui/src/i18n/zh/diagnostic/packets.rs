@@ -12,6 +12,10 @@ pub(super) fn problem(problem: &PacketProblem) -> String {
         PacketProblem::NotForwarded { virtual_servers, nodes, error } => {
             format!("虚拟服务器 {} 无法访问{}：{}", some_of(virtual_servers), on(nodes), why(error))
         }
+        PacketProblem::AtConnectionLimit { virtual_server, nodes } => format!(
+            "虚拟服务器 {virtual_server} 正在丢弃新连接{}：它或其服务器池的所有可用成员已达到 connection_limit；请提高上限或添加成员",
+            on(nodes)
+        ),
         PacketProblem::PortsUsedUp { virtual_server, nodes } => format!(
             "虚拟服务器 {virtual_server} 拒绝新客户端{}：source_addresses 的端口已用完，请添加地址",
             on(nodes)
@@ -28,13 +32,15 @@ pub(super) fn problem(problem: &PacketProblem) -> String {
         } => {
             let effect = match (is_whole_pool, are_ejected) {
                 (true, _) => "该服务器池没有可用成员",
-                (false, true) => "除定期重试外，新客户端将分配给其他成员",
-                (false, false) => "这些客户端会超时",
+                (false, true) => "被剔除的成员会定期重试，重试期间分配到它的客户端会超时",
+                (false, false) => "分配到该处的客户端会超时",
             };
             let cause = match mode {
-                Mode::Dr => "成员的 lo 上缺少虚拟服务器的地址，或服务未监听该地址",
+                Mode::Dr => {
+                    "成员的 lo 上缺少虚拟服务器的地址，或服务未监听该地址；如果成员的网关是节点，IPv4 还需要在该节点的接口上设置 accept_local=1"
+                }
                 Mode::Tunnel => {
-                    "成员缺少隧道设备、隧道设备设置了 rp_filter=1，或成员缺少虚拟服务器的地址"
+                    "成员缺少隧道设备、隧道设备设置了 rp_filter=1，或成员缺少虚拟服务器的地址；如果成员的网关是节点，IPv4 还需要在该节点的接口上设置 accept_local=1"
                 }
                 Mode::Nat | Mode::Proxy if *uses_snat => {
                     "source_addresses 不在流量组中，或成员屏蔽了这些地址、没有通往它们的路由"

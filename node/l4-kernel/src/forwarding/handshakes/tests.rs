@@ -14,6 +14,7 @@ struct Site {
     counts: [MemberCounts; 4],
     packets_out: u64,
     down: Vec<u32>,
+    disabled: Vec<u32>,
     now_s: u32,
     sent_count: u32,
 }
@@ -61,7 +62,13 @@ impl Site {
             let up = MEMBERS.into_iter().filter(|place| !self.down.contains(place));
             let members = up.map(|place| {
                 let counts = self.counts[place as usize];
-                Member { place, generation: 1, pool: "web", is_ipv4: true, counts }
+                Member {
+                    place,
+                    generation: 1,
+                    pool: "web",
+                    takes_clients: !self.disabled.contains(&place),
+                    counts,
+                }
             });
             let (members, packets_out) = (members.collect(), self.packets_out);
             let service = Service { place: SERVICE, revision: 1, packets_out, members };
@@ -86,6 +93,7 @@ fn a_failing_member_is_ejected_retried_and_readmitted() {
     let mut trial_count = 0;
     site.run(600, |site| {
         assert_eq!(site.verdict().0, [2], "it stays reported during trials");
+        assert!(site.handshakes.is_ejected_or_on_trial(2));
         trial_count += u32::from(site.verdict().1.is_empty());
         site.client(&[2]);
     });
@@ -159,4 +167,18 @@ fn old_connections_do_not_hide_new_failures() {
         site.client(&[2]);
     });
     assert_eq!(site.verdict().0, [2]);
+}
+
+#[test]
+fn a_member_is_ejected_in_favour_of_untried_ones_unless_they_are_disabled() {
+    let persistent_client = |site: &mut Site| {
+        (0..10).for_each(|_| site.syn(3, (7, 80), flow_state::OPENING, SYN_BYTES));
+    };
+    let mut site = Site { disabled: vec![1, 2], ..Site::default() };
+    site.run(14, persistent_client);
+    assert_eq!(site.verdict(), (vec![3], vec![]));
+    assert!(!site.handshakes.is_ejected_or_on_trial(3));
+    site.disabled = vec![1];
+    site.run(2, persistent_client);
+    assert_eq!(site.verdict(), (vec![3], vec![3]));
 }

@@ -6,7 +6,7 @@
 use std::io;
 use std::os::fd::AsFd;
 use std::ptr::{self, NonNull};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 
 use aya::Pod;
 use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
@@ -53,6 +53,13 @@ impl<T: Pod> SharedArray<T> {
     pub(crate) fn write(&self, at: u32, value: T) {
         // SAFETY: the element is mapped.
         unsafe { self.place(at).write_volatile(value) }
+    }
+
+    /// The 4 bytes at `OFFSET` of an element.
+    pub(crate) fn field<const OFFSET: usize>(&self, at: u32) -> &AtomicU32 {
+        const { assert!(OFFSET.is_multiple_of(4) && OFFSET + 4 <= size_of::<T>()) };
+        // SAFETY: the bytes lie in the element, are aligned, and are mapped as long as `self` lives.
+        unsafe { AtomicU32::from_ptr(self.place(at).byte_add(OFFSET).cast().as_ptr()) }
     }
 
     fn place(&self, at: u32) -> NonNull<T> {

@@ -148,3 +148,19 @@ fn passes_hide_no_flow_that_overflows_meanwhile() {
     });
     assert_eq!(hidden_count, 0);
 }
+
+#[test]
+fn single_fields_are_changed_in_slots_and_in_the_overflow() {
+    let table = table(64);
+    let mut before = Flow { state: 1, flags: flow_flags::ENDED, mode: 2, ..flow(7) };
+    before.back.interface = 3;
+    let mut after = Flow { flags: before.flags | flow_flags::TOLD, ..before };
+    after.back.interface = 0;
+    for number in 1..200 {
+        assert!(table.enter(TCP, &key(number), &before, true));
+        table.forget_return_hop(TCP, &key(number));
+        assert_eq!(table.mark_synced(TCP, &key(number)), Some(after));
+    }
+    assert!(mark_count(&table) > 0);
+    assert_eq!(table.mark_synced(TCP, &key(200)), None);
+}

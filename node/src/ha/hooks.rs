@@ -15,7 +15,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Method};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
-use tokio::process::{Child, Command};
+use tokio::process::{Child, ChildStderr, Command};
 
 use crate::config::HaConfig;
 use crate::http_client::HttpClient;
@@ -85,6 +85,9 @@ impl Program {
                 status = child.0.wait() => break status?,
             }
         };
+        if is_open && let Err(error) = discard(stderr) {
+            tracing::warn!(%error, "background processes of the hook program lose their standard error");
+        }
         let output = String::from_utf8_lossy(&tail);
         match output.split_whitespace().collect::<Vec<_>>().join(" ") {
             _ if status.success() => Ok(()),
@@ -92,6 +95,14 @@ impl Program {
             output => anyhow::bail!("{status}: {output}"),
         }
     }
+}
+
+/// Keeps the pipe open for the hook's background processes, which would otherwise die of SIGPIPE. The reader is a
+/// process so that it outlives an upgrade. It exits with the last writer, and tokio reaps it.
+fn discard(stderr: ChildStderr) -> std::io::Result<()> {
+    let pipe: Stdio = stderr.try_into()?;
+    let mut cat = Command::new("cat");
+    cat.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn().map(drop)
 }
 
 impl Hook for Program {

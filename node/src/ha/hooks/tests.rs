@@ -58,6 +58,17 @@ async fn a_run_that_is_ended_takes_its_children_with_it() {
 }
 
 #[tokio::test]
+async fn a_background_process_can_write_to_standard_error_after_the_program_has_exited() {
+    let dir = tempfile::tempdir().unwrap();
+    let wait = "for _ in $(seq 3000); do [ -e go ] && break; sleep 0.01; done";
+    // More than the pipe holds.
+    let script = format!("( {wait}; seq 100000 >&2 && touch survived ) &");
+    program(dir.path(), &script).call(&call()).await.unwrap();
+    fs::write(dir.path().join("go"), "").unwrap();
+    until(|| dir.path().join("survived").exists()).await;
+}
+
+#[tokio::test]
 async fn a_webhook_gets_the_event_with_its_headers_and_errors_hide_the_url() {
     let (dir, server) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").await);
     let server = server.unwrap();

@@ -61,7 +61,7 @@ pub(super) fn tell(note: &Note, named: &dyn Fn(u64) -> String) -> Told {
             return Told::Log(format!("{source} advertises every {interval_ms} ms"));
         }
         Note::ConflictWon { source } => {
-            return Told::Log(format!("{source} owned it too and has let go"));
+            return Told::Log(format!("split brain resolved: {source} has released the group"));
         }
         Note::TakeOverRefused { .. } => {
             return Told::Log("a move to this node was refused".to_owned());

@@ -105,7 +105,16 @@ impl GroupMachine {
         self.conflict_won_at = Some(self.now);
         self.announcements.restart(&self.config.announce, self.now);
         self.announce(effects);
-        effects.push(Effect::Note(Note::ConflictWon { source: conflict.source }));
+        if !self.is_handover(conflict) {
+            effects.push(Effect::Note(Note::ConflictWon { source: conflict.source }));
+        }
+    }
+
+    /// Whether the rival was the previous owner in a planned move, which advertises once more as it yields.
+    fn is_handover(&self, conflict: Conflict) -> bool {
+        use Reason::{Failback, PeerDegraded, PeerLeaving, Released, TakenOver};
+        matches!(self.reason, Some(Failback | PeerDegraded | PeerLeaving | Released | TakenOver))
+            && conflict.quiet_at <= self.since + CONFLICT_GAP + self.config.interval() * 3
     }
 
     /// Who slept so long is held for dead by the others: it must not act as Active for a moment

@@ -51,6 +51,18 @@ fn a_conflict_that_is_won_is_announced_again() {
 }
 
 #[test]
+fn the_previous_owner_in_a_planned_move_is_not_reported_as_a_split_brain() {
+    let mut rig = Rig::backup(v4_only());
+    rig.hear_priority(200);
+    rig.give(Input::TakeOver);
+    rig.pass(1_000).hear_priority(200);
+    assert_eq!(notes(&rig.run(10_000_000)), [] as [&Note; 0]);
+    rig.hear_priority(200);
+    let later = rig.run(10_000_000);
+    assert_eq!(notes(&later), [&Note::ConflictWon { source: [10, 0, 0, 9].into() }]);
+}
+
+#[test]
 fn a_rival_that_goes_on_is_not_won_over() {
     let mut rig = Rig::active(v4_only());
     rig.run(5_100_000);

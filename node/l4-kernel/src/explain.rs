@@ -139,6 +139,7 @@ pub(crate) fn verdict_of(
         member: member.map(|(_, member, _)| member.name.to_string()),
         is_known_flow: explained.has_flow != 0,
         is_persistent: explained.is_persistent != 0 && fate != PacketFate::Dropped,
+        at_connection_limit: false,
         slot: None,
         becomes: (fate == PacketFate::Forwarded).then(|| translated(sent, tuple)).flatten(),
         drop: (fate == PacketFate::Dropped)

@@ -3,6 +3,7 @@
 //! Invariant: it only reads the program's counters; what follows from them is told to the [`Image`].
 
 use std::collections::{HashMap, HashSet};
+use std::time::Instant;
 
 use ballast_l4_packet::layout::Counts;
 use ballast_model::Transport;
@@ -22,6 +23,8 @@ pub(crate) struct Watch {
     pub(crate) full: HashSet<u32>,
     /// Places of members that complete no handshakes.
     pub(crate) ejected: HashSet<u32>,
+    /// By place in `SERVICES`: the packets dropped as `no_member`, and when that count last changed.
+    pub(crate) no_member_drops: HashMap<u32, (u64, Instant)>,
     cookies: HashMap<u32, u64>,
     at_ms: u64,
 }
@@ -97,7 +100,13 @@ impl Watch {
         let mut full = HashSet::new();
         for (uid, ..) in image.pools().all() {
             for (member, place, _) in image.pools().members_of(uid) {
-                let Some(limit) = member.state.limit().filter(|_| place != 0) else { continue };
+                let Some(limit) = member.state.limit().filter(|_| place != 0) else {
+                    // Its limit was removed while it was full.
+                    if self.full.contains(&place) && !self.ejected.contains(&place) {
+                        changed.insert(uid.to_string());
+                    }
+                    continue;
+                };
                 let counts = counts.of(place);
                 let open = tally.member(place, &counts) + member.state.traffic.in_flight();
                 let is_full = open >= u64::from(limit);

@@ -19,6 +19,7 @@ mod packet_member_down;
 mod packet_modes;
 mod packet_operations;
 mod packet_responses;
+mod packet_routes;
 mod packet_selection;
 mod packet_takeover;
 mod pair;

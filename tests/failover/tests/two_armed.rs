@@ -24,7 +24,7 @@ const NAT_PORT: u16 = 8_300;
 /// Established connections of each address family.
 const CLIENT_COUNT: u16 = 20;
 
-fn front() -> [IpAddr; 2] {
+pub(crate) fn front() -> [IpAddr; 2] {
     Clients.addresses(100)
 }
 
@@ -33,7 +33,10 @@ fn back() -> [IpAddr; 2] {
 }
 
 /// A pair that owns both arms on node-1, and a host that is on the back network alone.
-async fn start(kernel: Option<KernelDriver>, virtual_mac: bool) -> Result<(World, Host)> {
+pub(crate) async fn start(
+    kernel: Option<KernelDriver>,
+    virtual_mac: bool,
+) -> Result<(World, Host)> {
     let options = NodeOptions { kernel, ..NodeOptions::new(NodeRole::Traffic) };
     let world = World::of_a_pair(Lab::two_armed()?, options, 1).await?;
     let member = world.lab.host("member", 41)?;

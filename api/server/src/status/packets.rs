@@ -40,6 +40,10 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
         grave.push(PacketProblem::PortsUsedUp { virtual_server, nodes });
     }
+    for (name, nodes) in servers(&kernels, |server| server.at_connection_limit) {
+        let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
+        grave.push(PacketProblem::AtConnectionLimit { virtual_server, nodes });
+    }
     grave.extend(failing_handshakes(config, nodes));
     for (node, kernel) in &kernels {
         let node = || (*node).to_owned();

@@ -137,7 +137,7 @@ fn a_merge_spares_the_last_healthy_member_only_if_each_side_had_kept_one() {
     // A member that is down neither counts nor is spared.
     assert_eq!(second_side(&[(1, 1)], &[(2, 1)], &down(3)), [LastMember]);
     assert_eq!(second_side(&[(3, 1)], &[(1, 2), (2, 5)], &down(1)), [Applies, LastMember]);
-    // One side stopped the service by itself.
+    // One side stopped the service on purpose.
     assert_eq!(second_side(&[(3, 1)], &[(1, 1), (2, 1)], &down(3)), [Applies, Applies]);
     let all = [(1, 1), (2, 1), (3, 1)];
     assert_eq!(second_side(&[(1, 1)], &all, &none), [Unchanged, Applies, Applies]);

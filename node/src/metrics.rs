@@ -37,6 +37,7 @@ pub(crate) fn write_node(metrics: &mut Metrics, status: &NodeStatus) {
     );
     metrics.single(families::PROCESS_START_TIME, status.started_at_ms as f64 / 1_000.0);
     metrics.single(families::LOG_DROPPED_TOTAL, logging::dropped_count());
+    metrics.single(families::OLD_PROCESSES, status.old_processes.len() as u64);
     write_raft(metrics, status);
     write_planes(metrics, &status.planes);
     let failed = status.listeners.iter().filter(|listener| !listener.listening).count();

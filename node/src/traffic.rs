@@ -1,16 +1,20 @@
 //! What carries traffic on a node: the data plane, what it needs to know of members, and what is written down of
 //! requests. Who needs one part alone asks that part; the modules below hold what takes several.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use arc_swap::{ArcSwap, ArcSwapOption};
 use ballast_balance::PersistenceKey;
 use ballast_dns::Names;
 use ballast_health::{Prober, ProberOptions};
 use ballast_l4_kernel::KernelPlane;
 use ballast_l4_kernel::flows::FlowExchange;
 use ballast_model::Sealed;
+use ballast_model::status::NodeStatus;
 use ballast_raft_store::{ClusterKey, Identity};
 use ballast_share::Share;
 use ballast_virtual_servers::{PressureGauge, RateLimits, Unseal};
@@ -25,10 +29,12 @@ mod follow;
 mod kernel;
 mod kernel_metrics;
 pub(crate) mod known;
+mod lost_addresses;
 mod machine;
 mod measure;
 mod members;
 mod metrics;
+pub(crate) mod old_processes;
 mod readiness;
 mod records;
 mod report;
@@ -58,6 +64,12 @@ pub(crate) struct Traffic {
     pub(crate) records: Records,
     /// Where virtual servers listen that declare no address of their own.
     pub(crate) any_address: AnyAddress,
+    /// Floating addresses that are not on this node and whose connections are dead.
+    pub(crate) lost_addresses: ArcSwap<BTreeSet<IpAddr>>,
+    /// During a takeover, the last status of the old process, which still serves the clients.
+    pub(crate) inherited_status: ArcSwapOption<NodeStatus>,
+    /// The connections of old processes.
+    carried_elsewhere: ArcSwap<Vec<old_processes::Carried>>,
     rate_limits: Arc<RateLimits>,
     started: Instant,
     /// It was said that addresses come before all flows were heard of.
@@ -107,6 +119,9 @@ impl Traffic {
             records,
             any_address: any_address(config),
             rate_limits,
+            lost_addresses: ArcSwap::default(),
+            inherited_status: ArcSwapOption::empty(),
+            carried_elsewhere: ArcSwap::default(),
             started: Instant::now(),
             lacks_flows: Once::new(),
         })

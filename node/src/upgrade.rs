@@ -18,6 +18,8 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::Result;
+use ballast_api::NodeView as _;
+use ballast_model::format::FORMAT;
 use ballast_raft_store::identity;
 use ballast_upgrade::channel::{DESCRIPTOR_MAX_COUNT, pack, pack_bytes};
 use ballast_upgrade::message::OwnedGroup;
@@ -29,6 +31,7 @@ use crate::backups;
 use crate::control_plane::ControlPlane;
 use crate::signals::{SignalEvent, Signals, Stop};
 
+mod lingering;
 mod moved;
 mod past;
 mod predecessor;
@@ -168,7 +171,7 @@ impl Node {
             Some(control) => control.store().node_id(),
             None => return Err(Broken::Failed("the store is not open".to_owned())),
         };
-        let hello = Hello::new(env!("CARGO_PKG_VERSION"), node_id);
+        let hello = hello(node_id);
         talk.say(&ToNew::Hello(hello.clone()), &[]).await?;
         match talk.hear().await? {
             ToOld::Hello(other) => hello.accepts(&other).map_err(Broken::Failed)?,
@@ -274,6 +277,7 @@ impl Node {
     /// Closes the store, and leaves what the kernel forwards alone, which goes on by itself; returns up to where the
     /// configuration went, and what is known of the world.
     async fn let_go_of_store(&mut self) -> Result<(u64, OwnedFd), Broken> {
+        let status = serde_json::to_value(self.shared.view.status()).unwrap_or_default();
         let mut index = 0;
         if let Some(control) = self.control.take() {
             let snapshots = control.store().watch();
@@ -284,8 +288,9 @@ impl Node {
         if let Some(traffic) = &self.shared.traffic {
             traffic.kernel.rest().await;
         }
-        let known = self.shared.traffic.as_ref().map(|traffic| traffic.known());
-        Ok((index, pack(&known.unwrap_or_default())?))
+        let mut known = self.shared.traffic.as_ref().map(|it| it.known()).unwrap_or_default();
+        known.status = status;
+        Ok((index, pack(&known)?))
     }
 
     /// Opens the store again, where it was closed.
@@ -370,6 +375,11 @@ impl Talk<'_> {
             _ => "the new process has hung up".to_owned(),
         })
     }
+}
+
+/// How this process introduces itself.
+fn hello(node_id: u64) -> Hello {
+    Hello { format: Some(FORMAT), ..Hello::new(env!("CARGO_PKG_VERSION"), node_id) }
 }
 
 fn unexpected(word: &ToOld) -> Broken {

@@ -578,7 +578,7 @@ impl Config {
                     }
                     AnyDraft::Pool(draft) if is_proposed => {
                         let users = pool_users.get_or_insert_with(|| self.pool_users(edits));
-                        modes::check_pool(self, draft, users, errors);
+                        modes::check_pool(draft, users, errors);
                     }
                     AnyDraft::VirtualServer(draft) => {
                         let owners = owners.get_or_insert_with(|| self.listener_owners());

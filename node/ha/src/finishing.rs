@@ -3,18 +3,19 @@
 //! Invariant: the new owner has heard that nothing comes back any more before the addresses go, unless they have been kept
 //! for as long as they may be, or it can't be reached.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State as Extract;
-use ballast_vrrp::NodeId;
+use ballast_vrrp::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use tokio::time::{interval, sleep};
 
-use crate::Inner;
 use crate::engine::{Command, LINGER_MAX_TIME, LINGER_MIN_TIME, Left};
+use crate::{Ha, Inner};
 
 /// Path below `/peer/v1/`.
 pub(crate) const CLIENTS_FINISHED: &str = "ha/clients-finished";
@@ -47,6 +48,21 @@ pub(crate) async fn heard(
 ) -> Json<()> {
     inner.command(Command::ClientsFinished { group, node_id });
     Json(())
+}
+
+impl Ha {
+    /// Every configured floating address, with whether another node or router is heard to own it.
+    pub fn floating_addresses(&self) -> BTreeMap<IpAddr, bool> {
+        let (snapshot, published) = (self.0.snapshot.load(), self.0.published.load());
+        let mut addresses = BTreeMap::new();
+        for group in snapshot.state.config.traffic_groups.iter() {
+            let running = published.groups.iter().find(|running| running.name == group.name);
+            let is_elsewhere =
+                running.is_some_and(|it| it.view.state == State::Backup && it.heard.is_some());
+            addresses.extend(group.spec.addresses.iter().map(|it| (it.address, is_elsewhere)));
+        }
+        addresses
+    }
 }
 
 impl Inner {

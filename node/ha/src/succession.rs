@@ -13,7 +13,6 @@ use ballast_model::Snapshot;
 use ballast_vrrp::State;
 use tokio::time::{Instant, interval};
 
-use crate::control::Judgements;
 use crate::engine::Command;
 use crate::{Ha, epoch};
 
@@ -79,9 +78,6 @@ impl Ha {
         snapshot: Arc<Snapshot>,
         limit: Duration,
     ) -> Vec<String> {
-        // What the process before had caught up with is in the store.
-        let _known = self.0.caught_up.set(0);
-        self.0.judgements.store(Arc::new(Judgements::resumed()));
         let index = snapshot.index;
         let wanted: Vec<String> = groups.keys().cloned().collect();
         self.0.command(Command::Assume(groups));

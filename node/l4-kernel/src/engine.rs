@@ -402,7 +402,10 @@ impl Engine {
         if let State::Working(forwarding) = &mut self.state {
             return forwarding.status(&snapshot);
         }
-        let why = self.why_not();
+        let why = match self.state {
+            State::Idle => "the XDP program is not loaded yet".to_owned(),
+            _ => self.why_not(),
+        };
         KernelStatus {
             virtual_servers: unserved(&snapshot, &why),
             problem: is_wanted(&snapshot).then_some(why),

@@ -23,6 +23,7 @@ use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 
+mod abort;
 mod decode;
 mod filter;
 mod link;
@@ -31,6 +32,7 @@ mod monitor;
 mod neighbour;
 mod route;
 
+pub use abort::abort_connection;
 pub use link::Link;
 pub use monitor::Monitor;
 pub use neighbour::Neighbour;

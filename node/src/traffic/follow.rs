@@ -10,6 +10,7 @@ use ballast_ha::Ha;
 use ballast_model::packets::FiveTuple;
 use ballast_model::{Mode, Protocol, ResourceRef, Snapshot, Transport};
 use ballast_raft_store::Store;
+use futures_util::FutureExt;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
@@ -137,6 +138,7 @@ pub(crate) async fn follow(
 ) {
     let mut pools = traffic.plane.pools();
     loop {
+        let was_live = ha.live().now_or_never().is_some();
         let snapshot = Arc::clone(&snapshots.borrow_and_update());
         // Before the first command there is nothing to carry out.
         if snapshot.index > 0 {
@@ -164,7 +166,10 @@ pub(crate) async fn follow(
                 }
                 traffic.carry_out_pools(&snapshot, &mut pools);
             }
-            ha.apply(Arc::clone(&snapshot));
+            // The takeover applied the newest snapshot, which this one must not replace.
+            if was_live || !snapshots.has_changed().unwrap_or(false) {
+                ha.apply(Arc::clone(&snapshot));
+            }
         }
         loop {
             // Cancel-safe: all branches only wait.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ballast_balance::{PoolResolved, ResolvedMap, ResolvedMember};
-use ballast_model::status::{Health, MemberStatus};
+use ballast_model::status::{Health, MemberStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
 
 use super::Traffic;
@@ -25,6 +25,9 @@ pub(crate) struct Known {
     members: Vec<MemberStatus>,
     names: Vec<KnownName>,
     keys: Vec<KnownKeys>,
+    /// The old process's last [`NodeStatus`]. Untyped, so that one that can't be read does not fail the upgrade.
+    #[serde(default)]
+    pub(crate) status: serde_json::Value,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -90,12 +93,14 @@ impl Traffic {
             let document = String::from_utf8(document).ok()?;
             Some(KnownKeys { uid: provider.uid.clone(), revision, document, fetched_at_ms })
         });
-        Known { members: self.prober.statuses(), names: names.collect(), keys: keys.collect() }
+        let (names, keys) = (names.collect(), keys.collect());
+        Known { members: self.prober.statuses(), names, keys, ..Known::default() }
     }
 
-    /// Begins with the names of members as the old process knew them. Before any configuration.
-    pub(crate) fn remember_names(&self, known: &Known) {
+    /// Begins with the names of members as the old process knew them, and with its status. Before any configuration.
+    pub(crate) fn remember(&self, known: &Known) {
         self.names.remember(known.resolved());
+        self.inherited_status.store(NodeStatus::deserialize(&known.status).ok().map(Arc::new));
     }
 
     /// Takes over what the old process knew, and waits until that counts. Behind the first

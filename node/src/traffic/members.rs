@@ -9,10 +9,15 @@ use ballast_model::status::MemberStatus;
 use super::Traffic;
 
 impl Traffic {
-    /// Every member as this node sees it. `in_flight` includes the flows that the kernel forwards, so that a drain waits
-    /// for them too.
+    /// Every member as this node sees it. `in_flight` includes the flows that the kernel forwards and the connections of
+    /// old processes, so that a drain waits for them too.
     pub(crate) fn member_statuses(&self) -> Vec<MemberStatus> {
         let mut statuses = self.prober.statuses();
+        for carried in self.carried_elsewhere.load().iter() {
+            for status in &mut statuses {
+                status.in_flight += carried.in_flight_to(status);
+            }
+        }
         let Some(kernel) = self.kernel_status() else { return statuses };
         // Each virtual server reports the member's total.
         let members = kernel.virtual_servers.iter().flat_map(|server| &server.members);

@@ -29,7 +29,7 @@ impl Traffic {
             return Err("the first round of probes is under way".to_owned());
         }
         if *self.kernel.applied().borrow() == 0 {
-            return Err("the kernel is told what packets to forward".to_owned());
+            return Err("the XDP program is being configured".to_owned());
         }
         self.knows_flows()
     }

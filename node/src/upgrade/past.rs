@@ -3,14 +3,14 @@
 //! Invariant: connections that are still here go by the configuration that the node has, not by the one that
 //! it had.
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::process::ExitStatus;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use ballast_model::Snapshot;
-use ballast_upgrade::channel::unpack;
-use ballast_upgrade::{ChannelError, Successor, ToOld};
+use ballast_upgrade::channel::{pack, unpack};
+use ballast_upgrade::{Channel, ChannelError, Successor, ToNew, ToOld};
 use tokio::time::timeout;
 
 use super::END_LIMIT;
@@ -32,6 +32,11 @@ impl Node {
                             );
                         }
                     }
+                    Ok((ToOld::Count, _)) => {
+                        if let Err(error) = self.report_connections(successor.channel()).await {
+                            tracing::debug!("can't report the remaining connections: {error:#}");
+                        }
+                    }
                     // The process has it open for as long as it lives.
                     Err(ChannelError::Closed | ChannelError::Io(_)) => break,
                     Ok(_) | Err(_) => {}
@@ -49,16 +54,26 @@ impl Node {
 
     async fn keep_up(&self, index: u64, mut parcels: Vec<OwnedFd>) -> Result<()> {
         let packed = parcels.pop().context("nothing comes with it")?;
-        let copy = packed.try_clone()?;
-        let state = tokio::task::spawn_blocking(move || unpack(copy)).await??;
+        let state = tokio::task::spawn_blocking(move || unpack(packed)).await??;
+        let snapshot = Arc::new(Snapshot { index, state });
         if let Some(traffic) = &self.shared.traffic {
-            let snapshot = Arc::new(Snapshot { index, state });
             traffic.carry_out(&snapshot, &mut traffic.plane.pools()).await;
         }
         if let Some(predecessor) = &self.predecessor {
             // The process that this one replaced may still have connections.
-            let _told = timeout(END_LIMIT, predecessor.pass_on(index, &packed)).await;
+            let _told = timeout(END_LIMIT, predecessor.pass_on(snapshot)).await;
         }
         Ok(())
+    }
+
+    async fn report_connections(&self, successor: &Channel) -> Result<()> {
+        let traffic = self.shared.traffic.clone();
+        let packing = tokio::task::spawn_blocking(move || {
+            pack(&traffic.map(|traffic| traffic.carried()).unwrap_or_default())
+        });
+        // Respond in any case: the next request comes only after that.
+        let packed = packing.await.ok().and_then(Result::ok);
+        let parcels: Vec<_> = packed.iter().map(AsFd::as_fd).collect();
+        Ok(successor.send(&ToNew::Counted, &parcels).await?)
     }
 }

@@ -6,13 +6,15 @@
 use std::convert::Infallible;
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use ballast_model::format::{FORMAT, PACKETS};
 use ballast_model::{Snapshot, Transport};
 use ballast_share::UnpackedCounts;
 use ballast_upgrade::channel::{pack, say_failed, unpack, unpack_bytes};
-use ballast_upgrade::{Channel, ChannelError, Hello, ToNew, ToOld};
+use ballast_upgrade::{Channel, Hello, ToNew, ToOld};
 use ballast_workers::HandoverSockets;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
@@ -32,7 +34,13 @@ const DONE_LIMIT: Duration = Duration::from_secs(5);
 
 /// The end of the channel to the old process.
 pub(crate) struct PredecessorChannel {
-    channel: Channel,
+    pub(super) channel: Channel,
+    /// How the old process introduced itself.
+    pub(super) hello: Hello,
+    /// The index of the last configuration that it was sent.
+    pub(super) sent_index: AtomicU64,
+    /// Cancelled when it has ended.
+    pub(super) ended: CancellationToken,
 }
 
 /// What comes with the store.
@@ -52,15 +60,15 @@ impl PredecessorChannel {
     /// # Errors
     /// The two processes do not understand each other.
     pub(crate) async fn greet(end: OwnedFd, node_id: u64) -> Result<(Self, Vec<OwnedFd>)> {
-        let predecessor = Self { channel: Channel::new(end)? };
-        let hello = Hello::new(env!("CARGO_PKG_VERSION"), node_id);
-        match predecessor.hear().await? {
-            (ToNew::Hello(other), _) => {
-                hello.accepts(&other).map_err(anyhow::Error::msg)?;
-            }
+        let (channel, own) = (Channel::new(end)?, super::hello(node_id));
+        let hello = match channel.receive().await? {
+            (ToNew::Hello(hello), _) => hello,
             (other, _) => bail!("the old process says {other:?} first"),
-        }
-        predecessor.say(ToOld::Hello(hello)).await?;
+        };
+        own.accepts(&hello).map_err(anyhow::Error::msg)?;
+        let (sent_index, ended) = (AtomicU64::new(0), CancellationToken::new());
+        let predecessor = Self { channel, hello, sent_index, ended };
+        predecessor.say(ToOld::Hello(own)).await?;
         let mut sockets = Vec::new();
         loop {
             match predecessor.hear().await? {
@@ -133,6 +141,7 @@ impl PredecessorChannel {
         if let Some(traffic) = traffic {
             traffic.records.access_log.follow(false);
             traffic.plane.open(Transport::Udp).await;
+            traffic.inherited_status.store(None);
         }
         Ok(())
     }
@@ -181,22 +190,28 @@ impl PredecessorChannel {
         loop {
             tellings.tick().await;
             let snapshot = Arc::clone(&snapshots.borrow_and_update());
-            let index = snapshot.index;
-            let packed = tokio::task::spawn_blocking(move || pack(&snapshot.state)).await??;
-            self.pass_on(index, &packed).await?;
+            self.pass_on(snapshot).await?;
             snapshots.changed().await?;
         }
     }
 
-    /// Tells the old process of a configuration.
-    pub(crate) async fn pass_on(&self, index: u64, packed: &OwnedFd) -> Result<()> {
-        Ok(self.channel.send(&ToOld::Changed { index }, &[packed.as_fd()]).await?)
+    /// Sends the old process a configuration, without the settings that its version would reject.
+    pub(crate) async fn pass_on(&self, snapshot: Arc<Snapshot>) -> Result<()> {
+        let released = if self.hello.version.starts_with("0.1.") { 0 } else { PACKETS };
+        let (index, format) = (snapshot.index, self.hello.format.unwrap_or(released));
+        let packing = tokio::task::spawn_blocking(move || match format < FORMAT {
+            true => anyhow::Ok(pack(&snapshot.state.for_format(format)?)?),
+            false => Ok(pack(&snapshot.state)?),
+        });
+        let packed = packing.await??;
+        self.channel.send(&ToOld::Changed { index }, &[packed.as_fd()]).await?;
+        self.sent_index.store(index, Ordering::Relaxed);
+        Ok(())
     }
 
-    /// Returns when the old process has ended: it has the channel open for as long as it lives.
+    /// Returns when the old process has ended. [`Self::count_connections`] must be running.
     pub(crate) async fn outlast(&self) {
-        let has_gone = |error| matches!(error, ChannelError::Closed | ChannelError::Io(_));
-        while !self.channel.receive::<ToNew>().await.is_err_and(has_gone) {}
+        self.ended.cancelled().await;
     }
 
     /// Says something to the old process.

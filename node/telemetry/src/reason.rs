@@ -282,7 +282,7 @@ reasons! {
     /// The node runs short of resources, and virtual servers of higher `priority` come first.
     Shed, Node, "shed", "503, closed",
         "Add a node.";
-    /// The node is stopping.
+    /// The node is stopping, or the floating address has left it.
     Shutdown, Node, "shutdown", "503, closed",
         "Nothing: clients connect again, to another node.";
 }

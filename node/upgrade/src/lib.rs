@@ -18,6 +18,8 @@
 //!            sessions of datagrams, done ─────► reads datagrams
 //!            leaves clients to end, ends        tells the service manager who it is
 //!            ◄─── changed, until it ends: each new configuration
+//!            ◄─── count, until it ends
+//!            counted, with its connections ───►
 //! ```
 //!
 //! Invariant: until the old process has heard `owning`, it can take everything back; nothing that comes over
@@ -28,6 +30,7 @@
 pub mod channel;
 pub mod manager;
 pub mod message;
+pub mod sockets;
 pub mod start;
 
 pub use channel::{Channel, ChannelError, MESSAGE_MAX_BYTES, PARCEL_MAX_BYTES};

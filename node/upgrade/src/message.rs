@@ -25,6 +25,10 @@ pub struct Hello {
     pub pid: u32,
     /// The node's number in the cluster.
     pub node_id: u64,
+    /// The newest configuration format that it reads. Absent from 0.2.0 and earlier, which also ignore
+    /// [`ToOld::Count`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<u32>,
 }
 
 impl Hello {
@@ -36,6 +40,7 @@ impl Hello {
             version: version.to_owned(),
             pid: std::process::id(),
             node_id,
+            format: None,
         }
     }
 
@@ -101,6 +106,9 @@ pub enum ToNew {
     /// It is done: datagrams are the new process's to read, and clients that were here end. A parcel comes
     /// along, with what has changed of clients.
     Done,
+    /// The response to [`ToOld::Count`]. A parcel comes along, with the connections of the process and of those
+    /// before it.
+    Counted,
 }
 
 /// A session of datagrams that changes its process.
@@ -155,6 +163,8 @@ pub enum ToOld {
         /// Its index.
         index: u64,
     },
+    /// After it has taken over: asks for the connections that are still with the old process.
+    Count,
     /// Long after: another process has taken over from it in turn, and its end is no failure of the node.
     Succeeded,
     /// It can't go on, and ends.

@@ -17,7 +17,7 @@ use rustix::net::sockopt::socket_type;
 use crate::channel::Channel;
 
 /// Names the process that a new one succeeds.
-const VARIABLE: &str = "BALLAST_UPGRADE_FROM";
+pub(crate) const VARIABLE: &str = "BALLAST_UPGRADE_FROM";
 /// How often it is looked whether a process has ended.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -8,6 +8,7 @@
 //! thread.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -80,6 +81,8 @@ struct Entry {
     local: Option<SocketAddr>,
     /// Whether `local` is quiesced.
     is_quiesced: bool,
+    /// The node's address that the connection depends on, whatever its protocol.
+    address: Option<IpAddr>,
     waker: Option<Waker>,
 }
 
@@ -154,6 +157,11 @@ impl Connections {
     pub fn cut_all(&self) {
         self.everyone.set(Signal::Cut);
         self.raise(Signal::Cut, |_| true);
+    }
+
+    /// Cuts the connections that are [bound](ConnectionGuard::bind_to) to one of these addresses.
+    pub fn cut_at(&self, addresses: &BTreeSet<IpAddr>) {
+        self.raise(Signal::Cut, |entry| entry.address.is_some_and(|it| addresses.contains(&it)));
     }
 
     /// Asks the connections that were opened with one of these addresses, also those still to come,
@@ -278,6 +286,11 @@ pub struct ConnectionGuard {
 }
 
 impl ConnectionGuard {
+    /// Notes the address that the client connected to, so that the connection is cut when the node loses it.
+    pub fn bind_to(&self, address: Option<IpAddr>) {
+        self.connections.table.borrow_mut().entries[self.index].address = address;
+    }
+
     /// Moves the deadline to `timeout_ms` after the last reading of the clock.
     pub fn set_timeout_ms(&self, timeout_ms: u64) {
         self.set_deadline_ms(self.clock.coarse_ms().saturating_add(timeout_ms));

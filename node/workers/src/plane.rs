@@ -3,6 +3,7 @@
 //! Invariant: `applied().index` is reached only when every slot holds what that snapshot says and
 //! every listener is open, closed, or reported with the reason why not.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -340,6 +341,12 @@ impl DataPlane {
             quiesced.left_count += quiet.await.unwrap_or(0);
         }
         quiesced
+    }
+
+    /// Cuts the TCP connections to local addresses that the node has lost, and with them their member connections.
+    pub async fn cut_at(&self, addresses: BTreeSet<IpAddr>) {
+        // An error means that the plane has ended.
+        let _ended = self.requests.send(PlaneRequest::CutAt(Arc::new(addresses))).await;
     }
 
     /// The clients that have sessions of datagrams, each with the address and port that it sends to.

@@ -4,7 +4,7 @@
 //! channel is closed.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
@@ -94,6 +94,8 @@ pub(crate) enum Command {
     EndAll { done: oneshot::Sender<()> },
     /// End all connections now.
     CutAll,
+    /// End the connections to these local addresses now.
+    CutAt(Arc<BTreeSet<IpAddr>>),
 }
 
 /// How listening sockets are closed.
@@ -303,6 +305,7 @@ impl Worker {
                 }));
             }
             Command::CutAll => connections.cut_all(),
+            Command::CutAt(addresses) => connections.cut_at(&addresses),
         }
     }
 
@@ -374,13 +377,14 @@ impl Worker {
         open.count(admission.slot().counters.shard(self.context.index));
         let connections = &self.context.connections;
         let group = admission.slot().id;
+        let reached = reached_at(&stream, local);
         let (guard, local) = if server.protocol.is_http() {
-            let reached = reached_at(&stream, local);
             let guard = connections.open_at(group, reached, &self.context.clock);
             (guard, reached.unwrap_or(local))
         } else {
             (connections.open(group, &self.context.clock), local)
         };
+        guard.bind_to(reached.map(|reached| reached.ip()));
         let handler = Rc::clone(self.handlers.of(server.protocol));
         let stream = ClientStream::new(stream);
         let connection = Connection { stream, peer, local, server, admission, guard };

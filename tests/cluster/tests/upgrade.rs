@@ -9,7 +9,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ballast_client::{Client, MemberAction, Trust, WriteOptions};
+use ballast_client::{Client, MemberAction, MemberGuard, Trust, WriteOptions, Written};
+use ballast_model::member_wait::{MemberGoal, MemberWait};
 use ballast_model::status::Health;
 use ballast_model::{Draft, Kind, NodeRole, VirtualServerSpec};
 use ballast_test_support::{
@@ -194,6 +195,91 @@ async fn what_is_cut_after_an_upgrade_is_cut_in_the_old_processes_too() -> Resul
     // They have nobody left: WebSockets went to that member, and TCP through that virtual server.
     let node = world.node();
     wait_for("the old processes to end", LIMIT, async || node.has_one_process()).await
+}
+
+/// Runs `ballastd` behind a relay that makes the old process look like 0.2.0: it names no format, reports no
+/// connections, and rejects a configuration with a setting that it does not know.
+const AFTER_A_RELEASE: &str = r#"#!/usr/bin/python3
+import json, os, select, socket, sys
+new, inner = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+if os.fork():
+    os.dup2(inner.fileno(), 0)
+    os.execv("PROGRAM", ["PROGRAM", *sys.argv[1:]])
+inner.close()
+old = socket.socket(fileno=0)
+while True:
+    for source in select.select([old, new], [], [])[0]:
+        data, fds, _, _ = socket.recv_fds(source, 65536, 64)
+        if not data:
+            sys.exit()
+        message = json.loads(data)
+        if source is old:
+            message.pop("format", None)
+        unknown = message["say"] == "changed" and b"on_member_down" in os.pread(fds[0], 1 << 24, 0)
+        if message["say"] != "count" and not unknown:
+            socket.send_fds(new if source is old else old, [json.dumps(message).encode()], fds)
+        for fd in fds:
+            os.close(fd)
+"#;
+
+/// Leaves TCP connections in two old processes, drains their member, and then forces it offline.
+async fn a_drain_waits_for_old_processes(is_released: bool) -> Result<()> {
+    let mut world = World::start().await?;
+    let mut streams = Vec::new();
+    for is_last in [false, true] {
+        let mut load = world.load("tcp", 2, |options| options.rate = Some(100.0)).await?;
+        load.wait_for_requests(50).await?;
+        streams.push(load);
+        if is_last && is_released {
+            let program = ballast_test_support::programs::find("ballastd")?;
+            let path = world.lab.dir().join("relay");
+            fs::write(&path, AFTER_A_RELEASE.replace("PROGRAM", &program.to_string_lossy()))?;
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
+            world.node().link_program(&path)?;
+        }
+        world.node().upgrade(LIMIT).await?;
+    }
+    let client = sign_in(&world.cluster).await?.remove(0);
+    let (member, options) = (world.origin.tcp().to_string(), WriteOptions::new());
+    let mut guard = MemberGuard::default();
+    guard.force = true;
+    let drain = MemberAction::Drain { deadline_s: None };
+    let drained: Written<Value> =
+        client.guarded_member_action("echo", &member, drain, guard, &options).await?;
+    let mut wait = MemberWait::new(MemberGoal::Idle, "echo", &member, drained.index, &[]);
+    let mut was_idle = false;
+    wait_for("both old processes to be counted", LIMIT, async || {
+        let Ok(status) = client.status().await else { return false };
+        let pending = wait.pending(&status.nodes, 0);
+        was_idle |= pending.is_none();
+        let old = status.nodes.iter().flat_map(|it| &it.status).flat_map(|it| &it.old_processes);
+        old.map(|it| it.connections).eq([4, 4]) && pending.as_deref() == Some("node-1: 8 in flight")
+    })
+    .await?;
+    ensure!(!was_idle, "the member was reported idle with open connections");
+
+    let spec = json!({"members": [{"address": world.origin.tcp().ip(), "port": world.origin.tcp().port()}],
+        "monitors": ["alive"], "on_member_down": "reset"});
+    world.cluster.apply(&json!({"pools": [{"name": "echo", "spec": spec}]})).await?;
+    client.member_action("echo", &member, MemberAction::ForceOffline, &options).await?;
+    wait_for("the member to be idle, and the old processes to end", LIMIT, async || {
+        client.status().await.is_ok_and(|status| {
+            let has_none =
+                status.nodes[0].status.as_ref().is_some_and(|it| it.old_processes.is_empty());
+            has_none && wait.pending(&status.nodes, 0).is_none()
+        })
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drain_waits_for_connections_that_old_processes_report() -> Result<()> {
+    a_drain_waits_for_old_processes(false).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drain_waits_for_and_reaches_the_connections_of_a_released_version() -> Result<()> {
+    a_drain_waits_for_old_processes(true).await
 }
 
 fn contains(answer: &[u8], wanted: &[u8]) -> bool {

@@ -1,11 +1,12 @@
 //! An upgrade of the owner moves nothing: its addresses stay, no other node stirs, and clients see nothing.
 
 use anyhow::{Result, ensure};
-use ballast_client::HaEventsQuery;
-use ballast_model::TrafficGroupSpec;
+use ballast_client::{HaEventsQuery, WriteOptions};
 use ballast_model::ha::HaTransition;
-use ballast_test_support::{Segment, probe, wait_for};
+use ballast_model::{Draft, PoolSpec, TrafficGroupSpec};
+use ballast_test_support::{Load, LoadOptions, Segment, probe, wait_for};
 use ballast_tests_failover::{LIMIT, VRID, World};
+use serde_json::json;
 
 async fn transitions(world: &World, index: usize) -> Result<Vec<HaTransition>> {
     let query = HaEventsQuery::default();
@@ -84,5 +85,101 @@ async fn an_upgrade_of_an_owner_that_is_not_heard_makes_no_second_one() -> Resul
         probe.wait_for_answers(100, LIMIT).await?;
         ensure!(world.holders(vip)? == [owner], "{:?}", world.holders(vip)?);
     }
+    Ok(())
+}
+
+/// Waits until node `index` has that many connections in flight to the pool `echo`.
+async fn wait_for_in_flight(world: &World, index: usize, count: u64) -> Result<()> {
+    let name = world.cluster.nodes[index].name();
+    wait_for(&format!("{count} connections in flight through {name}"), 2 * LIMIT, async || {
+        let Ok(status) = world.cluster.client_of(index).status().await else { return false };
+        let node = status.nodes.iter().filter(|it| it.name == name).flat_map(|it| &it.status);
+        node.flat_map(|it| &it.members).any(|it| it.pool == "echo" && it.in_flight == count)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_former_owner_closes_its_connections_in_every_process() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let (vip, origin) = (world.address(100), world.origins[0].tcp());
+    let pool = json!({"members": [{"address": origin.ip(), "port": origin.port()}]});
+    let server =
+        json!({"protocol": "tcp", "addresses": ["0.0.0.0"], "ports": [7000], "pool": "echo"});
+    let declaration = json!({
+        "pools": [{"name": "echo", "spec": pool}], "virtual_servers": [{"name": "echo", "spec": server}],
+    });
+    world.cluster.apply(&declaration).await?;
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    for index in [0, 1] {
+        world.wait_for_standby(index).await?;
+    }
+    let first = world.wait_for_one_holder(vip).await?;
+    let second = 1 - first;
+    let url = format!("tcp://{vip}:7000/");
+    let options = LoadOptions { connections: 2, rate: Some(20.0), ..LoadOptions::new(url) };
+    let _in_old_process = Load::start(&world.client, &options).await?;
+    wait_for_in_flight(&world, first, 2).await?;
+    world.cluster.nodes[first].upgrade(LIMIT).await?;
+    let _in_new_process = Load::start(&world.observer, &options).await?;
+    wait_for_in_flight(&world, first, 4).await?;
+
+    let to = world.cluster.nodes[second].name();
+    let report = world.cluster.client_of(first).fail_over("floating", Some(to)).await?;
+    ensure!(report.moves[0].error.is_none(), "{report:?}");
+    wait_for_in_flight(&world, first, 0).await?;
+    let node = &mut world.cluster.nodes[first];
+    wait_for("the old process to end", LIMIT, async || node.has_one_process()).await?;
+
+    // An unplanned move.
+    wait_for_in_flight(&world, second, 4).await?;
+    world.cluster.nodes[second].sigstop()?;
+    wait_for_in_flight(&world, first, 4).await?;
+    world.cluster.nodes[second].sigcont()?;
+    wait_for_in_flight(&world, second, 0).await?;
+    wait_for_in_flight(&world, first, 4).await
+}
+
+/// The new process sees the configuration change while it takes over.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upgrades_during_writes_move_no_address_and_report_no_outage() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let vip = world.address(100);
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
+    for index in [0, 1] {
+        world.wait_for_standby(index).await?;
+    }
+    let owner = world.wait_for_one_holder(vip).await?;
+    let before = transitions(&world, 1 - owner).await?.len();
+    let peer = world.cluster.client_of(1 - owner).clone();
+    let writing = async {
+        for number in 0_u64.. {
+            let mut draft = Draft::new("spare", PoolSpec::default());
+            draft.description = number.to_string();
+            // It may fail while a leader is elected.
+            let _written = peer.put(&draft, &WriteOptions::new()).await;
+        }
+    };
+    let mut outages = Vec::new();
+    let watching = async {
+        loop {
+            let problems = peer.status().await.map(|status| status.problems).unwrap_or_default();
+            outages.extend(problems.into_iter().filter(|it| it.contains("is starting")));
+        }
+    };
+    let upgrading = async {
+        for _ in 0..3 {
+            world.cluster.nodes[owner].upgrade(LIMIT).await?;
+            world.wait_until_fit(owner).await?;
+        }
+        anyhow::Ok(())
+    };
+    tokio::select! {
+        upgraded = upgrading => upgraded?,
+        _ = async { tokio::join!(writing, watching) } => {}
+    }
+    ensure!(outages.is_empty(), "{outages:?}");
+    let after = transitions(&world, 1 - owner).await?;
+    ensure!(after.len() == before, "the other node stirred: {after:?}");
     Ok(())
 }

@@ -81,11 +81,29 @@ pub(super) fn render(status: &ClusterStatus, colours: bool) -> String {
         safe(leader)
     );
     let _infallible = write!(text, "\n{}", nodes(status).render(colours));
-    let members = members(status);
-    if members.len() > 0 {
-        let _infallible = write!(text, "\n\n{}", members.render(colours));
+    for table in [old_processes(status), members(status)] {
+        if table.len() > 0 {
+            let _infallible = write!(text, "\n\n{}", table.render(colours));
+        }
     }
     text
+}
+
+/// Processes that still have connections after an upgrade or reload.
+fn old_processes(status: &ClusterStatus) -> Table {
+    let mut table = Table::new(&["NODE", "OLD PROCESS", "VERSION", "CONNECTIONS"]);
+    for report in &status.nodes {
+        for old in report.status.iter().flat_map(|node| &node.old_processes) {
+            let connections = match &old.error {
+                Some(error) => Field::toned(error, Tone::Bad),
+                None if old.counted_index == 0 => "".into(),
+                None => old.connections.into(),
+            };
+            let (pid, version) = (old.pid.to_string(), old.version.as_str());
+            table.row(vec![report.name.as_str().into(), pid.into(), version.into(), connections]);
+        }
+    }
+    table
 }
 
 fn nodes(status: &ClusterStatus) -> Table {

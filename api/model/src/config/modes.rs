@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::{Config, Kind};
 use crate::NodeRole;
-use crate::command::{Edit, Rejection};
+use crate::command::{Edit, EditAction, Rejection};
 use crate::limits::PACKET_NETWORK_MAX_COUNT;
 use crate::resource::{Draft, Resource};
 use crate::spec::pool::consistent_hash::HashKey;
@@ -31,20 +31,74 @@ impl Config {
         if !spec.mode.forwards_packets() {
             return;
         }
-        let regions = spec.packet_settings().region_pools.iter().enumerate();
-        let regions =
-            regions.map(|(i, it)| (format!("/spec/packets/region_pools/{i}/pool"), &it.pool));
-        for (pointer, name) in std::iter::once(("/spec/pool".to_owned(), &spec.pool)).chain(regions)
-        {
+        for (pointer, name) in pools_of(spec) {
             // Of one that does not exist the references tell.
             let Some(pool) = self.pools.get(name) else { continue };
-            for (_, why) in faults(self, spec, &pool.spec) {
+            for (_, why) in faults(spec, &pool.spec) {
                 errors.at(&pointer, "mode_conflict", || {
                     format!("pool {name} does not go with mode {}: {why}", spec.mode.as_str())
                 });
             }
         }
         self.check_nodes_keep_theirs(spec, errors);
+    }
+
+    /// Checks the rules that released versions did not have. `edits` lead from `before` to this configuration. Only
+    /// violations that they introduce count, and the caller skips this for restores and rollbacks.
+    ///
+    /// With `dr` and `tunnel` a packet keeps its destination, so a traffic node that is a member would balance it again.
+    ///
+    /// # Errors
+    /// Each virtual server or pool that gets such a member.
+    pub fn check_newer_rules(&self, before: &Self, edits: &[Edit]) -> Result<(), Rejection> {
+        let puts = edits.iter().filter(|edit| matches!(edit.action, EditAction::Put { .. }));
+        let puts: BTreeMap<_, _> = puts.map(|it| ((it.kind, it.name.as_str()), it)).collect();
+        let (mut owners, mut errors) = (None, FieldErrors::default());
+        for server in self.virtual_servers.iter().filter(|it| it.spec.mode.answers_directly()) {
+            let mode = server.spec.mode.as_str();
+            for (pointer, name) in pools_of(&server.spec) {
+                let of_server = puts.get(&(Kind::VirtualServer, server.name.as_str()));
+                let edit = of_server.or(puts.get(&(Kind::Pool, name.as_str())));
+                let Some((edit, pool)) = edit.zip(self.pools.get(name)) else { continue };
+                let owners = owners.get_or_insert_with(|| node_addresses(self));
+                let found = pool.spec.members.iter().find_map(|member| {
+                    let owner = owners.get(&member.address.to_canonical())?;
+                    let is_new = !before.sends_directly(&server.name, name, member.address);
+                    is_new.then(|| (member.name(), *owner))
+                });
+                let Some((member, (kind, owner))) = found else { continue };
+                let why = match kind {
+                    Kind::Node => format!(
+                        "member {member} is an address of node {owner}, and a traffic node can't be a member in mode {mode}; move the service to another host, or use mode proxy"
+                    ),
+                    _ => format!(
+                        "member {member} is an address of traffic group {owner}, and a traffic node can't be a member in mode {mode}; move the service to another host, or use mode proxy"
+                    ),
+                };
+                errors.of(edit.resource(), |errors| match of_server {
+                    Some(_) => errors.at(&pointer, "mode_conflict", || {
+                        format!("pool {name} does not go with mode {mode}: {why}")
+                    }),
+                    None => errors.at("/spec/members", "mode_conflict", || {
+                        format!("virtual server {} has mode {mode}: {why}", server.name)
+                    }),
+                });
+            }
+        }
+        match errors.is_empty() {
+            true => Ok(()),
+            false => Err(Rejection::Invalid { errors: errors.into_vec() }),
+        }
+    }
+
+    /// Whether that virtual server has mode `dr` or `tunnel` and uses that pool, which has a member at `address`.
+    fn sends_directly(&self, server: &str, pool: &str, address: IpAddr) -> bool {
+        let (server, found) = (self.virtual_servers.get(server), self.pools.get(pool));
+        server.zip(found).is_some_and(|(server, found)| {
+            server.spec.mode.answers_directly()
+                && pools_of(&server.spec).any(|(_, name)| name == pool)
+                && found.spec.members.iter().any(|member| member.address == address)
+        })
     }
 
     /// Who uses which pool, without those that `edits` declare: they are checked by themselves.
@@ -127,16 +181,11 @@ impl Config {
 }
 
 /// Checks a pool against the virtual servers that use it.
-pub(super) fn check_pool(
-    config: &Config,
-    draft: &Draft<PoolSpec>,
-    users: &PoolUsers<'_>,
-    errors: &mut FieldErrors,
-) {
+pub(super) fn check_pool(draft: &Draft<PoolSpec>, users: &PoolUsers<'_>, errors: &mut FieldErrors) {
     // One of many that use it is enough.
     let mut told = BTreeSet::new();
     for server in users.get(draft.name.as_str()).into_iter().flatten() {
-        for (field, why) in faults(config, &server.spec, &draft.spec) {
+        for (field, why) in faults(&server.spec, &draft.spec) {
             if told.insert(field) {
                 let mode = server.spec.mode.as_str();
                 errors.at(&format!("/spec/{field}"), "mode_conflict", || {
@@ -148,7 +197,7 @@ pub(super) fn check_pool(
 }
 
 /// What of a pool the mode of a virtual server can't keep.
-fn faults(config: &Config, server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Fault> {
+fn faults(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Fault> {
     let mut faults = Vec::new();
     let algorithm = pool.algorithm;
     if !matches!(
@@ -187,15 +236,11 @@ fn faults(config: &Config, server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<F
     }
     faults.extend(family_fault(server, pool));
     faults.extend(port_fault(server, pool));
-    faults.extend(node_fault(config, server, pool));
     faults
 }
 
-/// With `dr` and `tunnel` a packet keeps its destination, so a traffic node that receives it would balance it again.
-fn node_fault(config: &Config, server: &VirtualServerSpec, pool: &PoolSpec) -> Option<Fault> {
-    if !server.mode.answers_directly() {
-        return None;
-    }
+/// The addresses of traffic nodes and traffic groups, with whose they are.
+fn node_addresses(config: &Config) -> BTreeMap<IpAddr, (Kind, &String)> {
     let mut owners = BTreeMap::new();
     for node in config.nodes.iter().filter(|node| node.spec.role == NodeRole::Traffic) {
         let own = node.spec.own_addresses().into_iter();
@@ -205,15 +250,14 @@ fn node_fault(config: &Config, server: &VirtualServerSpec, pool: &PoolSpec) -> O
         let floating = group.spec.addresses.iter();
         owners.extend(floating.map(|it| (it.address, (Kind::TrafficGroup, &group.name))));
     }
-    pool.members.iter().find_map(|member| {
-        let (kind, name) = owners.get(&member.address.to_canonical())?;
-        let (member, mode) = (member.name(), server.mode.as_str());
-        let why = match kind {
-            Kind::Node => format!("member {member} is an address of node {name}, and a traffic node can't be a member in mode {mode}; move the service to another host, or use mode proxy"),
-            _ => format!("member {member} is an address of traffic group {name}, and a traffic node can't be a member in mode {mode}; move the service to another host, or use mode proxy"),
-        };
-        Some(("members", why))
-    })
+    owners
+}
+
+/// The pools of a virtual server, each with the pointer of its reference.
+fn pools_of(spec: &VirtualServerSpec) -> impl Iterator<Item = (String, &String)> {
+    let regions = spec.packet_settings().region_pools.iter().enumerate();
+    let regions = regions.map(|(i, it)| (format!("/spec/packets/region_pools/{i}/pool"), &it.pool));
+    std::iter::once(("/spec/pool".to_owned(), &spec.pool)).chain(regions)
 }
 
 /// By `nat` and `dr` a packet stays one of its family.

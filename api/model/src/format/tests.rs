@@ -86,3 +86,68 @@ fn what_uses_nothing_new_is_written_as_ever() {
     assert!(Kind::ALL.iter().all(|kind| documents.iter().any(|(listed, _)| listed == kind)));
     insta::assert_json_snapshot!(documents.map(|(kind, spec)| put(kind, "a", &spec)));
 }
+
+#[test]
+fn least_connections_in_a_kernel_mode_waits_for_all_nodes() {
+    let pool = |algorithm: &str| {
+        let members = json!([{ "address": "10.0.0.9", "port": 80 }]);
+        put(Kind::Pool, "p", &json!({ "members": members, "algorithm": algorithm }))
+    };
+    let server = |mode: &str| {
+        let spec = json!({ "mode": mode, "protocol": "tcp", "addresses": ["192.0.2.1"], "ports": [80], "pool": "p" });
+        put(Kind::VirtualServer, "v", &spec)
+    };
+    let refused = |stored: [Edit; 2], edits: &[Edit], format| {
+        let config = testing::config([node("lb1", 1), node("lb2", 2)].into_iter().chain(stored));
+        let formats = BTreeMap::from([(1, FORMAT), (2, format)]);
+        let cluster = Cluster { formats, ..Cluster::default() }.into();
+        match (State { config, cluster, ..State::default() }).check_known(edits, ADDED) {
+            Err(Rejection::NotUnderstood { errors }) => {
+                assert!(errors[0].message.contains("not known to lb2 yet"), "{errors:?}");
+                errors.into_iter().map(|error| error.pointer).collect()
+            }
+            other => other.map(|()| String::new()).unwrap(),
+        }
+    };
+    let least = || pool("least_connections");
+    for mode in ["nat", "dr", "tunnel"] {
+        let kernel = || [pool("random"), server(mode)];
+        assert_eq!(refused(kernel(), &[least()], PACKETS), "/spec/algorithm");
+        assert_eq!(refused([least(), server("proxy")], &[server(mode)], PACKETS), "/spec/mode");
+        assert_eq!(refused(kernel(), &[least(), server("proxy")], PACKETS), "");
+        assert_eq!(refused(kernel(), &[least()], OPERATIONS), "");
+    }
+}
+
+#[test]
+fn an_old_process_gets_everything_but_the_settings_that_it_does_not_know() {
+    let members = json!([{ "name": "a", "address": "10.0.0.9", "port": 80 }]);
+    let names = json!([{ "host": "web.example", "port": 80, "missing_max_s": 60 }]);
+    let pool = json!({ "members": members, "dns_members": names, "on_member_down": "reset" });
+    let addresses = json!([{ "address": "192.0.2.1", "network": "back" }]);
+    let group = json!({ "virtual_router_id": 1, "addresses": addresses });
+    let config =
+        testing::config([put(Kind::Pool, "p", &pool), put(Kind::TrafficGroup, "g", &group)]);
+    let mut state = State { config, ..State::default() };
+    let added = ADDED.iter().find(|added| added.pointer == "/spec/addresses").unwrap();
+    assert_eq!(added.pointer_in(&addresses), "/spec/addresses/0/network");
+    assert_eq!(state.for_format(FORMAT).unwrap(), json!(state));
+    for format in 0..FORMAT {
+        let reduced = state.for_format(format).unwrap();
+        let text = reduced.to_string();
+        assert!(!text.contains("on_member_down") && !text.contains("network"), "{text}");
+        assert_eq!(text.contains("missing_max_s"), format > 0, "{text}");
+        let config = serde_json::from_value::<State>(reduced).unwrap().config;
+        assert_eq!(config.pools.get("p").unwrap().spec.dns_members[0].host, "web.example");
+        assert_eq!(config.traffic_groups.get("g").unwrap().spec.addresses.len(), 1);
+    }
+
+    let revision = |state: &State| {
+        state.for_format(PACKETS).unwrap()["config"]["pools"][0]["revision"].as_u64().unwrap()
+    };
+    let before = revision(&state);
+    assert_eq!(revision(&state), before);
+    let offline = serde_json::from_value(json!({ "admin_state": "forced_offline" })).unwrap();
+    state.config.overlay_member("p", "a", offline);
+    assert_ne!(revision(&state), before);
+}

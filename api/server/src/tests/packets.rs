@@ -1,6 +1,7 @@
 //! Packets that the kernel forwards, and the regions that they are judged by.
 
 use ballast_clock::now_ms;
+use ballast_model::backup::{Backup, BackupOrigin};
 use serde_json::{Value, json};
 
 use super::harness::{As, Node, pool};
@@ -117,4 +118,35 @@ async fn connection_filters_are_validated() {
     let plain = server(&json!({ "mode": "proxy" }));
     node.put(&admin, "/api/v1/virtual-servers/shop", plain).await.expect(200);
     get("virtual_server=shop").await.expect_problem(409, "not_able");
+}
+
+#[tokio::test]
+async fn a_backup_restores_what_a_newer_rule_refuses() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let group = json!({ "virtual_router_id": 1, "addresses": [{ "address": "192.0.2.9" }] });
+    let local = pool(&["192.0.2.9:443"]);
+    let direct = server(&json!({ "mode": "dr", "addresses": ["192.0.2.1"], "port_ranges": [] }));
+    node.put(&admin, "/api/v1/traffic-groups/g", json!({ "spec": group })).await.expect(201);
+    node.put(&admin, "/api/v1/pools/web", local).await.expect(201);
+    let refused = node.put(&admin, "/api/v1/virtual-servers/v", direct.clone()).await;
+    assert!(refused.expect(422).text.contains("is an address of traffic group g"));
+
+    let origin = BackupOrigin { version: "0.2.0".to_owned(), node: "lb1".to_owned(), at_ms: 1 };
+    let mut backup = Backup::new(&node.snapshot(), origin, |_| None);
+    let draft = json!({ "name": "v", "spec": direct["spec"] });
+    backup.resources.push(json!({ "kind": "virtual-server", "draft": draft }));
+    node.post(&admin, "/api/v1/restore", json!(backup)).await.expect(200);
+    assert!(node.snapshot().state.config.virtual_servers.get("v").is_some());
+    // It can still be edited, but not made worse.
+    node.put(&admin, "/api/v1/pools/web", pool(&["192.0.2.9:443", "10.0.0.1:443"]))
+        .await
+        .expect(200);
+    node.put(
+        &admin,
+        "/api/v1/virtual-servers/w",
+        server(&json!({ "mode": "tunnel", "addresses": ["192.0.2.2"] })),
+    )
+    .await
+    .expect(422);
 }

@@ -2,7 +2,8 @@
 //!
 //! Invariant: whoever has begun to connect, or has sent a datagram, is served by who has the address now.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -146,6 +147,13 @@ impl Control {
         };
         if tokio::time::timeout(CLOSE_TIMEOUT, all_closed).await.is_err() {
             tracing::warn!("a worker is slow to close its listeners");
+        }
+    }
+
+    /// Cuts the connections to these local addresses on every worker.
+    pub(crate) async fn cut_at(&self, addresses: &Arc<BTreeSet<IpAddr>>) {
+        for worker in &self.workers {
+            send(worker, Command::CutAt(Arc::clone(addresses))).await;
         }
     }
 

@@ -28,8 +28,8 @@ fn server(fields: Value) -> Edit {
 
 /// Where faults are and what is said of them.
 fn faults(config: &Config, edits: &[Edit]) -> Vec<(String, String)> {
-    match config.edited(edits, 2, 0) {
-        Ok(_) => Vec::new(),
+    match config.edited(edits, 2, 0).and_then(|next| next.check_newer_rules(config, edits)) {
+        Ok(()) => Vec::new(),
         Err(Rejection::Invalid { errors }) => {
             errors.into_iter().map(|error| (error.pointer, error.message)).collect()
         }
@@ -136,6 +136,8 @@ fn a_traffic_node_is_no_member_in_modes_that_keep_the_destination() {
         let of_server = faults(&testing::config([node(role), pool(json!({}))]), &[server()]);
         let of_pool =
             faults(&testing::config([node(role), elsewhere(), server()]), &[pool(json!({}))]);
+        let stored = testing::config([node(role), pool(json!({})), server()]);
+        assert_eq!(faults(&stored, &[pool(json!({ "algorithm": "random" })), server()]), []);
         for found in [of_server, of_pool] {
             assert_eq!(found.len(), usize::from(is_refused), "{role} {mode}: {found:?}");
             assert!(

@@ -1,0 +1,76 @@
+//! The state as an old process of an earlier version can read it, so that changes reach its remaining connections.
+//!
+//! Invariant: it is only ever given to a data plane, never stored.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::{ADDED, Added, OPERATIONS};
+use crate::state::State;
+
+impl State {
+    /// The state as JSON, without the settings that were added after `format`.
+    ///
+    /// # Errors
+    /// It can't be serialized.
+    pub fn for_format(&self, format: u32) -> serde_json::Result<Value> {
+        let mut state = Self { idempotency: Arc::default(), ..self.clone() };
+        // They hold edits, which may use new settings too.
+        Arc::make_mut(&mut state.cluster).provisional.clear();
+        let mut document = serde_json::to_value(state)?;
+        for added in ADDED.iter().filter(|added| added.since > format) {
+            let Some(resources) = resources(&mut document, added.kind.field()) else { continue };
+            match added.pointer {
+                "/spec" => resources.clear(),
+                _ => resources.iter_mut().for_each(|resource| remove(resource, added)),
+            }
+        }
+        if format < OPERATIONS {
+            // Those versions compile a pool only when its revision differs, which a member change without a quorum
+            // leaves as it is.
+            let documents = resources(&mut document, "pools").into_iter().flatten();
+            for (document, pool) in documents.zip(self.config.pools.iter()) {
+                let mut hasher = DefaultHasher::new();
+                (pool.revision, serde_json::to_vec(&pool.spec.member_states())?).hash(&mut hasher);
+                document["revision"] = hasher.finish().into();
+            }
+        }
+        Ok(document)
+    }
+}
+
+impl Added {
+    /// The pointer of the setting that `value` uses. In a list, that is a field of one of its elements.
+    pub(super) fn pointer_in(&self, value: &Value) -> String {
+        let is_about_fields = !(self.is_used)(&json!([{}]));
+        let elements = value.as_array().filter(|_| is_about_fields).into_iter().flatten();
+        let field = elements.enumerate().find_map(|(index, element)| {
+            let mut fields = element.as_object()?.iter();
+            let (name, _) = fields.find(|&(name, it)| (self.is_used)(&json!([{ name: it }])))?;
+            Some(format!("/{index}/{name}"))
+        });
+        format!("{}{}", self.pointer, field.unwrap_or_default())
+    }
+}
+
+fn resources<'a>(state: &'a mut Value, field: &str) -> Option<&'a mut Vec<Value>> {
+    state.get_mut("config")?.get_mut(field)?.as_array_mut()
+}
+
+/// Removes the field that `added` points to or, in a list, the fields of its elements that use it.
+fn remove(resource: &mut Value, added: &Added) {
+    let is_used = added.is_used;
+    let Some(value) = resource.pointer_mut(added.pointer).filter(|it| is_used(it)) else { return };
+    let elements = value.as_array_mut().into_iter().flatten();
+    for fields in elements.filter_map(Value::as_object_mut) {
+        fields.retain(|name, value| !is_used(&json!([{ name: value }])));
+    }
+    if is_used(value)
+        && let Some((parent, name)) = added.pointer.rsplit_once('/')
+        && let Some(Value::Object(fields)) = resource.pointer_mut(parent)
+    {
+        fields.remove(name);
+    }
+}

@@ -1,0 +1,139 @@
+//! The new process after an upgrade: it counts the connections that old processes still carry.
+//!
+//! Invariant: an old process is in the status from before the API is served until it has ended.
+
+use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use ballast_model::status::OldProcess;
+use ballast_netlink::abort_connection;
+use ballast_upgrade::channel::unpack;
+use ballast_upgrade::sockets::{TcpConnections, predecessor_of, tcp_connections};
+use ballast_upgrade::{ChannelError, ToNew, ToOld};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::PredecessorChannel;
+use crate::traffic::Traffic;
+use crate::traffic::old_processes::Carried;
+
+/// Shortest pause between two counts.
+const COUNT_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause is at least so many times as long as the last count took, which bounds its share of a CPU.
+const PAUSE_FACTOR: u32 = 10;
+
+impl PredecessorChannel {
+    /// Enters the old process in the status, so that no drain ends before its first count.
+    pub(crate) fn register(&self, traffic: &Traffic) {
+        let process = OldProcess::new(self.hello.pid, &self.hello.version);
+        traffic.set_old_processes(vec![Carried::uncounted(process)]);
+    }
+
+    /// Keeps the counts up to date until the old process has ended, or until `stop`.
+    pub(crate) async fn count_connections(
+        self: Arc<Self>,
+        traffic: Arc<Traffic>,
+        stop: CancellationToken,
+    ) {
+        let _has_ended = self.ended.drop_guard_ref();
+        // Cancel-safe: an unfinished count is of no use.
+        tokio::select! {
+            () = stop.cancelled() => {}
+            () = self.ask_for_counts(&traffic) => {}
+            () = self.read_sockets(&traffic), if self.hello.format.is_none() => {}
+        }
+        traffic.set_old_processes(Vec::new());
+    }
+
+    /// Returns when the old process has ended: it has the channel open for as long as it lives. Versions that can't
+    /// report never respond.
+    async fn ask_for_counts(&self, traffic: &Traffic) {
+        loop {
+            let started = Instant::now();
+            // A failure shows below.
+            let _asked = self.say(ToOld::Count).await;
+            match self.channel.receive::<ToNew>().await {
+                Ok((ToNew::Counted, mut parcels)) => {
+                    if let Some(parcel) = parcels.pop()
+                        && let Ok(Ok(carried)) = spawn_blocking(move || unpack(parcel)).await
+                    {
+                        traffic.set_old_processes(carried);
+                    }
+                }
+                Err(ChannelError::Closed | ChannelError::Io(_)) => return,
+                Ok(_) | Err(_) => {}
+            }
+            // The old process may have been busy with a change, which says nothing about the cost of a count.
+            sleep((started.elapsed() * PAUSE_FACTOR).clamp(COUNT_INTERVAL, 8 * COUNT_INTERVAL))
+                .await;
+        }
+    }
+
+    /// Counts from the kernel's socket tables. Never returns.
+    async fn read_sockets(&self, traffic: &Traffic) {
+        let mut scanner = Scanner::default();
+        let mut pause = COUNT_INTERVAL;
+        loop {
+            // Such a process does not confirm changes. It has the pause to apply this one.
+            let index = self.sent_index.load(Relaxed);
+            sleep(pause).await;
+            let started = Instant::now();
+            let first = OldProcess::new(self.hello.pid, &self.hello.version);
+            let (pools, lost) = (traffic.plane.pools(), traffic.lost_addresses.load_full());
+            let mut moved = std::mem::take(&mut scanner);
+            let scanning = spawn_blocking(move || {
+                let pools = Arc::clone(&pools.borrow());
+                let earlier = |it: &OldProcess| Some(OldProcess::new(predecessor_of(it.pid)?, ""));
+                let carried = std::iter::successors(Some(first), earlier).map(|mut process| {
+                    match moved.scan(process.pid, &lost) {
+                        Ok(connections) => {
+                            process.counted_index = index;
+                            Carried::of_sockets(process, connections, &pools)
+                        }
+                        Err(error) => {
+                            process.error =
+                                Some(format!("can't read /proc/{}: {error}", process.pid));
+                            Carried::uncounted(process)
+                        }
+                    }
+                });
+                (carried.collect(), moved)
+            });
+            if let Ok((carried, used)) = scanning.await {
+                traffic.set_old_processes(carried);
+                scanner = used;
+            }
+            pause = COUNT_INTERVAL.max(started.elapsed() * PAUSE_FACTOR);
+        }
+    }
+}
+
+#[derive(Default)]
+struct Scanner {
+    /// The last result for each process.
+    seen: HashMap<u32, TcpConnections>,
+    /// Aborting a connection failed, and is not tried again.
+    can_not_abort: bool,
+}
+
+impl Scanner {
+    /// The connections of a process. Aborts those to `lost` addresses, which these versions would keep open; the
+    /// process then closes the member's side.
+    fn scan(&mut self, pid: u32, lost: &BTreeSet<IpAddr>) -> std::io::Result<&TcpConnections> {
+        let connections = self.seen.entry(pid).or_default();
+        *connections = tcp_connections(pid, connections)?;
+        let mut dead = connections.iter().filter(|(_, it)| lost.contains(&it.local.ip()));
+        if !self.can_not_abort
+            && let Err(error) =
+                dead.try_for_each(|(inode, it)| abort_connection(it.local, it.remote, *inode))
+        {
+            self.can_not_abort = true;
+            tracing::warn!(pid, %error, "can't close the old process's connections to addresses that have left this node");
+        }
+        Ok(connections)
+    }
+}

@@ -1,12 +1,14 @@
 //! The page's frame: language, session, navigation, and which page is shown.
 
 use ballast_client::{Client, Method, Request};
+use ballast_model::status::ClusterStatus;
 use ballast_model::{Kind, Role};
 use futures_util::future::join;
 use leptos::mount::mount_to_body;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use leptos_router::components::{A, Router};
+use leptos_router::hooks::use_location;
 
 use crate::components::{
     Badge, Button, Failure, Icon, Loading, Look, Symbol, Toaster, Toasts, Tone, Why, focus_first,
@@ -170,6 +172,7 @@ fn Shell() -> impl IntoView {
             <Navigation />
             <main id="main" tabindex="-1">
                 <StaleNotice />
+                <NoQuorumNotice />
                 <Unsettled />
                 <Page />
             </main>
@@ -290,6 +293,32 @@ fn StaleNotice() -> impl IntoView {
                 </div>
             </div>
         })
+    }
+}
+
+/// Says why edits are refused. An election is too short to be worth it, and the page of nodes has its own notice.
+#[component]
+fn NoQuorumNotice() -> impl IntoView {
+    let (live, path) = (Live::here(), use_location().pathname);
+    let lacks_majority = |status: &ClusterStatus| {
+        let up_count = status.nodes.iter().filter(|node| node.status.is_some()).count();
+        !status.writable && up_count * 2 <= status.nodes.len()
+    };
+    let is_shown = Memo::new(move |_| {
+        path.with(|path| path != "/nodes")
+            && live.status.with(|status| status.as_ref().is_some_and(lacks_majority))
+    });
+    let text = either(
+        "No quorum: the configuration is read-only. Members can still be drained, disabled and enabled.",
+        "未达法定人数：配置当前只读。仍可排空、停用和启用成员。",
+    );
+    view! {
+        <Show when=move || is_shown.get()>
+            <div class="notice warning" role="status">
+                <Icon symbol=Symbol::Warning />
+                <p>{text} " " <A href="/nodes">{either("Restore the quorum", "恢复法定人数")}</A></p>
+            </div>
+        </Show>
     }
 }
 

@@ -5,9 +5,10 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use ballast_model::status::ClusterStatus;
 use ballast_model::{
-    Algorithm, DnsMember, ListenerSpan, MemberSpec, Mode, NodeSpec, PortRange, Protocol, Resource,
-    TrafficGroupSpec, VirtualServerSpec,
+    AdminState, Algorithm, DnsMember, ListenerSpan, MemberSpec, Mode, NodeSpec, PortRange,
+    Protocol, Resource, TrafficGroupSpec, VirtualServerSpec,
 };
 use serde::Deserialize;
 
@@ -79,6 +80,15 @@ impl ServerView {
         };
         spec.listener_spans().collect()
     }
+}
+
+/// The members that are out of service while there is no quorum, as pool, member and state. Their state can change then
+/// although the index does not, so the configuration is read again when this changes.
+pub(crate) fn states_without_quorum(status: &ClusterStatus) -> Vec<(String, String, AdminState)> {
+    let nodes = status.nodes.iter().filter(|_| !status.writable);
+    let members = nodes.filter_map(|node| node.status.as_ref()).flat_map(|node| &node.members);
+    let out = members.filter(|it| it.admin_state != AdminState::Enabled);
+    out.map(|it| (it.pool.clone(), it.member.clone(), it.admin_state)).collect()
 }
 
 #[cfg(test)]

@@ -30,6 +30,8 @@ pub(crate) struct GroupRow {
     pub(crate) ownership: Ownership,
     /// Who takes over when the owner dies.
     pub(crate) next: Option<String>,
+    /// Whether the cluster has dropped a node that has not rejoined.
+    pub(crate) misses_peer: bool,
 }
 
 /// What a node is in a group.
@@ -153,7 +155,7 @@ impl GroupRow {
             }
             Ownership::One(owner) => {
                 let mut others = self.cells.iter().filter(|c| c.node != *owner);
-                let alone = others.clone().next().is_none();
+                let alone = others.clone().next().is_none() && !self.misses_peer;
                 if !alone && !others.any(Cell::is_able) {
                     concerns.push(Concern::NoStandby { group: group(), owner: owner.clone() });
                 }
@@ -225,8 +227,7 @@ pub(crate) fn groups(
     nodes: &[Resource<NodeSpec>],
     status: Option<&ClusterStatus>,
 ) -> Vec<GroupRow> {
-    let reports = status.map(|status| status.nodes.as_slice()).unwrap_or_default();
-    groups.iter().map(|group| row(group, nodes, reports)).collect()
+    groups.iter().map(|group| row(group, nodes, status)).collect()
 }
 
 /// Each traffic node.
@@ -380,30 +381,45 @@ fn load_factor(groups: &[Resource<TrafficGroupSpec>], name: &str) -> u32 {
 fn row(
     group: &Resource<TrafficGroupSpec>,
     nodes: &[Resource<NodeSpec>],
-    reports: &[NodeReport],
+    status: Option<&ClusterStatus>,
 ) -> GroupRow {
-    let traffic = nodes.iter().filter(|node| node.spec.role == NodeRole::Traffic);
+    let reports = status.map(|status| status.nodes.as_slice()).unwrap_or_default();
+    let declared = nodes.iter().map(|node| (&node.name, node.spec.role, node.spec.availability));
+    // A scoped account can't list nodes, but the status names them.
+    let reported = reports.iter().filter(|_| nodes.is_empty());
+    let reported = reported.map(|it| (&it.name, it.role, Availability::Available));
+    let traffic = declared.chain(reported).filter(|(_, role, _)| *role == NodeRole::Traffic);
     let cells: Vec<_> = traffic
-        .map(|node| cell(group, node, reports.iter().find(|report| report.name == node.name)))
+        .map(|(name, _, availability)| {
+            cell(group, name, availability, reports.iter().find(|report| report.name == *name))
+        })
         .collect();
     GroupRow {
         name: group.name.clone(),
         description: group.description.clone(),
         ownership: ownership(&group.spec, &cells),
         next: next(&cells),
+        misses_peer: status.is_some_and(|status| !dropped_nodes(status).is_empty()),
         spec: group.spec.clone(),
         cells,
     }
 }
 
+/// The nodes that the cluster continued without, and that can rejoin.
+pub(crate) fn dropped_nodes(status: &ClusterStatus) -> Vec<String> {
+    let dropped = status.diagnostics.iter().filter(|it| it.code == "node_dropped");
+    dropped.filter_map(|it| Some(it.parameters.get("node")?.as_str()?.to_owned())).collect()
+}
+
 fn cell(
     group: &Resource<TrafficGroupSpec>,
-    node: &Resource<NodeSpec>,
+    node: &str,
+    availability: Availability,
     report: Option<&NodeReport>,
 ) -> Cell {
     let says = report.and_then(|report| report.status.as_ref()?.ha.as_ref());
     let part = says.and_then(|says| says.groups.iter().find(|part| part.group == group.name));
-    let is_meant = group.spec.enabled && group.spec.may_run_on(&node.name);
+    let is_meant = group.spec.enabled && group.spec.may_run_on(node);
     let standing = match (report.map(|report| report.status.is_some()), part) {
         (Some(false), _) => Standing::Silent,
         (_, Some(part)) if part.state == GroupState::Active => Standing::Active,
@@ -426,9 +442,9 @@ fn cell(
         }
     }
     Cell {
-        node: node.name.clone(),
+        node: node.to_owned(),
         standing,
-        held_back: node.spec.availability != Availability::Available,
+        held_back: availability != Availability::Available,
         hindrances,
         status: part.cloned(),
     }

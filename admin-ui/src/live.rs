@@ -21,7 +21,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde::de::DeserializeOwned;
 
-use crate::declared::Declared;
+use crate::declared::{Declared, states_without_quorum};
 use crate::ha::Timeline;
 use crate::index::Index;
 use crate::note::Note;
@@ -277,8 +277,10 @@ impl Live {
             ballast_client::tolerant::from_slice(json.as_bytes()).map_err(|why| unusable(&why))?;
         let index = status.index;
         let known = self.declared.try_with_untracked(|d| d.as_ref().map(|d| d.index)).flatten();
-        let declared =
-            if known == Some(index) { None } else { Some(self.all(&client, index).await?) };
+        let states = self.status.try_with_untracked(|it| it.as_ref().map(states_without_quorum));
+        let is_current =
+            known == Some(index) && states.flatten() == Some(states_without_quorum(&status));
+        let declared = if is_current { None } else { Some(self.all(&client, index).await?) };
         let now = now_ms();
         // Each is skipped where the page is gone.
         self.now_ms.try_set(now);
@@ -332,7 +334,7 @@ impl Live {
             within(LIST_MAX_MS, client.resource_index()),
             list(client, Kind::Pool),
             list(client, Kind::VirtualServer),
-            list(client, Kind::Node),
+            nodes(client),
             list(client, Kind::TrafficGroup),
         )
         .await;
@@ -380,6 +382,14 @@ impl Live {
                 }
             });
         }
+    }
+}
+
+/// None for a scoped account. It does not ask, because each refusal is a line in the audit trail.
+async fn nodes<T: DeserializeOwned>(client: &Client) -> Result<Vec<T>, Problem> {
+    match within(STATUS_MAX_MS, client.account()).await {
+        Ok(account) if !account.scope.is_empty() => Ok(Vec::new()),
+        _ => list(client, Kind::Node).await,
     }
 }
 

@@ -80,7 +80,7 @@ pub(crate) fn meaning(code: &str) -> String {
     let Some(reason) = DropReason::from_name(code) else { return code.to_owned() };
     let chinese = match reason {
         DropReason::NoMember => {
-            "服务器池中没有成员接受新客户端：请查看成员的健康状态，以及操作员停用了哪些成员。"
+            "服务器池中没有成员接受新客户端：成员已宕机或已停用，或已达到成员或虚拟服务器的 connection_limit。"
         }
         DropReason::Denied => "客户端属于 deny_regions 之一，或不在任何 allow_regions 中。",
         DropReason::PacketRate => "客户端发送的数据包超过 packet_rate_per_s 的限制。",
@@ -162,6 +162,14 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
             either(
                 "The node answers with a SYN cookie; a member hears of the client once that has answered.",
                 "节点以 SYN cookie 应答；客户端应答后，成员才会得知。",
+            )
+            .to_owned(),
+        ],
+        PacketFate::Dropped if verdict.at_connection_limit => vec![
+            either("It is dropped", "被丢弃").to_owned(),
+            either(
+                "The virtual server, or every available member of its pool, has reached its connection_limit.",
+                "虚拟服务器或其服务器池的所有可用成员已达到 connection_limit。",
             )
             .to_owned(),
         ],

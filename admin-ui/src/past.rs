@@ -40,6 +40,8 @@ pub(crate) struct Line {
 pub(crate) enum What {
     /// Something was changed. `has_way_back`: what is declared can be again as it was before.
     Done { action: String, subject: String, has_way_back: bool },
+    /// A sign-in or download, repeated so many times.
+    Accessed { action: String, count: u64 },
     /// The same try was refused so many times.
     Refused { request: String, code: String, count: u64 },
     /// Nodes saw it.
@@ -90,7 +92,10 @@ impl Line {
         let (action, subject) = (entry.action, entry.subject);
         let what = match entry.refusal {
             Some(Refusal { request, code, count, .. }) => What::Refused { request, code, count },
-            None => What::Done { action, subject, has_way_back: false },
+            None => match entry.access {
+                Some(access) => What::Accessed { action, count: access.count },
+                None => What::Done { action, subject, has_way_back: false },
+            },
         };
         Self {
             key: format!("{}/{position}", entry.index),
@@ -146,6 +151,11 @@ impl Line {
     pub(crate) fn title(&self) -> String {
         match &self.what {
             What::Done { action, subject, .. } => deed(action, subject),
+            What::Accessed { action, count: 1 } => deed(action, ""),
+            What::Accessed { action, count } => {
+                let deed = deed(action, "");
+                say!("{deed} ({count} times)", "{deed}（{count} 次）")
+            }
             What::Refused { code, count: 1, .. } => refusal(code),
             What::Refused { code, count, .. } => {
                 let refusal = refusal(code);
@@ -269,7 +279,7 @@ pub(crate) fn later<'a>(
 fn is_declaration(entry: &HistoryEntry) -> bool {
     !matches!(
         entry.action.as_str(),
-        SET_MEMBER | "ask_for_certificate" | "renew_certificate" | "seal_anew"
+        SET_MEMBER | "ask_for_certificate" | "go_on_alone" | "renew_certificate" | "seal_anew"
     ) && entry.changed.iter().any(|changed| changed.kind.is_declarable())
 }
 
@@ -285,6 +295,8 @@ fn deed(action: &str, subject: &str) -> String {
         "create_replacement_token" => {
             return say!("Made a token to replace {subject}", "创建了用于替换 {subject} 的令牌");
         }
+        "download_backup" => either("Downloaded a backup", "下载了备份"),
+        "download_support_bundle" => either("Downloaded a support bundle", "下载了支持包"),
         "edit" => either("Changed", "更改了"),
         "edit_until_confirmed" => either("Changed, to be confirmed", "更改了（需确认）"),
         "end_session" => either("Ended a session", "结束了会话"),
@@ -292,12 +304,13 @@ fn deed(action: &str, subject: &str) -> String {
             return say!("Ended all sessions of {subject}", "结束了 {subject} 的所有会话");
         }
         "fail_over" => return say!("Moved {subject}", "迁移了 {subject}"),
+        "go_on_alone" => either("Continued alone", "单独继续运行"),
         "join" => either("Joined the cluster", "加入了集群"),
         "make_cluster" => return say!("Made the cluster {subject}", "创建了集群 {subject}"),
         "move_node" => return say!("Moved to {subject}", "迁移到 {subject}"),
         "remove_node" => either("Removed from the cluster", "移出了集群"),
         "renew_certificate" => either("Renewed", "完成了续期"),
-        "require_second_factor" if subject.is_empty() => {
+        "require_second_factor" if matches!(subject, "" | "off") => {
             either("Second factors are voluntary", "不再强制使用第二因素")
         }
         "require_second_factor" => {
@@ -310,6 +323,7 @@ fn deed(action: &str, subject: &str) -> String {
         SET_MEMBER => return operation(subject),
         "set_node_role" => return say!("Gave it the role {subject}", "将角色设为 {subject}"),
         "set_up" => either("Made the first administrator", "创建了首位管理员"),
+        "sign_in" => either("Signed in", "已登录"),
         "undo" => return say!("Undid change {subject}", "撤销了更改 {subject}"),
         // Newer nodes do what is not known here.
         _ => return format!("{} {subject}", action.replace('_', " ")).trim().to_owned(),

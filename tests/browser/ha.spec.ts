@@ -329,6 +329,47 @@ test("a group is deleted after it was asked for", async ({ page }) => {
   await expect(page.getByRole("rowheader", { name: /blue/ })).toBeVisible();
 });
 
+test("without a quorum members are changed, and the node continues alone", async ({ page }) => {
+  await api.post("nodes/node-1/availability/available?wait=applied");
+  const members = ["origin-1", "origin-2"].map((name) => {
+    const [address, port] = lab.origin(name).split(":");
+    return { name, address, port: Number(port) };
+  });
+  await api.put("pools/shop", { spec: { members } });
+  await signIn(page, "/pools/shop");
+  lab.kill("witness");
+  await expect(page.getByText("No quorum: the configuration is read-only")).toBeVisible();
+
+  const state = row(page, "origin-1").locator("td.state");
+  await page.getByRole("button", { name: "Disable origin-1", exact: true }).click();
+  await expect(page.getByText("not yet on node-2 (unreachable)")).toBeVisible();
+  await expect(state).toContainText("Disabled");
+  await expect(state).not.toContainText("not yet on node-1");
+  await expectAccessible(page);
+  await shot(page, "no-quorum");
+  await page.getByRole("button", { name: "Enable origin-1", exact: true }).click();
+  await expect(state).not.toContainText("Disabled");
+
+  await page.getByRole("link", { name: "Restore the quorum" }).click();
+  await page.getByRole("button", { name: "Continue alone…" }).click();
+  const dialog = page.getByRole("dialog", { name: "Continue with this node alone?" });
+  await dialog.getByRole("textbox").last().fill((await api.get("cluster")).name);
+  await dialog.getByRole("button", { name: "Continue alone" }).click();
+  await expect(page.getByText("node-2 was dropped when the cluster continued alone")).toBeVisible();
+  await expectAccessible(page);
+  await shot(page, "dropped");
+  await page.getByRole("button", { name: "Remove witness" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Remove at once" }).click();
+  await expect(page.getByText("witness was dropped")).toHaveCount(0);
+
+  await page.getByRole("link", { name: "High availability" }).click();
+  await expect(page.getByRole("region", { name: "High availability" })).toHaveClass(/warning/);
+  await page.getByRole("link", { name: "Changes" }).click();
+  const entry = page.locator(".past-line", { hasText: "Continued alone" });
+  await expect(entry).toBeVisible();
+  await expect(entry.getByRole("button")).toHaveCount(0);
+});
+
 function signIn(page: Page, path: string, user = USER, password = lab.password): Promise<void> {
   return signInAt(page, lab.url("node-1") + path, user, password);
 }

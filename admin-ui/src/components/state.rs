@@ -69,16 +69,28 @@ pub(crate) fn Why(told: Told) -> impl IntoView {
 #[component]
 pub(crate) fn Foreign(#[prop(into)] text: String) -> impl IntoView {
     match i18n::translated(&text) {
-        Some(text) => view! { <span>{text}</span> }.into_any(),
-        None => view! { <span lang="en">{text}</span> }.into_any(),
+        Some(text) => view! { <span>{with_code(&text)}</span> }.into_any(),
+        None => view! { <span lang="en">{with_code(&text)}</span> }.into_any(),
     }
+}
+
+/// Shows what is between backticks as code.
+fn with_code(text: &str) -> AnyView {
+    if !text.matches('`').count().is_multiple_of(2) {
+        return text.to_owned().into_any();
+    }
+    let part = |(i, part): (usize, &str)| match i % 2 {
+        0 => part.to_owned().into_any(),
+        _ => view! { <code>{part.to_owned()}</code> }.into_any(),
+    };
+    text.split('`').enumerate().map(part).collect_view().into_any()
 }
 
 /// A problem or a reason, in the language that was chosen where its code is known.
 #[component]
 pub(crate) fn Said(diagnostic: Diagnostic) -> impl IntoView {
     match (texts().diagnostic)(&diagnostic) {
-        Some(text) => view! { <span>{format::sentence(&text)}</span> }.into_any(),
+        Some(text) => view! { <span>{with_code(&format::sentence(&text))}</span> }.into_any(),
         None => view! { <Foreign text=format::sentence(&diagnostic.message) /> }.into_any(),
     }
 }

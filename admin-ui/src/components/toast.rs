@@ -8,7 +8,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use super::{Button, Icon, Look, Symbol, Why};
-use crate::i18n::{self, Told, texts, words};
+use crate::i18n::{self, Told, say, texts, words};
 
 /// How long good news stays, in ms.
 const GOOD_NEWS_MS: u32 = 6_000;
@@ -108,8 +108,14 @@ impl Toasts {
 
 /// Says which nodes don't carry a change out yet.
 fn not_yet_on(nodes: &[String]) -> Told {
+    let named = |entry: &String| match entry.split_once('=') {
+        Some((node, "unreachable")) => say!("{node} (unreachable)", "{node}（无法访问）"),
+        Some((node, _)) => node.to_owned(),
+        None => entry.clone(),
+    };
+    let names: Vec<_> = nodes.iter().map(named).collect();
     let text =
-        if nodes.is_empty() { String::new() } else { (texts().not_yet_on)(&nodes.join(", ")) };
+        if names.is_empty() { String::new() } else { (texts().not_yet_on)(&names.join(", ")) };
     Told { text, foreign: String::new() }
 }
 

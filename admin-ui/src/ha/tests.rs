@@ -41,6 +41,7 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
         jwt_providers: Vec::new(),
         certificates: Vec::new(),
         persistence_tables: Vec::new(),
+        old_processes: Vec::new(),
         share_peers: Vec::new(),
         kernel: None,
         name: name.to_owned(),
@@ -92,6 +93,13 @@ fn a_group_with_an_owner_and_a_backup_is_as_it_should_be() {
     assert_eq!(row.ownership, Ownership::One("a".to_owned()));
     assert_eq!(row.next.as_deref(), Some("b"));
     assert_eq!(row.concerns(), []);
+}
+
+#[test]
+fn an_account_that_cannot_list_nodes_sees_the_owner() {
+    let status = status(vec![report("a", Some(vec![part("blue", GroupState::Active, 200)]))]);
+    let row = groups(&[group("blue")], &[], Some(&status)).remove(0);
+    assert_eq!(row.ownership, Ownership::One("a".to_owned()));
 }
 
 #[test]

@@ -21,6 +21,7 @@ words! {
         hashes: "Keep these hashes in another place: they prove later that nothing before them was rewritten.", "请将以下哈希值保存在别处：日后可证明此前的记录未被改写。";
         not_checked: "It was not checked", "未能校验";
         not_whole: "It is not whole", "审计记录不完整";
+        accesses: "Sign-ins and downloads", "登录和下载";
         refusals: "Newest refusal", "最新拒绝记录";
         title: "Audit trail", "审计记录";
         trail: "All that was done and refused", "所有操作与被拒绝的尝试";
@@ -86,7 +87,8 @@ fn Report(report: AuditReport) -> impl IntoView {
         view! { <li class="reason"><Foreign text=format::sentence(fault) /></li> }
     };
     let faults = report.faults.iter().map(fault).collect_view();
-    let heads = vec![(texts().name, ""), (words.change, ""), (words.refusals, "")];
+    let heads =
+        vec![(texts().name, ""), (words.change, ""), (words.refusals, ""), (words.accesses, "")];
     let rows = report.nodes.iter().map(row).collect_view();
     view! {
         <section class="card stack">
@@ -110,10 +112,11 @@ fn row(node: &AuditNode) -> AnyView {
         Some(heads) => vec![
             hash(heads.index, &heads.sha256),
             hash(heads.refusals_index, &heads.refusals_sha256),
+            view! { <td><code class="hash">{heads.accesses_sha256.clone()}</code></td> }.into_any(),
         ],
         None => {
             let why = node.unreachable.clone().unwrap_or_default();
-            vec![view! { <td colspan="2"><Foreign text=format::sentence(&why) /></td> }.into_any()]
+            vec![view! { <td colspan="3"><Foreign text=format::sentence(&why) /></td> }.into_any()]
         }
     };
     view! {

@@ -17,7 +17,7 @@ use crate::format;
 use crate::i18n::{either, say, texts, words};
 use crate::live::Live;
 use crate::session::Session;
-use alone::ContinueAlone;
+use alone::{ContinueAlone, Dropped};
 use change::{Change, ChangeDialog};
 use join::{JoinDialog, Joiner};
 
@@ -56,6 +56,11 @@ impl Desk {
         };
         Effect::new(move |_| {
             desk.live.heard_ms.track();
+            // Scoped accounts see no nodes, and each refusal would be a line in the audit trail.
+            let declared = desk.live.declared;
+            if declared.with(|it| it.as_ref().is_none_or(|it| it.nodes.is_empty())) {
+                return;
+            }
             let client = desk.session.client();
             spawn_local(async move {
                 // The status says already where nobody answers.
@@ -114,6 +119,7 @@ pub(crate) fn Nodes() -> impl IntoView {
             </Show>
         </header>
         <ContinueAlone desk is_admin />
+        <Dropped desk is_admin />
         <Steps desk />
         <section class="card">
             <Show when=move || loaded.get() fallback=|| view! { <Loading /> }>

@@ -12,6 +12,7 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             jwt_providers: Vec::new(),
             certificates: Vec::new(),
             persistence_tables: Vec::new(),
+            old_processes: Vec::new(),
             share_peers: Vec::new(),
             kernel: None,
             ha: None,

@@ -5,7 +5,7 @@ use leptos_router::components::A;
 
 use super::frame::{Frame, clock_to_s};
 use crate::components::{Foreign, Icon, Symbol};
-use crate::i18n::{say, words};
+use crate::i18n::{say, texts, words};
 use crate::measured::marks::{Happening, What, happenings};
 
 words! {
@@ -32,7 +32,9 @@ pub(crate) fn Happened(frame: Frame, max_count: usize) -> impl IntoView {
         <section class="happened" aria-label=words.title>
             <p class="small-head">{words.title}</p>
             <Show when=move || all.with(Vec::is_empty)>
-                <p class="quiet small">{words.none}</p>
+                <p class="quiet small">
+                    {move || frame.past.with(|_| words.none).unwrap_or(texts().loading)}
+                </p>
             </Show>
             <ul>{lines}</ul>
             <Show when=move || { more.get() > 0 }>

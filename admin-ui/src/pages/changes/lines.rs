@@ -170,6 +170,7 @@ fn title(line: &Line) -> AnyView {
             }
             .into_any();
         }
+        What::Accessed { .. } => (Tone::Neutral, Symbol::Account),
         What::Refused { .. } => (Tone::Warning, Symbol::Warning),
         What::Seen { what, .. } => match what {
             marks::What::Changed => (Tone::Accent, Symbol::Edit),

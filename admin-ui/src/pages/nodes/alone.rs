@@ -5,7 +5,9 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use super::Desk;
+use super::change::Change;
 use crate::components::{Button, Copyable, Dialog, Failure, Icon, Look, Symbol, TextField};
+use crate::ha::dropped_nodes;
 use crate::i18n::{say, texts, words};
 use crate::session::may_be_done;
 use crate::writing::Writer;
@@ -59,6 +61,38 @@ pub(super) fn ContinueAlone(desk: Desk, is_admin: Memo<bool>) -> impl IntoView {
             {content}
         </Dialog>
     }
+}
+
+/// A notice for each node that was dropped and has not rejoined.
+#[component]
+pub(super) fn Dropped(desk: Desk, is_admin: Memo<bool>) -> impl IntoView {
+    let names = Memo::new(move |_| {
+        desk.live.status.with(|status| status.as_ref().map(dropped_nodes).unwrap_or_default())
+    });
+    let notice = move |node: String| {
+        let text = say!(
+            "{node} was dropped when the cluster continued alone. To bring it back, run this on it:",
+            "集群单独继续运行时已剔除 {node}。如需恢复，请在该节点上执行："
+        );
+        let command = Signal::derive(|| "ballastd rejoin\nsystemctl restart ballast\n".to_owned());
+        let label = say!("Remove {node}", "移除 {node}");
+        let remove = move || desk.changing.set(Some(Change::Forget(node.clone())));
+        let button = is_admin.get().then(|| {
+            let text = super::Words::chosen().remove;
+            view! { <div class="button-row"><Button text label press=remove /></div> }
+        });
+        view! {
+            <div class="notice warning" role="status">
+                <Icon symbol=Symbol::Warning />
+                <div class="stack">
+                    <p>{text}</p>
+                    <Copyable text=command />
+                    {button}
+                </div>
+            </div>
+        }
+    };
+    move || names.get().into_iter().map(notice).collect_view()
 }
 
 #[component]

@@ -30,6 +30,8 @@ words! {
 /// What is about to be changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Change {
+    /// Removes a node that was dropped already.
+    Forget(String),
     Keys,
     Remove(String),
     Role(String, NodeRole),
@@ -39,7 +41,9 @@ impl Change {
     fn title(&self) -> String {
         match self {
             Self::Keys => either("Replace the cluster's keys?", "更换集群密钥？").to_owned(),
-            Self::Remove(node) => say!("Remove node {node}?", "移除节点 {node}？"),
+            Self::Forget(node) | Self::Remove(node) => {
+                say!("Remove node {node}?", "移除节点 {node}？")
+            }
             Self::Role(node, NodeRole::Traffic) => {
                 say!("Have {node} carry traffic?", "让 {node} 承载流量？")
             }
@@ -53,7 +57,7 @@ impl Change {
         let words = Words::chosen();
         match self {
             Self::Keys => words.keys_hint,
-            Self::Remove(_) => words.remove_hint,
+            Self::Forget(_) | Self::Remove(_) => words.remove_hint,
             Self::Role(_, NodeRole::Traffic) => words.promote_hint,
             Self::Role(_, NodeRole::Witness) => words.demote_hint,
         }
@@ -63,7 +67,7 @@ impl Change {
         let words = Words::chosen();
         match self {
             Self::Keys => (Look::Danger, words.change_keys),
-            Self::Remove(_) => (Look::Danger, words.remove_now),
+            Self::Forget(_) | Self::Remove(_) => (Look::Danger, words.remove_now),
             Self::Role(..) => (Look::Primary, either("Do it", "执行")),
         }
     }
@@ -72,14 +76,14 @@ impl Change {
     fn emptied(&self) -> Option<&String> {
         match self {
             Self::Remove(node) | Self::Role(node, NodeRole::Witness) => Some(node),
-            Self::Keys | Self::Role(_, NodeRole::Traffic) => None,
+            Self::Forget(_) | Self::Keys | Self::Role(_, NodeRole::Traffic) => None,
         }
     }
 
     async fn make(self, writer: Writer) -> Result<(), Problem> {
         match self {
             Self::Keys => writer.change_keys().await,
-            Self::Remove(node) => writer.delete(Kind::Node, &[node]).await,
+            Self::Forget(node) | Self::Remove(node) => writer.delete(Kind::Node, &[node]).await,
             Self::Role(node, role) => writer.set_role(&node, role).await,
         }
     }

@@ -13,6 +13,9 @@ pub(super) fn problem(problem: &AuditProblem) -> String {
             "审计记录的 syslog 导出已落后 {}，有 {pending_count} 条待发；请检查 syslog 服务器，并确认主节点 {node} 的 node.toml 设置了 audit.syslog",
             span(*lag_s)
         ),
+        AuditProblem::EntriesLost { node, first_index, last_index } => format!(
+            "索引 {first_index} 至 {last_index} 之间的审计记录在节点 {node} 将其发送到 syslog 之前已从历史中移除；各节点自身的日志仍记录了这些请求"
+        ),
         other => other.to_string(),
     }
 }

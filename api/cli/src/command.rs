@@ -282,8 +282,9 @@ fn carried_out(not_applied: &[String]) -> Result<(), Failure> {
                 "note: node {} does not answer; it catches up when it is back",
                 safe(node)
             )),
-            Some((node, _)) => late.push(node),
-            None => late.push(entry),
+            Some((node, "disk_full")) => late.push(format!("{node}, whose disk is full")),
+            Some((node, _)) => late.push(node.to_owned()),
+            None => late.push(entry.clone()),
         }
     }
     if late.is_empty() {

@@ -10,6 +10,9 @@ use crate::config::{AnyDraft, Config, Kind};
 use crate::state::State;
 use crate::validate::FieldErrors;
 
+mod combinations;
+mod downgrade;
+
 /// The format of log entries that this version reads: the greatest `since` in [`ADDED`].
 pub const FORMAT: u32 = 6;
 /// The first format in which what operators want of members stands apart from what is declared.
@@ -292,14 +295,15 @@ impl State {
             errors.of(edit.resource(), |errors| {
                 for (added, names) in unknown {
                     let found = document.pointer(&format!("/draft{}", added.pointer));
-                    if found.is_some_and(added.is_used) {
-                        errors.at(added.pointer, "not_understood", || {
+                    if let Some(value) = found.filter(|value| (added.is_used)(value)) {
+                        errors.at(&added.pointer_in(value), "not_understood", || {
                             format!("is not known to {names} yet: upgrade all nodes first")
                         });
                     }
                 }
             });
         }
+        self.check_combinations(edits, &mut errors);
         match errors.is_empty() {
             true => Ok(()),
             false => Err(Rejection::NotUnderstood { errors: errors.into_vec() }),

@@ -133,7 +133,13 @@ fn cluster() -> impl Iterator<Item = ClusterProblem> {
     let (node, plane, error) = (|| "lb1".to_owned(), || "proxy".to_owned(), || "broken".to_owned());
     let actor = || "ada".to_owned();
     [
-        QuorumLost { answering_count: 1, voter_count: 3, missing: names(&["lb2", "lb3"]) },
+        QuorumLost {
+            answering_count: 1,
+            voter_count: 3,
+            missing: names(&["lb2", "lb3"]),
+            disk_full: names(&["lb1"]),
+            advertising: names(&["lb2"]),
+        },
         NoLeader {},
         NodeCopied { node: None, node_id: 3, address: "10.0.0.9".to_owned(), heard_before_s: 4 },
         ClusterProblem::OutsideMajority { writable_nodes: names(&["lb2"]) },
@@ -194,6 +200,12 @@ fn serving() -> impl Iterator<Item = ServingProblem> {
             address: "10.0.0.1:80".to_owned(),
             error: error(),
         },
+        ServingProblem::ServerErrors {
+            virtual_server: server(),
+            error_count: 95,
+            response_count: 100,
+            nodes: names(&["lb1"]),
+        },
         RevocationListEnded { virtual_server: server(), date: date(), ended_before_s: 200_000 },
         RevocationListEnding { virtual_server: server(), date: date(), ends_in_s: 200_000 },
         MemberDown {
@@ -252,6 +264,7 @@ fn packets() -> impl Iterator<Item = PacketProblem> {
             nodes: nodes(),
             error: error(),
         },
+        PacketProblem::AtConnectionLimit { virtual_server: server(), nodes: nodes() },
         PacketProblem::PortsUsedUp { virtual_server: server(), nodes: nodes() },
         PacketProblem::HandshakesFailing {
             virtual_server: server(),
@@ -348,6 +361,7 @@ fn audits() -> impl Iterator<Item = AuditProblem> {
     [
         AuditProblem::ExportFailing { node: node(), receiver, pending_count, error },
         AuditProblem::ExportBehind { node: node(), pending_count, lag_s: 600 },
+        AuditProblem::EntriesLost { node: node(), first_index: 145, last_index: 201 },
     ]
     .into_iter()
 }

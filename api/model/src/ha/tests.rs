@@ -82,6 +82,7 @@ fn status(node: &str, parts: &[(&str, GroupState)]) -> NodeStatus {
         jwt_providers: Vec::new(),
         certificates: Vec::new(),
         persistence_tables: Vec::new(),
+        old_processes: Vec::new(),
         share_peers: Vec::new(),
         kernel: None,
         name: node.to_owned(),

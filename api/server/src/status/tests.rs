@@ -23,6 +23,7 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         jwt_providers: Vec::new(),
         certificates: Vec::new(),
         persistence_tables: Vec::new(),
+        old_processes: Vec::new(),
         share_peers: Vec::new(),
         kernel: None,
         ha: None,

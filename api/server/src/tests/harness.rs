@@ -115,6 +115,7 @@ impl NodeView for FakeView {
             jwt_providers: Vec::new(),
             certificates: Vec::new(),
             persistence_tables: Vec::new(),
+            old_processes: Vec::new(),
             share_peers: Vec::new(),
             kernel: None,
             ha: self.ha.lock().unwrap().clone(),

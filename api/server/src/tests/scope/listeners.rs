@@ -136,5 +136,5 @@ async fn a_team_does_not_forward_the_ssh_port_of_a_node() {
     let (dry_run, nat) = (format!("{WEB}?dry_run=true"), json!({ "mode": "nat" }));
     let refused = node.put(&web, &dry_run, listening("web", "192.0.2.11", 22, &nat)).await;
     assert_eq!(refused.expect_problem(422, "invalid")["errors"][0]["code"], "address_conflict");
-    node.put(&web, &dry_run, listening("web", "192.0.2.80", 22, &nat)).await.expect(201);
+    node.put(&web, &dry_run, listening("web", "192.0.2.80", 22, &nat)).await.expect(200);
 }

@@ -27,13 +27,15 @@ groups:
         expr: |-
           sum by (job, cluster, virtual_server, reason) (
             rate(ballast_virtual_server_failures_total{reason=~"circuit_open|concurrency_limit|connection_limit|internal|no_member|overload|pool_tls_unusable|queue_full|queue_timeout|request_loop|shed|jwt_keys_missing"}[5m])
+          ) > 0.1 or sum by (job, cluster, virtual_server, reason) (
+            rate(ballast_packet_dropped_total{reason=~"no_member|no_port|no_room|no_route"}[5m])
           ) > 0.1
         for: 2m
         labels:
           severity: critical
         annotations:
           summary: "Virtual server {{ $labels.virtual_server }} turns clients away: {{ $labels.reason }}"
-          description: "The table of reasons says what this one means and what to do. `ballastctl status` names the members, limits or nodes that cause it."
+          description: "The table of reasons says what this one means and what to do. `ballastctl status` names the members, limits or nodes that cause it. For the kernel modes, the reasons are in packets.md."
           runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastclientsturnedaway"
       # After a start, members are checked within seconds. Pools whose members are all disabled don't count: that was wanted.
       - alert: BallastPoolDown
@@ -204,6 +206,21 @@ groups:
           summary: "The ACME order for certificate {{ $labels.certificate }} has failed"
           description: "The present certificate, if any, stays in use, but does not cover names that were added since. `ballastctl certificate status` shows the CA's error and the time of the next attempt."
           runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastcertificateorderfailed"
+      # The threshold of the status problem virtual_server_failing: nine responses in ten, and ten errors a minute.
+      - alert: BallastVirtualServerFailing
+        expr: |-
+          sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class="5xx"}[2m]))
+            / sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class!="none"}[2m]))
+            >= 0.9
+            and on (job, cluster, virtual_server)
+              sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class="5xx"}[2m])) > 0.15
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nearly all responses of virtual server {{ $labels.virtual_server }} are errors (5xx)"
+          description: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members, even if their health checks pass: roll back the last release."
+          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastvirtualserverfailing"
       # One request in twenty is more than a deploy costs. Below six errors a minute, a share says nothing.
       - alert: BallastErrors
         expr: |-
@@ -362,6 +379,17 @@ groups:
           summary: "The audit trail does not reach syslog"
           description: "Pending entries are sent when the receiver is back, as long as they are among the last 1,000 changes. `ballastctl status` shows the error. Check that every node has `audit.syslog` set."
           runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastauditexportbehind"
+      # The entries are gone for good, so waiting does not help.
+      - alert: BallastAuditEntriesLost
+        expr: |-
+          max by (job, cluster) (ballast_audit_export_entries_lost) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Audit entries were removed before they reached syslog"
+          description: "`ballastctl status` shows their indexes. Save the nodes' own logs for that time, which still list the requests. The alert ends after a day."
+          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastauditentrieslost"
       # The log, the history and a new snapshot beside the old one may take some 200 MiB.
       - alert: BallastDiskNearlyFull
         expr: |-

@@ -337,33 +337,33 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// An authority that issues certificates by itself, and the cluster's account there.
+    /// An account with an ACME certificate authority (CA), for automatic certificates.
     AcmeAccount, acme_accounts, AcmeAccountSpec, "acme-account", "acme-accounts",
         serde(skip_serializing_if = "Table::is_empty");
-    /// A certificate and its key.
+    /// A TLS certificate and its private key.
     Certificate, certificates, CertificateSpec, "certificate", "certificates";
-    /// A service or directory whose people may sign in.
+    /// An OIDC provider or LDAP directory for single sign-on (SSO).
     IdentityProvider, identity_providers, IdentityProviderSpec, "identity-provider", "identity-providers",
         serde(skip_serializing_if = "Table::is_empty");
-    /// Who issues tokens, and its keys.
+    /// An issuer of JSON Web Tokens (JWT) and its public keys.
     JwtProvider, jwt_providers, JwtProviderSpec, "jwt-provider", "jwt-providers";
-    /// An active health check.
+    /// An active health check for pool members.
     Monitor, monitors, MonitorSpec, "monitor", "monitors";
-    /// A machine of the cluster.
+    /// A machine in the cluster.
     Node, nodes, NodeSpec, "node", "nodes";
-    /// Rules that say what becomes of requests.
+    /// Rules that route, modify or reject HTTP requests.
     Policy, policies, PolicySpec, "policy", "policies";
-    /// Backends and how load is spread over them.
+    /// A group of backend servers and its load balancing settings.
     Pool, pools, PoolSpec, "pool", "pools";
-    /// A named list of networks.
+    /// A named IP list (CIDR set).
     Region, regions, RegionSpec, "region", "regions";
-    /// A credential of a program.
+    /// An API token.
     Token, tokens, TokenSpec, "token", "tokens";
-    /// Virtual addresses that move together.
+    /// Floating IP addresses (VIPs) that fail over together.
     TrafficGroup, traffic_groups, TrafficGroupSpec, "traffic-group", "traffic-groups";
-    /// A person who signs in.
+    /// A local user account.
     User, users, UserSpec, "user", "users";
-    /// What clients connect to.
+    /// A frontend: the addresses and ports that clients connect to.
     VirtualServer, virtual_servers, VirtualServerSpec, "virtual-server", "virtual-servers";
 }
 

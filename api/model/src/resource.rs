@@ -56,27 +56,27 @@ pub trait Spec: Clone + Debug + PartialEq + Serialize + DeserializeOwned {
     }
 }
 
-/// A resource as stored: what was declared, and what the server set.
+/// A stored resource: its configuration and the metadata that the server assigns.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Resource<S> {
-    /// Unique within its kind.
+    /// Name of the resource, unique within its kind.
     pub name: String,
-    /// Free key/value pairs that select resources.
+    /// Key/value pairs for organizing and selecting resources.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: Labels,
-    /// Free text.
+    /// Free-form description.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// What was declared.
+    /// Configuration of the resource.
     pub spec: S,
-    /// Never reused, unlike the name.
+    /// Unique ID of the resource. Unlike the name, it is never reused.
     pub uid: String,
-    /// The Raft index that last changed this resource; also its `ETag`.
+    /// Raft index of the last change to the resource. It is also the resource's `ETag`.
     pub revision: u64,
-    /// When it was created, in milliseconds since the Unix epoch.
+    /// Creation time, in milliseconds since the Unix epoch.
     pub created_at_ms: u64,
-    /// When it last changed, in milliseconds since the Unix epoch.
+    /// Time of the last change, in milliseconds since the Unix epoch.
     pub updated_at_ms: u64,
 }
 
@@ -120,25 +120,27 @@ fn has_none(labels: &&Labels) -> bool {
     labels.is_empty()
 }
 
-/// A resource as a caller declares it. What a read returned is accepted back: fields that the
-/// server sets are ignored.
+/// A resource as sent to the API. The response to a read can be sent back unchanged: fields that the server assigns are
+/// ignored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 #[expect(dead_code, reason = "the ignored fields are there to be accepted, not to be read")]
 pub struct Draft<S> {
-    /// Unique within its kind. May be left out where the URL names it.
+    /// Name of the resource, unique within its kind. It consists of 1 to 128 letters, digits, `.`, `_` and `-`, and
+    /// starts with a letter or digit. Can be omitted if the URL contains it.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(max_length = 128))]
     #[cfg_attr(feature = "openapi", schema(pattern = "^([A-Za-z0-9][A-Za-z0-9._-]*)?$"))]
     pub name: String,
-    /// Free key/value pairs that select resources.
+    /// Key/value pairs for organizing and selecting resources (up to 64). Keys and values can be up to 256 bytes long;
+    /// keys cannot contain `=` or `,`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: Labels,
-    /// Free text.
+    /// Free-form description (up to 4,096 bytes).
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// What is declared.
+    /// Desired configuration of the resource.
     pub spec: S,
     #[serde(default, skip_serializing, rename = "uid")]
     #[cfg_attr(feature = "openapi", schema(ignore))]
@@ -207,13 +209,13 @@ impl<S: Spec> Draft<S> {
     }
 }
 
-/// Names one resource.
+/// A reference to a resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ResourceRef {
-    /// Its kind.
+    /// Kind of the resource.
     pub kind: Kind,
-    /// Its name.
+    /// Name of the resource.
     pub name: String,
 }
 

@@ -16,74 +16,77 @@ use crate::spec::identity_provider::has_host;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
 use crate::validate::FieldErrors;
 
-/// An authority that issues certificates by itself, and the cluster's account there.
+/// An account with an ACME certificate authority (CA), such as Let's Encrypt, for automatic certificates.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AcmeAccountSpec {
-    /// The authority's directory, such as `https://acme-v02.api.letsencrypt.org/directory`.
+    /// URL of the CA's ACME directory, such as `https://acme-v02.api.letsencrypt.org/directory`. Must use HTTPS.
     pub directory_url: String,
-    /// Whether you agree to the authority's terms of service. Most refuse an account without.
+    /// Whether you agree to the CA's terms of service. Most CAs require this to create an account.
     #[serde(default)]
     pub terms_of_service_agreed: bool,
-    /// Mail addresses that the authority may write to.
+    /// Email addresses at which the CA can contact you (up to 8).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub contacts: Vec<String>,
-    /// An account that you have with the authority already, where it asks for one.
+    /// External account binding (EAB) credentials, for CAs that require an existing account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_account: Option<ExternalAccount>,
-    /// The authorities whose certificates the directory may have, in PEM. Absent: those that the node's system trusts.
+    /// CA certificates used to verify the ACME server's TLS certificate, in PEM format (up to 64 certificates and 256
+    /// KiB). If omitted, the node's system trust store is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
-    /// How the authority is shown that the names are yours.
+    /// Challenge type used to prove control of the domain names.
     #[serde(default)]
     pub challenge: ChallengeType,
-    /// Who enters records into DNS; for `dns-01` alone.
+    /// How DNS records are published. Required for the `dns-01` challenge, and not allowed for the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<DnsSettings>,
-    /// The account's private key and the external account's, sealed with the cluster's key. Set by the server only,
-    /// never shown.
+    /// The account's private key and the external account's key, encrypted with the cluster key.
+    /// Set by the server only, never returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets_sealed: Option<Sealed>,
 }
 
-/// An account that exists beside ACME (RFC 8555 §7.3.4).
+/// External account binding (EAB): links the ACME account to an existing account at the CA (RFC 8555 §7.3.4).
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExternalAccount {
-    /// What the authority calls its key.
+    /// Key ID issued by the CA (1 to 2,048 bytes).
     pub key_id: String,
-    /// The key, base64url as the authority gives it. Write-only. Absent in an update: the one that is there stays,
-    /// unless `key_id` or `directory_url` changes.
+    /// HMAC key issued by the CA, in base64url. Write-only. If omitted in an update, the stored key is kept, unless
+    /// `key_id` or `directory_url` changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hmac_key: Option<String>,
 }
 
-/// How an authority is shown that a name is yours.
+/// The ACME challenge used to prove control of a domain name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum ChallengeType {
-    /// It asks for a file by HTTP, on port 80 of the name (RFC 8555 §8.3).
+    /// The CA fetches a file over HTTP from port 80 of the domain (RFC 8555 §8.3).
     #[default]
     #[serde(rename = "http-01")]
     Http01,
-    /// It connects with TLS to port 443 of the name (RFC 8737).
+    /// The CA makes a TLS connection to port 443 of the domain (RFC 8737).
     #[serde(rename = "tls-alpn-01")]
     TlsAlpn01,
-    /// It looks for a TXT record of the name (RFC 8555 §8.4). The only one for names such as `*.example.com`.
+    /// The CA looks up a TXT record for the domain (RFC 8555 §8.4). Required for wildcard names such as
+    /// `*.example.com`; cannot be used for IP addresses.
     #[serde(rename = "dns-01")]
     Dns01,
 }
 
-/// Who enters records into DNS.
+/// Settings for publishing the DNS records of the `dns-01` challenge.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DnsSettings {
-    /// A name in `[acme.dns_hooks]` of the nodes' files, which says what program that is.
+    /// Name of the hook that creates and deletes the records. Its command is defined under `[acme.dns_hooks]` in each
+    /// node's `node.toml`.
     pub hook: String,
-    /// How long it takes until every name server has a new record, in seconds, 0 to 3,600.
+    /// Time to wait for a new record to reach all name servers, in seconds (0 to 3,600). Defaults to 30.
     #[serde(default = "default_propagation_s")]
     pub propagation_s: u32,
 }

@@ -22,44 +22,43 @@ use acme::{AcmeSource, Obtained};
 const EXPOSED_KEY_NOTE: &str =
     "# The private key stood here, for everybody who may read the configuration: replace it.\n";
 
-/// A certificate chain and its private key.
+/// A TLS certificate chain and its private key.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CertificateSpec {
-    /// The chain, leaf first, in PEM. Whatever else stands in the text is left out; a private key in it is
-    /// taken as `private_key_pem`, where that is absent. With `acme`, the cluster sets it, and what is declared is
-    /// passed over.
+    /// Certificate chain in PEM format, leaf first (up to 256 KiB). Required unless `acme` is set; with `acme`, the
+    /// cluster manages the chain and ignores this value. A private key in the same text is used as `private_key_pem` if
+    /// that is omitted; any other content is discarded.
     // Always written: older versions can't do without.
     #[serde(default)]
     pub chain_pem: String,
-    /// The private key in PEM; certificates may stand there too. Write-only: it is sealed before it is
-    /// stored and never read back. Absent in an update: the key that is there stays.
+    /// Private key in PEM format (up to 256 KiB); the text may also contain certificates. Write-only: it is encrypted
+    /// at rest and never returned. If omitted in an update, the stored key is kept. Not allowed with `acme`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_key_pem: Option<String>,
-    /// The private key, sealed with the cluster's key. Set by the server only.
+    /// The private key, encrypted with the cluster key. Set by the server only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_key_sealed: Option<Sealed>,
-    /// SHA-256 of the leaf certificate, in hexadecimal. Set by the server only.
+    /// SHA-256 fingerprint of the leaf certificate, in hexadecimal. Set by the server only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint_sha256: Option<String>,
-    /// An answer of the responder of OCSP (RFC 6960), base64 of DER or PEM around it, to be stapled to
-    /// handshakes until its time is over. Whoever declares it brings the next one in time.
+    /// OCSP response (RFC 6960) to staple to handshakes, as base64-encoded DER or PEM (up to 96 KiB). It is stapled
+    /// until it expires, so you must replace it in time. Not allowed with `ocsp_fetch` or `acme`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ocsp_response: Option<String>,
-    /// Whether every node fetches such answers from the responder that the certificate names, always
-    /// before the last one's time is over. The chain must hold who issued the certificate.
+    /// Whether each node fetches OCSP responses for stapling from the responder named in the certificate. Responses are
+    /// refreshed before they expire. The chain must include the issuer's certificate.
     #[serde(default)]
     pub ocsp_fetch: bool,
-    /// How many days before its end a certificate is called expiring, 0 to 3,650. One that came by `acme` is called so
-    /// once it was not renewed in time.
+    /// Number of days before expiry at which the certificate is reported as expiring (0 to 3,650). An `acme`
+    /// certificate is instead reported as expiring when its renewal is overdue.
     #[serde(default = "expiry_warning_days")]
     pub expiry_warning_days: u16,
-    /// From whom the cluster gets the chain and key by itself, and renews them. Absent: whoever declares the certificate
-    /// brings them.
+    /// Obtains and renews the certificate automatically with ACME. If omitted, you supply the chain and key yourself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acme: Option<AcmeSource>,
-    /// What is known of a chain that the cluster got by itself. Set by the server only.
+    /// Details of the current certificate, if it was obtained with ACME. Set by the server only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obtained: Option<Obtained>,
 }
@@ -84,16 +83,16 @@ impl Default for CertificateSpec {
     }
 }
 
-/// A secret sealed with AES-256-GCM under the cluster's key.
+/// A secret encrypted with the cluster key (AES-256-GCM).
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Sealed {
-    /// Which of the cluster's keys.
+    /// ID of the cluster key that encrypted the secret.
     pub key_id: u32,
-    /// Base64 of the 12-byte nonce.
+    /// The 12-byte nonce, base64-encoded.
     pub nonce: String,
-    /// Base64 of ciphertext and tag.
+    /// The ciphertext and authentication tag, base64-encoded.
     pub ciphertext: String,
 }
 

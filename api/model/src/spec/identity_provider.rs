@@ -30,52 +30,55 @@ use oidc::OidcSettings;
 /// Google uses one issuer for all its accounts, whichever organization they belong to.
 const GOOGLE_ISSUER: &str = "https://accounts.google.com";
 
-/// A service or directory whose people may sign in. Its people are called `name@provider`.
+/// An OpenID Connect (OIDC) provider or LDAP directory for single sign-on (SSO). Its users are named `name@provider`.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct IdentityProviderSpec {
-    /// What the sign-in page calls it. Empty: its name.
+    /// Display name on the sign-in page. If empty, the provider's name is shown.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
-    /// Sign-in with OpenID Connect. Exactly one of this and `ldap` is given.
+    /// OpenID Connect (OIDC) settings. Set exactly one of `oidc` and `ldap`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oidc: Option<OidcSettings>,
-    /// Sign-in with name and password of a directory.
+    /// LDAP settings, for signing in with a directory username and password. Set exactly one of `oidc` and `ldap`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ldap: Option<LdapSettings>,
-    /// The client's secret, or the password of `bind_dn`. Write-only. Absent in an update: the one that is there
-    /// stays, unless it would be sent elsewhere from now on.
+    /// The OIDC client secret, or the password of the LDAP `bind_dn` (1 to 2,048 bytes). Write-only. If omitted in an
+    /// update, the stored secret is kept, unless the update changes where or how it is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// The secret, sealed with the cluster's key. Set by the server only, never shown.
+    /// The secret, encrypted with the cluster key. Set by the server only, never returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_sealed: Option<Sealed>,
-    /// What members of groups may do. Of several roles, the greatest counts, with the scopes of all groups that give it.
+    /// Mappings from the provider's groups to roles (up to 256). A user in several groups gets the highest role, with
+    /// the scopes of all groups that grant it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub group_roles: Vec<GroupRole>,
-    /// What people may do whose groups are not listed. Absent: they can't sign in.
+    /// Role for users who are in none of the listed groups. It is also the minimum role of all other users, and is
+    /// never limited by a scope. If omitted, users without a listed group cannot sign in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_role: Option<Role>,
-    /// How long a session lasts, in seconds, 300 to 43,200. What changes in the directory counts from the next one.
+    /// Session lifetime, in seconds (300 to 43,200). Changes in the directory take effect at the user's next sign-in.
     #[serde(default = "default_lifetime_s")]
     pub session_lifetime_s: u32,
-    /// True: nobody signs in with it, and open sessions end.
+    /// Whether the provider is disabled. Disabling it blocks sign-in and ends its users' sessions.
     #[serde(default)]
     pub disabled: bool,
 }
 
-/// What the members of a group may do.
+/// The role granted to the members of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct GroupRole {
-    /// The group as the provider calls it. Of a directory: its distinguished name, or the value of its first part
-    /// (`cn`) alone. Upper and lower case are the same there.
+    /// Name of the group at the provider. For LDAP, use the distinguished name (DN) or only the value of its first
+    /// component (`cn`); both are case-insensitive.
     pub group: String,
-    /// What they may do.
+    /// Role granted to the group's members.
     pub role: Role,
-    /// Labels such as `team=web`: they have only resources with one of them. Empty: all.
+    /// Labels that limit the group's access, such as `team=web` (up to 64). Access is limited to resources that have at
+    /// least one of them. If empty, there is no limit. Not allowed with the `admin` role.
     #[serde(default, skip_serializing_if = "Scope::is_unlimited")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub scope: Scope,

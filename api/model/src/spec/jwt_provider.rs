@@ -20,47 +20,50 @@ use crate::validate::FieldErrors;
 /// everybody who reads the configuration could sign with them.
 const SECRET_PARTS: [&str; 8] = ["d", "p", "q", "dp", "dq", "qi", "oth", "k"];
 
-/// Who issues tokens (RFC 7519): its public keys, in the resource or by URL, and what its tokens must
-/// say of themselves.
+/// An issuer of JSON Web Tokens (JWT, RFC 7519): its public keys, inline or by URL, and the claims that its tokens must
+/// have.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct JwtProviderSpec {
-    /// The public keys, a JSON Web Key Set (RFC 7517 §5): `{"keys": [...]}` with at most 64 keys and
-    /// 256 KiB. Exactly one of this and `jwks_url` is given.
+    /// Public keys as an inline JSON Web Key Set (JWKS, RFC 7517 §5). The format is `{"keys": [...]}`, with 1 to 64
+    /// keys and up to 256 KiB. Set exactly one of `jwks` and `jwks_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Object>))]
     pub jwks: Option<Value>,
-    /// Where each traffic node fetches them, `https://...`; `http://...` only within networks that
-    /// you trust, since whoever can answer in its place can forge tokens.
+    /// URL from which each traffic node fetches the key set. Use `https://`; `http://` is safe only on trusted
+    /// networks, because anyone who can impersonate the server can forge tokens. Set exactly one of `jwks` and
+    /// `jwks_url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwks_url: Option<String>,
-    /// For `jwks_url` with `https`: the authorities whose certificates are believed, in PEM. Absent:
-    /// those that the node's system trusts.
+    /// CA certificates used to verify an HTTPS `jwks_url`, in PEM format (up to 64 certificates and 256 KiB). If
+    /// omitted, the node's system trust store is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
-    /// Time between two fetches of the keys, in seconds, 10 to 86,400. A token with an unknown key
-    /// causes one earlier, at most every 10 seconds.
+    /// Interval between key set fetches, in seconds (10 to 86,400). A token signed with an unknown key triggers an
+    /// early fetch, at most once every 10 seconds.
     #[serde(default = "default_refresh_s")]
     pub refresh_s: u32,
-    /// The `iss` that a token must have. Absent: it is not looked at.
+    /// Required value of the `iss` claim. If omitted, the issuer is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<String>,
-    /// Of these, a token's `aud` must name at least one. Empty: it is not looked at.
+    /// Accepted audiences (up to 32). The token's `aud` claim must contain at least one of them. If empty, the audience
+    /// is not checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub audiences: Vec<String>,
-    /// The algorithms that are accepted. A token can't choose: the key that it names decides.
+    /// Accepted signature algorithms (at least one). A token cannot choose its algorithm: the key that it refers to
+    /// determines it.
     #[serde(default = "default_algorithms")]
     pub algorithms: Vec<JwtAlgorithm>,
-    /// How far the issuer's clock may be from ours, in seconds, 0 to 600.
+    /// Allowed clock skew between the issuer and the nodes, in seconds (0 to 600).
     #[serde(default = "default_clock_skew_s")]
     pub clock_skew_s: u32,
-    /// Whether a token must say when it expires.
+    /// Whether tokens must have an expiration time (`exp` claim).
     #[serde(default = "yes")]
     pub requires_expiry: bool,
 }
 
-/// An algorithm that signs tokens (RFC 7518 §3.1, RFC 8037 §3.1).
+/// A JWT signature algorithm (RFC 7518 §3.1, RFC 8037 §3.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum JwtAlgorithm {
@@ -76,13 +79,13 @@ pub enum JwtAlgorithm {
     /// RSASSA-PSS with SHA-256.
     #[serde(rename = "PS256")]
     Ps256,
-    /// ECDSA on P-256 with SHA-256.
+    /// ECDSA with P-256 and SHA-256.
     #[serde(rename = "ES256")]
     Es256,
-    /// ECDSA on P-384 with SHA-384.
+    /// ECDSA with P-384 and SHA-384.
     #[serde(rename = "ES384")]
     Es384,
-    /// Ed25519, also called that (RFC 9864 §2.2).
+    /// EdDSA with Ed25519. The name `Ed25519` is also accepted (RFC 9864 §2.2).
     #[serde(rename = "EdDSA", alias = "Ed25519")]
     EdDsa,
 }

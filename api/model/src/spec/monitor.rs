@@ -20,72 +20,72 @@ use grpc::GrpcProbe;
 use tls::TlsProbe;
 use udp::UdpProbe;
 
-/// An active health check.
+/// An active health check for pool members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MonitorSpec {
-    /// What a probe does.
+    /// Type of health check.
     #[serde(rename = "type")]
     pub kind: MonitorKind,
-    /// Time between the starts of two probes of a member, in ms; each is shifted at random by up to
-    /// a tenth.
+    /// Interval between the starts of two probes of a member, in milliseconds (100 ms to 1 day). Each probe has a
+    /// random jitter of up to 10%.
     #[serde(default = "default_interval_ms")]
     #[cfg_attr(feature = "openapi", schema(minimum = 100))]
     pub interval_ms: u64,
-    /// Longest time a probe may take, TLS included, in ms.
+    /// Timeout for one probe, including the TLS handshake, in milliseconds (10 to `interval_ms`).
     #[serde(default = "default_timeout_ms")]
     #[cfg_attr(feature = "openapi", schema(minimum = 10))]
     pub timeout_ms: u64,
-    /// Successes in a row that bring a member up.
+    /// Number of consecutive successful probes that mark a member up (1 to 100).
     #[serde(default = "default_rise")]
     #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 100))]
     pub rise: u32,
-    /// Failures in a row that take a member down.
+    /// Number of consecutive failed probes that mark a member down (1 to 100).
     #[serde(default = "default_fall")]
     #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 100))]
     pub fall: u32,
-    /// Port to probe. Absent: the member's. On another port than the member's something else listens:
-    /// `http` asks it by HTTP/1.1 and `grpc` by HTTP/2, both without TLS, whatever the pool's `tls` and
-    /// `protocol` say. `agent` needs one.
+    /// Port to probe (1 to 65535). If omitted, the member's port is used; type `agent` requires a port. On a port other
+    /// than the member's, `http` uses HTTP/1.1 and `grpc` uses HTTP/2, both without TLS, regardless of the pool's `tls`
+    /// and `protocol`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// For `agent`: how it is asked.
+    /// Agent check settings, for type `agent` only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentProbe>,
-    /// For `grpc`: which service is asked after.
+    /// Service to check, for type `grpc` only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grpc: Option<GrpcProbe>,
-    /// For `http`: what is asked, and which answer is good.
+    /// Request to send and response to expect, for type `http` only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpProbe>,
-    /// For `tls`: what is looked at.
+    /// Server name and certificate expiry checks, for type `tls` only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsProbe>,
-    /// For `udp`: what is sent, and which answer is good.
+    /// Datagram to send and response to expect, for type `udp` only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub udp: Option<UdpProbe>,
 }
 
-/// What a probe does.
+/// The type of a health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MonitorKind {
-    /// Asks an agent beside the member, which also sets its weight, its limit and whether it takes new
-    /// sessions. What it says counts at once: `fall` is for an agent that can't be asked.
+    /// Queries an agent running alongside the member. The agent can also set the member's weight and connection limit,
+    /// and whether it accepts new sessions. Its response takes effect immediately; `fall` applies only when the agent
+    /// cannot be queried.
     Agent,
-    /// Asks the gRPC health service (`grpc.health.v1.Health`), by TLS where the pool has `tls`; good is
-    /// `SERVING` alone.
+    /// Calls the gRPC health service (`grpc.health.v1.Health`), over TLS if the pool has `tls`. Only `SERVING` passes.
     Grpc,
-    /// Sends a request and looks at the answer: by the pool's `protocol`, and by TLS where the pool has
-    /// `tls`, so that what would fail requests fails the probe.
+    /// Sends an HTTP request and checks the response. It uses the pool's `protocol` and `tls`, so a problem that would
+    /// fail client requests also fails the probe.
     Http,
-    /// Opens a connection, without TLS.
+    /// Opens a TCP connection, without TLS.
     Tcp,
-    /// Makes a TLS handshake and looks at the certificate.
+    /// Performs a TLS handshake and checks the certificate.
     Tls,
-    /// Sends a datagram and looks at what comes back.
+    /// Sends a UDP datagram and checks the response.
     Udp,
 }
 
@@ -103,22 +103,23 @@ impl MonitorKind {
     }
 }
 
-/// An HTTP probe.
+/// Settings for an HTTP health check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct HttpProbe {
-    /// `GET`, `HEAD` or `OPTIONS`.
+    /// Request method: `GET`, `HEAD` or `OPTIONS`.
     pub method: String,
-    /// Request target, starting with `/`.
+    /// Path to request, with an optional query string. Must start with `/` (up to 4,096 bytes).
     pub path: String,
-    /// `Host` header. Absent: the member's address and port.
+    /// Value of the `Host` header (1 to 255 characters). If omitted, the member's address and port are sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// Status codes that are good, as `200` or `200-299`.
+    /// Status codes that count as healthy, such as `200` or `200-299` (1 to 64 entries).
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub expect_status: Vec<StatusRange>,
-    /// Text that the first 64 KiB of the body must hold; not for `HEAD`. Absent: any body.
+    /// String that must appear in the first 64 KiB of the response body (1 to 4,096 bytes). Not allowed with `HEAD`. If
+    /// omitted, the body is not checked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expect_body: Option<String>,
 }

@@ -10,44 +10,46 @@ use crate::limits::INTERFACE_MAX_COUNT;
 use crate::resource::Spec;
 use crate::validate::{self, FieldErrors};
 
-/// One machine of the cluster. Joining makes it and sets who it is; `availability`, `capacity` and
+/// A machine in the cluster. The resource is created when the node joins; only `availability`, `capacity` and
 /// `interfaces` can be edited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NodeSpec {
-    /// Its number in the cluster; never used again after the node is removed.
+    /// Numeric ID of the node in the cluster. IDs are never reused after a node is removed.
     pub node_id: u64,
-    /// What it does.
+    /// Role of the node: traffic node or witness.
     pub role: NodeRole,
-    /// `host:port` where the other nodes reach it (mTLS).
+    /// Address (`host:port`) at which the other nodes reach this node over mTLS.
     pub cluster_address: String,
-    /// `host:port` of its REST API and console.
+    /// Addresses (`host:port`) of the node's REST API and console.
     #[serde(default)]
     pub api_addresses: Vec<String>,
-    /// Whether it may own virtual addresses.
+    /// Whether the node can own floating IP addresses (VIPs).
     #[serde(default)]
     pub availability: Availability,
-    /// How much load it can carry, relative to other nodes and to the traffic groups' `load_factor`.
+    /// Relative load that the node can handle (1 to 100,000). It is weighed against the capacity of other nodes and the
+    /// `load_factor` of traffic groups.
     #[serde(default = "default_capacity")]
     pub capacity: u32,
-    /// Which device is on which network. A network that is not listed here is found by the subnets of
-    /// the node's addresses.
+    /// Mappings from network names to the node's interfaces (up to 64). For a network that is not listed, the interface
+    /// is detected from the subnets of the node's addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interfaces: Vec<NodeInterface>,
 }
 
-/// Whether a node may own virtual addresses.
+/// Whether a node can own floating IP addresses (VIPs).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Availability {
-    /// It may.
+    /// The node can own floating addresses.
     #[default]
     Available,
-    /// Only where no other node is able: for work on a node that stays in reach.
+    /// The node owns floating addresses only if no other node can. Use this for maintenance during which the node stays
+    /// reachable.
     Maintenance,
-    /// Never.
+    /// The node never owns floating addresses.
     Offline,
 }
 
@@ -62,34 +64,35 @@ impl Availability {
     }
 }
 
-/// A device of a node, and the network that it is on.
+/// A network interface of a node and the network that it is attached to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NodeInterface {
-    /// The network's name, the same on every node, such as `front`.
+    /// Name of the network, such as `front`. Use the same name on every node.
     pub network: String,
-    /// The device's name on this node, such as `eth0`.
+    /// Name of the interface on this node, such as `eth0` (1 to 15 characters).
     pub device: String,
-    /// The address that advertisements come from. Absent: the device's first one.
+    /// IPv4 source address for VRRP advertisements. If omitted, the interface's first IPv4 address is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub ipv4: Option<Ipv4Addr>,
-    /// The link-local address that advertisements come from. Absent: the device's first one.
+    /// Link-local IPv6 source address for VRRP advertisements. If omitted, the interface's first link-local address is
+    /// used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub ipv6: Option<Ipv6Addr>,
 }
 
-/// What a node does.
+/// The role of a node in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum NodeRole {
-    /// Votes, holds the log, and carries traffic.
+    /// Votes, stores the Raft log and serves traffic.
     #[default]
     Traffic,
-    /// Votes and holds the log; carries no traffic and owns no address.
+    /// Votes and stores the Raft log, but serves no traffic and owns no floating addresses.
     Witness,
 }
 

@@ -42,20 +42,20 @@ pub use rewrite::{
 pub use secrets::Secrets;
 pub use template::{Piece, Template, Variable};
 
-/// What becomes of requests: rules in order, of which the first with a final action that matches
-/// decides. A request that none decides goes to the virtual server's own pool.
+/// An ordered list of rules that route, modify or reject HTTP requests. The first matching rule with a final action
+/// decides; if there is none, the request goes to the virtual server's pool.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct PolicySpec {
-    /// The rules, the first to be tried first.
+    /// Rules, in evaluation order (up to 20,000).
     pub rules: Vec<PolicyRule>,
-    /// Secret values by name, which request headers refer to as `${secret.NAME}`. Write-only, and encrypted at rest.
-    /// A secret that is left out keeps its stored value; one that no header refers to any more is deleted.
+    /// Named secrets that request headers can reference as `${secret.NAME}`. Write-only, and encrypted at rest. An
+    /// omitted secret keeps its stored value; a secret that no header references is deleted.
     #[serde(skip_serializing_if = "Secrets::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = std::collections::BTreeMap<String, String>))]
     pub secrets: Secrets,
-    /// The secrets, encrypted with the cluster's key. Set by the server only, never shown.
+    /// The secrets, encrypted with the cluster key. Set by the server only, never returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secrets_sealed: Option<Sealed>,
 }
@@ -67,54 +67,55 @@ impl PolicySpec {
     }
 }
 
-/// When something is done, and what.
+/// A condition and what to do with the requests that match it.
 ///
-/// A rule that matches does what it says in this order: `deny_regions`, `require_jwt`, `rate_limits`, and if the
-/// request is still alive the rest. Tokens and limits of several rules are looked at in the rules' order: so what is
-/// behind a token counts only who has a good one. Of several rules that match, header
-/// edits and rewrites are done one after the other; of `mirror`, `persistence`, `queue_priority` and
-/// each timeout, the last counts. Conditions always look at the request as it came.
+/// A matching rule applies `deny_regions`, `require_jwt` and `rate_limits` in that order, and then its other settings
+/// unless the request was rejected. Tokens and rate limits are checked in rule order, so a rate limit that follows a
+/// JWT check counts only requests with a valid token. If several rules match, their header edits and rewrites are
+/// applied in sequence; for `mirror`, `persistence`, `queue_priority` and each timeout, the last one wins. Conditions
+/// are always evaluated against the original request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PolicyRule {
-    /// Unique in the policy. Counters and rate limits go by it, and so do the shares of a split.
+    /// Name of the rule, unique within the policy. Counters, rate limits and split assignments are keyed by this name.
     pub name: String,
-    /// When the rule matches. Absent: always.
+    /// Condition that a request must match. If omitted, the rule matches every request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Condition>,
-    /// Clients in one of these regions are answered 403, whatever the action is.
+    /// Regions whose clients are denied with 403, regardless of the action (up to 1,024).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deny_regions: Vec<String>,
-    /// How often the same client, or whatever the keys name, may ask; beyond, 429.
+    /// Rate limits per client or other key (up to 8). Requests over a limit get 429.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rate_limits: Vec<RateLimit>,
-    /// The token that a request must carry; without, 401, and 403 where its claims don't suffice.
+    /// Requires a valid JSON Web Token (JWT). Requests without one get 401; requests whose token lacks the required
+    /// claims get 403.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub require_jwt: Option<RequireJwt>,
-    /// Changes to the header that the member gets.
+    /// Changes to the request headers sent to the member.
     #[serde(default, skip_serializing_if = "HeaderEdits::is_empty")]
     pub request_headers: HeaderEdits,
-    /// Changes to the header that the client gets.
+    /// Changes to the response headers sent to the client.
     #[serde(default, skip_serializing_if = "HeaderEdits::is_empty")]
     pub response_headers: HeaderEdits,
-    /// Changes to what the member is asked for.
+    /// Rewrites the host, path or query string sent to the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewrite: Option<Rewrite>,
-    /// A pool that gets copies of a share of the requests; its answers are thrown away.
+    /// Copies a percentage of requests to another pool (traffic mirroring). That pool's responses are discarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Mirror>,
-    /// How a client finds back to its member, instead of the virtual server's setting.
+    /// Session persistence (sticky sessions) for matching requests. If omitted, the virtual server's setting applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persistence: Option<Persistence>,
-    /// Timeouts instead of the virtual server's.
+    /// Timeouts that override the virtual server's for matching requests.
     #[serde(default, skip_serializing_if = "RequestTimeouts::is_empty")]
     pub timeouts: RequestTimeouts,
-    /// How soon the request gets room where it has to wait for a member, -100 to 100, the higher the
-    /// sooner, instead of the virtual server's. Absent: the virtual server's.
+    /// Priority of a request that is queued for a member (-100 to 100). Higher values are served first. If omitted, the
+    /// virtual server's `queue_priority` applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_priority: Option<i8>,
-    /// What finally becomes of the request. Absent: `continue`.
+    /// Action to take on matching requests. If omitted, the action is `continue`.
     #[serde(default, skip_serializing_if = "Action::is_continue")]
     pub action: Action,
 }

@@ -42,101 +42,105 @@ use queue::QueueSettings;
 use retry::RetryPolicy;
 use tls::PoolTls;
 
-/// Members and the algorithm that spreads load over them.
+/// A group of backend servers (members) and the algorithm that balances load across them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PoolSpec {
-    /// How a member is chosen for a request or connection.
+    /// Load balancing algorithm that selects a member for each request or connection.
     #[serde(default)]
     pub algorithm: Algorithm,
-    /// For `consistent_hash`: by what, and how evenly. Absent: its defaults.
+    /// Hash key and load bound, for the `consistent_hash` algorithm only. If omitted, the default settings apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistent_hash: Option<ConsistentHash>,
-    /// Active health checks; a member is up while all of them say so. None: always up.
+    /// Names of the monitors (active health checks) that probe the members (up to 16). A member is up while all of them
+    /// pass. With no monitors, members are always considered up.
     #[serde(default)]
     pub monitors: Vec<String>,
-    /// The backends.
+    /// Backend servers, by IP address (up to 4,096).
     #[serde(default)]
     pub members: Vec<MemberSpec>,
-    /// Backends that are named by host name, up to 64; each of their addresses is a member.
+    /// Host names for DNS service discovery (up to 64). Each resolved address becomes a member.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dns_members: Vec<DnsMember>,
-    /// What happens where all members are at their `connection_limit`. Absent: the defaults.
+    /// Queue for requests that arrive while all members are at their `connection_limit`. If omitted, the default
+    /// settings apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueSettings>,
-    /// What is remembered of clients whose persistence is not a cookie of ours. Absent: the defaults.
+    /// Settings for the table that stores `source`, `header` and `application_cookie` persistence. If omitted, the
+    /// default settings apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persistence_table: Option<PersistenceTableSettings>,
-    /// Members of lower `priority` serve only while fewer than this many of the higher ones can, 1 to
-    /// 4096. Absent: priorities are not looked at, except that hosts of SRV records serve by theirs.
+    /// Members with a lower `priority` are used only while fewer than this many higher-priority members are available
+    /// (1 to 4,096). If omitted, priorities are ignored, except those of SRV records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_min_members: Option<u32>,
-    /// For how long after coming up or being enabled a member's share grows from a sixteenth to the
-    /// whole, in s, 0 to 3600; 0: it gets its whole share at once.
+    /// Slow start period for a member that comes up or is enabled, in seconds (0 to 3,600). During this time its share
+    /// of traffic ramps up from 1/16 to full. If 0 or omitted, the member gets its full share immediately.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub slow_start_s: u32,
-    /// While fewer members than this are up, in percent of those that the operator has enabled, 1 to
-    /// 100, health is ignored: requests go to all of them, as too few would be overrun. Absent: never.
+    /// Panic threshold: health is ignored while less than this percentage of the enabled members is up (1 to 100).
+    /// Requests then go to all enabled members so that the few healthy ones are not overloaded. If omitted, there is no
+    /// panic threshold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panic_threshold_percent: Option<u8>,
-    /// Leaves members out that serve badly. Absent: monitors alone decide.
+    /// Passive health checks, which temporarily eject failing or slow members. If omitted, only monitors determine
+    /// health.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outlier_ejection: Option<OutlierEjection>,
-    /// For `http` and `https`: when a request that failed at a member is tried again. Absent: where no
-    /// connection can be made, at three members at most; where one dies before its response, at one
-    /// other.
+    /// When to retry a failed request, for `http` and `https` virtual servers. If omitted, up to three members are
+    /// tried when connecting fails, and one other member when a connection is lost before the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry: Option<RetryPolicy>,
-    /// Limits on what the pool is asked at once through one node. Absent: none.
+    /// Per-node limits on concurrent requests and retries to the pool. If omitted, there are no limits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circuit_breaker: Option<CircuitBreaker>,
-    /// Finds out how many requests the pool can be asked at once, and refuses further ones with 503
-    /// `concurrency_limit`. Absent: it does not.
+    /// Adjusts the pool's concurrency limit automatically, based on latency. Requests over the limit get 503
+    /// `concurrency_limit`. If omitted, there is no adaptive limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adaptive_concurrency: Option<AdaptiveConcurrency>,
-    /// Whether the metrics tell responses by class, failures by reason and the time to connect for each
-    /// member, and not for the pool alone.
+    /// Whether to export detailed metrics for each member as well as for the pool. They cover responses by status
+    /// class, failures by reason and connect time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub member_metrics: bool,
-    /// With every member down: true sends to all of them nonetheless, false answers 503.
+    /// Whether to send traffic to all members when all of them are down. If false, requests get 503.
     #[serde(default)]
     pub fail_open: bool,
-    /// What happens to the open connections of a member when its monitors mark it down.
+    /// What happens to a member's open connections when its monitors mark it down. Defaults to `keep`.
     #[serde(default, skip_serializing_if = "OnMemberDown::is_default")]
     pub on_member_down: OnMemberDown,
-    /// Longest wait for a connection to a member, in ms.
+    /// Timeout for connecting to a member, in milliseconds (10 ms to 1 day).
     #[serde(default = "default_connect_timeout_ms")]
     pub connect_timeout_ms: u64,
-    /// Connections kept to each member by each worker thread that have been idle for longer than a second; those that
-    /// were used since are kept in any case, unless this is 0.
+    /// Maximum number of idle connections kept per member and worker thread (0 to 4,096). Connections used within the
+    /// last second are kept regardless of this limit, unless it is 0.
     #[serde(default = "default_idle_connection_max_count")]
     pub idle_connection_max_count: u32,
-    /// How long an idle connection to a member is kept, in ms. Keep it below the member's own
-    /// limit, so that it is not the member that closes first.
+    /// How long an idle connection to a member is kept open, in milliseconds (100 ms to 1 day). Set it below the
+    /// member's keep-alive timeout so that the member does not close the connection first.
     #[serde(default = "default_idle_connection_timeout_ms")]
     pub idle_connection_timeout_ms: u64,
-    /// What is spoken with the members.
+    /// HTTP version used for connections to members.
     #[serde(default)]
     pub protocol: MemberProtocol,
-    /// For `protocol` `http2`.
+    /// HTTP/2 settings, used if `protocol` is `http2`.
     #[serde(default)]
     pub http2: PoolHttp2,
-    /// Whether responses of HTTP/1.1 are taken that say the same of their length twice, as where an application and its
-    /// framework both do: `Transfer-Encoding: chunked`, or one `Content-Length`. Clients get it once. Otherwise they are
-    /// answered 502 (`upstream_protocol`), and monitors fail.
+    /// Whether to accept HTTP/1.1 responses that repeat `Transfer-Encoding: chunked` or an identical `Content-Length`.
+    /// This happens when both an application and its framework set the header; clients receive it once. If false, such
+    /// responses cause a 502 (`upstream_protocol`) and fail health checks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_repeated_length: bool,
-    /// TLS to the members. Absent: plain text.
+    /// TLS settings for connections to members. If omitted, connections are not encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<PoolTls>,
-    /// Begins each connection to a member with a header of the PROXY protocol that names the client;
-    /// health checks with one of their own. Connections of HTTP are then not shared between clients,
-    /// and not kept. With `udp` it stands in front of datagrams, always by version 2: version 1 has
-    /// none. Absent: no header.
+    /// PROXY protocol version used to pass the client's address to members. Each connection starts with the header;
+    /// health checks send their own. HTTP connections are then neither shared between clients nor kept for reuse. With
+    /// `udp`, the header precedes datagrams and is always version 2, because version 1 does not support UDP. Not
+    /// allowed with `protocol` `http2`. If omitted, no header is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send_proxy_protocol: Option<ProxyProtocolVersion>,
-    /// For `send_proxy_protocol` with `udp`: which datagrams have the header.
+    /// Which UDP datagrams carry the PROXY protocol header. Requires `send_proxy_protocol`. Defaults to `each`.
     #[serde(default, skip_serializing_if = "AnnouncedDatagrams::is_default")]
     pub proxy_protocol_datagrams: AnnouncedDatagrams,
     /// In the log and in snapshots only: the members whose state this declaration gives; the others keep theirs.
@@ -146,32 +150,32 @@ pub struct PoolSpec {
     pub given_states: Option<GivenStates>,
 }
 
-/// How a member is chosen.
+/// A load balancing algorithm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Algorithm {
-    /// By a key of the request, as `consistent_hash` says: a Maglev lookup table, the same on every
-    /// node, so that a change of members moves few others' keys.
+    /// Hashes the request key configured in `consistent_hash`. It uses a Maglev lookup table that is identical on every
+    /// node, so adding or removing a member remaps few of the other members' keys.
     ConsistentHash,
-    /// The member with the fewest requests in flight, relative to its weight.
+    /// Selects the member with the fewest requests in flight relative to its weight.
     LeastConnections,
-    /// The member with the least product of its time to first byte, lately and on average, and its
-    /// requests in flight relative to its weight. For TCP the time to connect.
+    /// Selects the member with the lowest product of latency and requests in flight, relative to its weight. Latency is
+    /// the recent average time to first byte, or the connect time for TCP.
     LeastTime,
-    /// The less loaded, relative to weight, of two members drawn at random: "power of two choices"
-    /// (Mitzenmacher, 2001).
+    /// Picks two members at random and selects the less loaded one, relative to weight. This is the "power of two
+    /// choices" algorithm (Mitzenmacher, 2001).
     P2c,
-    /// The better, by the product that `least_time` goes by, of two members drawn at random; a time
-    /// that is worse than the average counts at once, a better one little by little (peak EWMA).
+    /// Picks two members at random and selects the one with the better `least_time` score. A latency above the average
+    /// takes effect immediately, and a lower one gradually (peak EWMA).
     PeakEwma,
-    /// Drawn at random, as often as the weight says.
+    /// Selects a member at random, in proportion to its weight.
     Random,
-    /// In turn, as often as the weight says, spread evenly (smooth weighted round robin).
+    /// Selects members in turn, in proportion to their weights and evenly interleaved (smooth weighted round robin).
     #[default]
     RoundRobin,
-    /// By the client's address: weighted rendezvous hashing, so that a change of members moves only
-    /// the clients of the members that changed.
+    /// Hashes the client's IP address. It uses weighted rendezvous hashing, so a membership change remaps only the
+    /// clients of the members that changed.
     SourceHash,
 }
 
@@ -201,53 +205,56 @@ impl Algorithm {
     }
 }
 
-/// One backend.
+/// A backend server in a pool.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MemberSpec {
-    /// Unique in its pool. Absent: `address:port`.
+    /// Name of the member, unique within the pool. If omitted, it is `address:port`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Where it is.
+    /// IP address of the member. For host names, use `dns_members`.
     #[serde(deserialize_with = "member_address")]
     #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::IpAddress))]
     pub address: IpAddr,
-    /// The port it serves.
+    /// Port that the member listens on (1 to 65535).
     #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::Port))]
     pub port: u16,
-    /// Share of the load relative to the others, 0 to 256; 0 gets none but persistent sessions.
+    /// Share of traffic relative to the other members (0 to 256). With weight 0, the member receives only persistent
+    /// sessions.
     #[serde(default = "default_weight")]
     #[cfg_attr(feature = "openapi", schema(maximum = 256))]
     pub weight: u16,
-    /// The group that it belongs to: the higher, the sooner it serves; see `priority_min_members`.
+    /// Priority group of the member; higher groups are used first. See the pool's `priority_min_members`. Defaults
+    /// to 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub priority: u32,
-    /// Most requests (TCP: connections) in flight to it through one node, 1 to 1000000; others wait,
-    /// see `queue`. Absent: no limit.
+    /// Maximum number of concurrent requests or TCP connections to the member, per node (1 to 1,000,000). Excess
+    /// requests wait in the pool's `queue`. If omitted, there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_limit: Option<u32>,
-    /// What the operator wants of it.
+    /// Administrative state of the member. If omitted, an existing member keeps its state and a new member is enabled.
     #[serde(default)]
     pub admin_state: AdminState,
-    /// While draining: when the last sessions are cut, in ms since the Unix epoch. Absent: never.
+    /// Drain deadline, at which the remaining sessions are closed, in milliseconds since the Unix epoch. Only for the
+    /// `draining` state. If omitted, there is no deadline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_until_ms: Option<u64>,
 }
 
-/// What the operator wants of a member.
+/// The administrative state of a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AdminState {
-    /// Requests of persistent sessions only.
+    /// Receives only requests that belong to persistent sessions.
     Disabled,
-    /// As disabled until `drain_until_ms`, and forced offline from then on.
+    /// Behaves as `disabled` until `drain_until_ms`, and as `forced_offline` afterward.
     Draining,
-    /// All requests.
+    /// Receives traffic normally.
     #[default]
     Enabled,
-    /// No requests; what is under way is finished, tunnels and TCP connections are cut.
+    /// Receives no requests. Requests in flight complete; tunnels and TCP connections are closed.
     ForcedOffline,
 }
 

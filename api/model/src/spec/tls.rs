@@ -8,7 +8,7 @@ use crate::limits::{CA_CERTIFICATE_MAX_COUNT, PEM_MAX_BYTES};
 use crate::pem::{self, Content, Pem};
 use crate::validate::FieldErrors;
 
-/// A version of TLS.
+/// A TLS protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum TlsVersion {

@@ -13,28 +13,30 @@ use crate::spec::scope::Scope;
 use crate::spec::user::Role;
 use crate::validate::FieldErrors;
 
-/// A long-lived credential. Its secret is shown once, when it is made, and stored hashed.
+/// A long-lived API token. Its secret is shown once, at creation, and stored as a hash.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TokenSpec {
-    /// What the bearer may do.
+    /// Role granted to the token.
     pub role: Role,
-    /// When it stops working, in ms since the Unix epoch. Absent: never.
+    /// Expiration time, in milliseconds since the Unix epoch. If omitted, the token never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at_ms: Option<u64>,
-    /// Labels such as `team=web`: the bearer has only resources with one of them. Empty: all.
+    /// Labels that limit the token's access, such as `team=web` (up to 64). Access is limited to resources that have at
+    /// least one of them. If empty, there is no limit. Not allowed with the `admin` role.
     #[serde(default, skip_serializing_if = "Scope::is_unlimited")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub scope: Scope,
-    /// Networks that the token may be used from, such as `192.0.2.0/24`. Empty: all.
+    /// Networks from which the token can be used, such as `192.0.2.0/24` (up to 64). If empty, it can be used from
+    /// anywhere.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub allowed_networks: Vec<Cidr>,
-    /// The first characters of the secret, to tell tokens apart. Set by the server only.
+    /// First characters of the secret, which identify the token. Set by the server only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// SHA-256 of the secret, in hexadecimal. Set by the server only, never shown.
+    /// SHA-256 hash of the secret, in hexadecimal. Set by the server only, never returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_hash: Option<String>,
 }

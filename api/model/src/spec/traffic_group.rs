@@ -15,80 +15,81 @@ use crate::limits::{
 use crate::resource::Spec;
 use crate::validate::{self, FieldErrors};
 
-/// Virtual addresses that move together. One node owns them at a time; VRRP (RFC 9568) decides
-/// which, never Raft.
+/// A set of floating IP addresses (VIPs) that fail over together. One node owns them at a time; the owner is elected by
+/// VRRP (RFC 9568), never by Raft.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TrafficGroupSpec {
-    /// Off: no node owns its addresses.
+    /// Whether the group is enabled. If false, no node owns its addresses.
     #[serde(default = "yes")]
     pub enabled: bool,
-    /// The VRID, 1 to 255: must be unused by other VRRP routers on the same network segment. One
-    /// number serves both address families.
+    /// VRRP virtual router ID (VRID, 1 to 255). It must not be used by other VRRP routers on the same network segment.
+    /// The same ID is used for IPv4 and IPv6.
     #[cfg_attr(feature = "openapi", schema(minimum = 1))]
     pub virtual_router_id: u8,
-    /// The floating addresses, IPv4 and IPv6. They may be on several interfaces or VLANs, and move
-    /// together.
+    /// Floating IP addresses (VIPs), IPv4 or IPv6 (1 to 64). They can be on different interfaces or VLANs and still
+    /// fail over together.
     #[cfg_attr(feature = "openapi", schema(min_items = 1))]
     pub addresses: Vec<VirtualAddress>,
-    /// The network that carries the advertisements, and the addresses that are in no other
-    /// interface's subnet: each node's `interfaces` say which device that is. Absent: the network of
-    /// the first address.
+    /// Name of the network that carries VRRP advertisements. It also holds the addresses that are in no other
+    /// interface's subnet. Each node's `interfaces` maps the name to an interface. If omitted, the network of the first
+    /// address is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
-    /// The HA order: the node that is preferred comes first. Empty: every traffic node, by name.
+    /// Nodes that can own the group, most preferred first (up to 16). If empty, all traffic nodes can, ordered by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
-    /// Which node takes over.
+    /// How the next owner is chosen on failover.
     #[serde(default)]
     pub placement: Placement,
-    /// How much load this group brings, relative to other groups and to the nodes' `capacity`.
+    /// Relative load of this group (1 to 1,000). It is weighed against other groups and the `capacity` of the nodes.
     #[serde(default = "default_load_factor")]
     pub load_factor: u32,
-    /// Time between two advertisements, in ms; a multiple of 10 (RFC 9568 counts centiseconds). A dead
-    /// owner is replaced after about three of them. 200 gives takeover within 1 s, 100 within 500 ms.
+    /// Interval between VRRP advertisements, in milliseconds (20 to 40,950). Must be a multiple of 10, because RFC 9568
+    /// counts in centiseconds. A failed owner is replaced after about three intervals: 200 gives failover within 1
+    /// second, and 100 within 500 ms.
     #[serde(default = "default_advert_interval_ms")]
     pub advert_interval_ms: u32,
-    /// How advertisements travel.
+    /// Whether VRRP advertisements use multicast or unicast.
     #[serde(default)]
     pub transport: AdvertTransport,
-    /// Whether advertisements are signed and unsigned ones refused.
+    /// Whether VRRP advertisements are signed and unsigned ones are rejected.
     #[serde(default)]
     pub signing: Signing,
-    /// How the checksum of IPv4 advertisements is made; both kinds are accepted.
+    /// Checksum variant for outgoing IPv4 advertisements. Both variants are accepted on incoming advertisements.
     #[serde(default)]
     pub checksum: AdvertChecksum,
-    /// Addresses of routers outside the cluster that may own the addresses too, as while migrating
-    /// from keepalived. They can't sign.
+    /// Addresses of VRRP routers outside the cluster that can also own the floating addresses (up to 16). Use this when
+    /// migrating from keepalived, for example. These routers cannot sign advertisements.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
     pub foreign_routers: Vec<IpAddr>,
-    /// Whether the group goes back to a preferred node by itself.
+    /// Whether and when the group automatically returns to a preferred node (preemption).
     #[serde(default)]
     pub failback: Failback,
-    /// What makes a node unfit to own the group, besides its own death.
+    /// Gateways, pools and links whose failure makes a running node give up the group.
     #[serde(default)]
     pub tracking: Tracking,
-    /// Whether the addresses have a hardware address of their own (RFC 9568 §7.3) that moves with them,
-    /// on a macvlan device.
+    /// Whether the addresses use a virtual MAC address (RFC 9568 §7.3) that fails over with them. It is created on a
+    /// macvlan interface.
     #[serde(default = "no")]
     pub virtual_mac: bool,
 }
 
-/// A floating address.
+/// A floating IP address (VIP).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct VirtualAddress {
-    /// The address.
+    /// Unicast IPv4 or IPv6 address. Loopback and IPv6 link-local addresses are not allowed.
     #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::IpAddress))]
     pub address: IpAddr,
-    /// Length of its prefix. Absent: 32 for IPv4, 128 for IPv6, so that no route comes with it.
+    /// Prefix length (1 to 32 for IPv4, 1 to 128 for IPv6). If omitted, it is 32 or 128, so no subnet route is added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix_length: Option<u8>,
-    /// The network that this address is on: each node's `interfaces` say which device that is.
-    /// Absent: the interface whose subnet contains the address.
+    /// Name of the network that the address is on. Each node's `interfaces` maps the name to an interface. If omitted,
+    /// the interface whose subnet contains the address is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
 }
@@ -105,65 +106,67 @@ impl VirtualAddress {
     }
 }
 
-/// Which node takes a group over.
+/// How the next owner of a traffic group is chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Placement {
-    /// The one with the least load for its capacity; ties go by the HA order.
+    /// The node with the lowest load relative to its capacity. Ties are broken by the order of `nodes`.
     Load,
-    /// The first of the HA order that is able.
+    /// The first eligible node in the order of `nodes`.
     #[default]
     Order,
 }
 
-/// How advertisements travel.
+/// How VRRP advertisements are sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AdvertTransport {
-    /// To 224.0.0.18 and ff02::12 (RFC 9568 §5.1).
+    /// Multicast to 224.0.0.18 and `ff02::12` (RFC 9568 §5.1).
     #[default]
     Multicast,
-    /// To each other node's address on the network, for networks that carry no multicast. Every node's
-    /// `interfaces` must name its addresses there.
+    /// Unicast to each of the other nodes, for networks without multicast. Every node must list its addresses on that
+    /// network in `interfaces`.
     Unicast,
 }
 
-/// Whether advertisements are signed.
+/// Whether VRRP advertisements are signed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Signing {
-    /// On, unless `foreign_routers` are named.
+    /// Advertisements are signed unless `foreign_routers` is set.
     #[default]
     Auto,
-    /// Unsigned; every advertisement for the VRID is believed.
+    /// Advertisements are not signed, and any advertisement with the group's VRID is trusted.
     Off,
-    /// Signed with a key of the cluster; unsigned and replayed ones are dropped.
+    /// Advertisements are signed with a cluster key; unsigned and replayed ones are dropped. Not allowed with
+    /// `foreign_routers`.
     On,
 }
 
-/// What the checksum of IPv4 advertisements covers.
+/// What the checksum of IPv4 VRRP advertisements covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AdvertChecksum {
-    /// The pseudo-header too, as keepalived and FRR send it.
+    /// The message and the IP pseudo-header, as in keepalived and FRR.
     PseudoHeader,
-    /// The message alone (RFC 9568 §5.2.8).
+    /// The message only (RFC 9568 §5.2.8).
     #[default]
     Rfc9568,
 }
 
-/// Whether a group goes back to a preferred node by itself.
+/// Automatic failback of a traffic group to a preferred node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Failback {
-    /// Off by default: a group stays where it is until that node fails.
+    /// Whether the group automatically returns to a preferred node. If false, it stays on its current owner until that
+    /// node fails.
     pub enabled: bool,
-    /// How long the preferred node must have been fit before it takes over, in seconds, 0 to 300.
+    /// How long the preferred node must be healthy before it takes over, in seconds (0 to 300).
     pub delay_s: u32,
 }
 
@@ -173,19 +176,19 @@ impl Default for Failback {
     }
 }
 
-/// What makes a node less fit to own a group. Each failure takes its weight from the node's priority;
-/// a node with any failure gives the group to one without.
+/// Checks that affect a node's eligibility to own a traffic group. Each failed check subtracts its weight from the
+/// node's priority, and a node with any failed check hands the group to a node with none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Tracking {
-    /// Gateways that must answer (ARP or neighbour discovery) on one of the group's interfaces.
+    /// Gateways that must respond to ARP or neighbor discovery on one of the group's interfaces (up to 16).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub gateways: Vec<TrackedGateway>,
-    /// Pools of which enough members must be up as this node sees them.
+    /// Pools that must have enough members up, as seen from the node (up to 16).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<TrackedPool>,
-    /// Further devices, by the name of their network, that must have a link.
+    /// Additional networks whose link must be up (up to 16).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub networks: Vec<TrackedNetwork>,
 }
@@ -195,37 +198,37 @@ pub struct Tracking {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TrackedGateway {
-    /// Its address.
+    /// IP address of the gateway.
     #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::IpAddress))]
     pub address: IpAddr,
-    /// What its loss takes from the priority, 1 to 100.
+    /// Amount subtracted from the node's priority while the gateway is unreachable (1 to 100).
     #[serde(default = "default_weight")]
     pub weight: u8,
 }
 
-/// A pool of which enough members must be up.
+/// A pool that must have enough members up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TrackedPool {
-    /// Its name.
+    /// Name of the pool.
     pub pool: String,
-    /// Least share of its members that must be up, in percent, 1 to 100.
+    /// Minimum percentage of the pool's members that must be up (1 to 100).
     #[serde(default = "default_up_min_percent")]
     pub up_min_percent: u8,
-    /// What falling below takes from the priority, 1 to 100.
+    /// Amount subtracted from the node's priority while too few members are up (1 to 100).
     #[serde(default = "default_weight")]
     pub weight: u8,
 }
 
-/// A network whose device must have a link.
+/// A network whose link must be up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TrackedNetwork {
-    /// Its name in the nodes' `interfaces`.
+    /// Name of the network, as listed in the nodes' `interfaces`.
     pub network: String,
-    /// What its loss takes from the priority, 1 to 100.
+    /// Amount subtracted from the node's priority while the link is down (1 to 100).
     #[serde(default = "default_weight")]
     pub weight: u8,
 }

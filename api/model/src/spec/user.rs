@@ -17,46 +17,48 @@ pub const PASSWORD_MIN_CHARS: usize = 10;
 /// Longest password accepted, in bytes.
 pub const PASSWORD_MAX_BYTES: usize = 1_024;
 
-/// A person who signs in.
+/// A local user account.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct UserSpec {
-    /// What the user may do.
+    /// Role granted to the user.
     pub role: Role,
-    /// The password. Write-only. Absent in an update: the one that is there stays.
+    /// Password (at least 10 characters, up to 1,024 bytes). Write-only. Easily guessed passwords are rejected.
+    /// Required for a new user; if omitted in an update, the current password is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// The password's argon2id hash. Set by the server only, never shown.
+    /// Argon2id hash of the password. Set by the server only, never returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_hash: Option<String>,
-    /// True: can't sign in, and open sessions end.
+    /// Whether the account is disabled. Disabling it blocks sign-in and ends the user's sessions.
     #[serde(default)]
     pub disabled: bool,
-    /// Labels such as `team=web`: the user has only resources with one of them. Empty: all.
+    /// Labels that limit the user's access, such as `team=web` (up to 64). Access is limited to resources that have at
+    /// least one of them. If empty, there is no limit. Not allowed with the `admin` role.
     #[serde(default, skip_serializing_if = "Scope::is_unlimited")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub scope: Scope,
-    /// Whether the user can do nothing before having a second factor.
+    /// Whether the user must set up two-factor authentication (2FA) before doing anything else.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub second_factor_required: bool,
-    /// The second factor, if there is one. Users add theirs themselves; an administrator takes it away with
-    /// `enrolled_at_ms` 0.
+    /// The user's 2FA enrollment, if any. Users enroll themselves; an administrator can reset 2FA by setting
+    /// `enrolled_at_ms` to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second_factor: Option<SecondFactor>,
 }
 
-/// An app that shows codes (RFC 6238), and codes for the day on which it is lost.
+/// A 2FA enrollment: an authenticator app (TOTP, RFC 6238) and recovery codes in case it is lost.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SecondFactor {
-    /// Since when, in ms since the Unix epoch.
+    /// Time of enrollment, in milliseconds since the Unix epoch.
     pub enrolled_at_ms: u64,
-    /// The secret that codes are made of. Set by the server only, never shown.
+    /// The encrypted TOTP secret. Set by the server only, never returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_sealed: Option<Sealed>,
-    /// SHA-256 of each recovery code that is left. Set by the server only, never shown.
+    /// SHA-256 hashes of the unused recovery codes. Set by the server only, never returned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovery_hashes: Vec<String>,
 }
@@ -69,21 +71,22 @@ impl fmt::Debug for SecondFactor {
     }
 }
 
-/// What a caller may do; each role may do all that the ones after it may.
+/// A role for role-based access control (RBAC). From lowest to highest, the roles are `viewer`, `operator`, `editor`
+/// and `admin`; each includes the permissions of those below it.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Reads everything but secrets.
+    /// Can read everything except secrets.
     #[default]
     Viewer,
-    /// Also enables, disables, drains and fails over.
+    /// Can also enable, disable and drain members, and fail over traffic groups.
     Operator,
-    /// Also changes the configuration, but not users, tokens and nodes.
+    /// Can also change the configuration, except users, tokens and nodes.
     Editor,
-    /// Everything.
+    /// Has full access.
     Admin,
 }
 

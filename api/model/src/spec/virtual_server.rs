@@ -55,102 +55,106 @@ pub use tls::{ClientAuth, ClientAuthMode, NamedTls, ServerTls, UnknownName};
 pub use tracing::{RequestIdSettings, TracingSettings};
 pub use udp::UdpSettings;
 
-/// What clients connect to, and where their requests go.
+/// A frontend: the addresses and ports that clients connect to, and where their traffic is sent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct VirtualServerSpec {
-    /// Off: its listeners are closed and its connections ended after their current request.
+    /// Whether the virtual server accepts traffic. Disabling it closes its listeners, and closes each connection after
+    /// its current request.
     #[serde(default = "yes")]
     pub enabled: bool,
-    /// How packets reach the members.
+    /// Forwarding mode: full proxy, or one of the kernel modes (NAT, direct server return or tunnel).
     #[serde(default)]
     pub mode: Mode,
-    /// What is spoken with clients.
+    /// Protocol that clients use.
     pub protocol: Protocol,
-    /// Addresses to listen on; `0.0.0.0` and `::` mean every address of the node.
+    /// IP addresses to listen on (1 to 64). Use `0.0.0.0` or `::` for all addresses of the node, except in the kernel
+    /// modes.
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
     pub addresses: Vec<IpAddr>,
-    /// Ports to listen on, at each of the addresses. Can be left out with `port_ranges`.
+    /// Ports to listen on at each address (up to 64). Can be omitted if `port_ranges` is set.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::Port>))]
     pub ports: Vec<u16>,
-    /// Ranges of ports to listen on besides, such as `8000-8010`; 0 to 16, with at most 20,000 ports together.
+    /// Additional port ranges to listen on, such as `8000-8010` (up to 16). Together they can cover up to 20,000 ports,
+    /// or all ports in the kernel modes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub port_ranges: Vec<PortRange>,
-    /// Whether members are reached at the port that is declared of them; otherwise at the one that the client came to,
-    /// which `http` and `https` can't do. Monitors go by the member's own port all the same. Default true.
+    /// Whether traffic is sent to each member's configured port. If false, it goes to the port that the client
+    /// connected to, which `http` and `https` do not support. Monitors use the member's configured port either way.
     #[serde(default = "yes", skip_serializing_if = "is_true")]
     pub translate_port: bool,
-    /// The pool that serves it, unless a policy sends a request elsewhere.
+    /// Name of the pool that receives traffic unless a policy routes it elsewhere.
     pub pool: String,
-    /// For `http` and `https`: policies, at most 16, the first to be tried first. The rules of all of
-    /// them are tried in turn as if they stood in one: the first with a final action that matches
-    /// decides.
+    /// Names of the policies to apply, in order, for `http` and `https` (up to 16). Their rules are evaluated as one
+    /// list, and the first matching rule with a final action decides.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<String>,
-    /// For `https`: certificates, chosen by the name that the client asks for (SNI, RFC 6066 §3);
-    /// the first is for clients that ask for none or for an unknown one.
+    /// Names of the certificates to serve, required for `https` and `tls` (1 to 10,000). The certificate is selected by
+    /// server name (SNI, RFC 6066 §3); the first is used if the client sends no name or an unknown one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<String>,
-    /// For `https`: versions, names, and certificates of clients. Absent: TLS 1.2 and 1.3, clients are
-    /// not asked who they are.
+    /// TLS versions, per-name settings and client certificates (mTLS), for `https` and `tls`. If omitted, TLS 1.2 and
+    /// 1.3 are enabled and no client certificate is requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<ServerTls>,
-    /// How a client finds back to the member that served it before.
+    /// Session persistence (sticky sessions), which sends a returning client to the same member.
     #[serde(default)]
     pub persistence: Persistence,
-    /// Most client connections at once on one node; more are refused. Absent: no limit of its own.
+    /// Maximum number of concurrent client connections per node (1 to 10,000,000). Further connections are refused. If
+    /// omitted, the virtual server has no limit of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_limit: Option<u32>,
-    /// What one source of connections may do.
+    /// Connection limits per client IP address or subnet.
     #[serde(default)]
     pub source_limits: SourceLimits,
-    /// How much it matters where the node runs short.
+    /// Load shedding priority when the node is overloaded.
     #[serde(default)]
     pub priority: Priority,
-    /// How soon its requests (TCP: connections) get room at members that are all at their
-    /// `connection_limit`, -100 to 100, default 0: the higher, the sooner, whatever virtual server of the
-    /// pool the others came by; among equals who has waited for longest. Datagrams do not wait.
+    /// Priority of requests and TCP connections that are queued for a member (-100 to 100). They are queued when all
+    /// members are at their `connection_limit`. Higher values are served first, across all virtual servers that share
+    /// the pool; equal values are served in arrival order. UDP datagrams are never queued.
     #[serde(default)]
     pub queue_priority: i8,
-    /// For `http` and `https`.
+    /// HTTP settings, for the `http` and `https` protocols.
     #[serde(default)]
     pub http: HttpSettings,
-    /// For `tcp`, `tls` and `tls_passthrough`.
+    /// TCP settings, for the `tcp`, `tls` and `tls_passthrough` protocols.
     #[serde(default)]
     pub tcp: TcpSettings,
-    /// For `udp`.
+    /// UDP settings, for the `udp` protocol.
     #[serde(default)]
     pub udp: UdpSettings,
-    /// For the modes `nat`, `dr` and `tunnel`. Absent: its defaults.
+    /// Settings for the kernel modes `nat`, `dr` and `tunnel`. If omitted, the default settings apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub packets: Option<PacketSettings>,
-    /// For `tls_passthrough`. Absent: every connection goes to `pool`.
+    /// SNI routing, for the `tls_passthrough` protocol. If omitted, all connections go to `pool`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_passthrough: Option<TlsPassthrough>,
-    /// Who may say by the PROXY protocol whose connection it passes on. Absent: nobody.
+    /// Accepts the PROXY protocol from trusted load balancers in front of Ballast. Not available for `udp` or in the
+    /// kernel modes. If omitted, the PROXY protocol is not accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accept_proxy_protocol: Option<AcceptProxyProtocol>,
 }
 
-/// What is spoken with clients.
+/// The protocol that clients use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Protocol {
-    /// HTTP/1.1 (RFC 9112) and, by prior knowledge, HTTP/2 (RFC 9113).
+    /// HTTP/1.1 (RFC 9112), and HTTP/2 with prior knowledge (h2c, RFC 9113).
     Http,
     /// HTTP/1.1 and HTTP/2 over TLS 1.2 or 1.3.
     Https,
     /// Any TCP stream.
     Tcp,
-    /// Any stream over TLS 1.2 or 1.3, which ends at the node.
+    /// Any TCP stream, with TLS termination (TLS 1.2 or 1.3) on the node.
     Tls,
-    /// TLS that is passed on unopened, by the server name that the client asks for.
+    /// TLS forwarded without decryption and routed by server name (SNI).
     TlsPassthrough,
-    /// Datagrams (RFC 768).
+    /// UDP datagrams (RFC 768).
     Udp,
 }
 
@@ -188,14 +192,14 @@ impl Protocol {
     }
 }
 
-/// What carries a protocol: a port of one has nothing to do with the same port of the other.
+/// A transport protocol. TCP and UDP ports with the same number are independent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Transport {
-    /// Streams (RFC 9293).
+    /// TCP (RFC 9293).
     Tcp,
-    /// Datagrams (RFC 768).
+    /// UDP (RFC 768).
     Udp,
 }
 
@@ -209,116 +213,117 @@ impl Transport {
     }
 }
 
-/// How the client's address reaches the members.
+/// How the client's IP address is passed to members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ForwardedFor {
-    /// The client's address is added to the `X-Forwarded-For` that came. `Forwarded` (RFC 7239) is
-    /// dropped: a member must not take one that we did not write for the truth.
+    /// Appends the client's address to the incoming `X-Forwarded-For` header. `Forwarded` (RFC 7239) is removed so that
+    /// members do not trust a forged value.
     #[default]
     Append,
-    /// What came is dropped, `Forwarded` (RFC 7239) too: `X-Forwarded-For` holds the client's address
-    /// alone.
+    /// Replaces `X-Forwarded-For` with the client's address. The incoming value and `Forwarded` (RFC 7239) are removed.
     Replace,
-    /// `X-Forwarded-*` and `Forwarded` are passed on as they came: a proxy in front vouches for clients. So are
-    /// fields such as `X-Client-Verify`, unless clients are asked for certificates here (`tls.client_auth`).
+    /// Passes `X-Forwarded-*` and `Forwarded` through unchanged, for use behind a trusted proxy. Headers such as
+    /// `X-Client-Verify` also pass through, unless this virtual server requests client certificates
+    /// (`tls.client_auth`).
     Off,
 }
 
-/// Settings of a virtual server that speaks HTTP.
+/// HTTP settings of a virtual server.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct HttpSettings {
-    /// How the client's address reaches the members.
+    /// How the client's IP address is passed to members in `X-Forwarded-For`.
     pub forwarded_for: ForwardedFor,
-    /// Whether members are told by `Via` which way requests have come (RFC 9110 §7.6.3). Some compress nothing for
-    /// requests that have it, such as nginx without `gzip_proxied`; without it, `CDN-Loop` (RFC 8586) marks requests,
-    /// so that those are found that come back. Default true.
+    /// Whether to add a `Via` header to requests (RFC 9110 §7.6.3). Some servers, such as nginx without `gzip_proxied`,
+    /// do not compress responses to such requests. If false, `CDN-Loop` (RFC 8586) is added instead to detect
+    /// forwarding loops.
     #[serde(skip_serializing_if = "is_true")]
     pub via: bool,
-    /// Networks of proxies in front that are believed in what they say of their clients: `X-Forwarded-For` and
-    /// `X-Forwarded-Proto`, `-Port`. The client is then the last address that is none of such a
-    /// proxy, in logs, policies, rate limits, hashing and persistence; 0 to 256.
+    /// Networks of trusted proxies in front of Ballast (up to 256). Their `X-Forwarded-For`, `X-Forwarded-Proto` and
+    /// `X-Forwarded-Port` headers are honored. The last address that is not a trusted proxy becomes the client address
+    /// in logs, policies, rate limits, hashing and persistence.
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub trusted_proxies: Vec<Cidr>,
-    /// Longest time from a request's first byte to the end of its header, in ms.
+    /// Timeout for receiving the request headers, in milliseconds (100 ms to 1 day). It starts at the first byte of the
+    /// request.
     pub header_timeout_ms: u64,
-    /// Longest silence between two requests of a connection, in ms.
+    /// Idle timeout between requests on a client connection, in milliseconds (100 ms to 1 day).
     pub keep_alive_timeout_ms: u64,
-    /// Longest silence in the middle of a request's body, in ms; also of a client that has yet to take a response, and of
-    /// a member that has said how long its response is.
+    /// Idle timeout while receiving a request body, in milliseconds (100 ms to 1 day). It also applies to a client that
+    /// stops reading a response, and to a member that is sending a response of known length.
     pub body_idle_timeout_ms: u64,
-    /// Longest silence of a member in the middle of a response, in ms. Absent: streams, which don't say how long they are,
-    /// may be silent for 1 h, or for `body_idle_timeout_ms` if that is longer; calls of gRPC for as long as both
-    /// connections live; other responses for `body_idle_timeout_ms`.
+    /// Idle timeout while receiving a member's response, in milliseconds (100 ms to 1 day). If omitted, it is
+    /// `body_idle_timeout_ms`, with two exceptions: streaming responses of unknown length get 1 hour if that is longer,
+    /// and gRPC calls can be idle for as long as both connections stay open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub response_idle_timeout_ms: Option<u64>,
-    /// Least rate at which a client sends a request's body, in bytes per second, 0 to 1,000,000; 0 means
-    /// none. Only time in which the client is waited for counts, and calls of gRPC, to
-    /// pools with `protocol` `http2`, are free of it.
-    /// Streams of an HTTP/2 connection share it. Default 240.
+    /// Minimum rate at which a client must send a request body, in bytes per second (0 to 1,000,000). Set to 0 to
+    /// disable. Only time spent waiting for the client counts, and the streams of an HTTP/2 connection share the rate.
+    /// It does not apply to gRPC calls to pools with `protocol` `http2`.
     pub body_min_bytes_per_s: u32,
-    /// Least rate at which a client takes a response, in bytes per second, 0 to 1,000,000; 0 means none.
-    /// Only time in which the client is waited for counts: not that of a member that has nothing to say.
-    /// Streams of an HTTP/2 connection share it. Upgraded connections are free of it. Default 240.
+    /// Minimum rate at which a client must read a response, in bytes per second (0 to 1,000,000). Set to 0 to disable.
+    /// Only time spent waiting for the client counts, not time waiting for the member, and the streams of an HTTP/2
+    /// connection share the rate. It does not apply to upgraded connections.
     pub response_min_bytes_per_s: u32,
-    /// How long a client may be below these rates, in ms, 1,000 to 600,000: time that we wait for it
-    /// uses it up, bytes that it sends or takes give it back. It is never less than a second more than
-    /// `body_idle_timeout_ms`. Default 30,000.
+    /// Grace period for clients below the minimum rates, in milliseconds (1,000 to 600,000). Waiting for the client
+    /// uses it up, and transferred bytes replenish it. The effective value is at least `body_idle_timeout_ms` plus 1
+    /// second.
     pub min_rate_grace_ms: u64,
-    /// Longest wait for the first byte of a member's response, in ms.
+    /// Timeout for the first byte of a member's response, in milliseconds (100 ms to 1 day).
     pub response_timeout_ms: u64,
-    /// Longest silence, both ways, of an upgraded connection (WebSocket), in ms.
+    /// Idle timeout for upgraded (WebSocket) connections, in milliseconds (100 ms to 1 day). Traffic in either
+    /// direction resets it.
     pub tunnel_idle_timeout_ms: u64,
-    /// Largest request header, all its lines together, in bytes.
+    /// Maximum total size of the request headers, in bytes (1,024 to 1,048,576).
     pub header_max_bytes: u32,
-    /// Most header fields of a request.
+    /// Maximum number of request headers (8 to 1,024).
     pub header_max_count: u16,
-    /// Longest request target, in bytes.
+    /// Maximum length of the request URI, in bytes (64 to `header_max_bytes`).
     pub uri_max_bytes: u32,
-    /// Whether requests are served whose path has an escaped slash or backslash (`%2F`, `%5C`), an
-    /// escaped zero, a `%` without two hexadecimal digits, a backslash, or a segment `..` however written, on a virtual
-    /// server with rules that compare or change paths; otherwise they are answered 400. Members disagree about such
-    /// paths, so that rules for paths can be passed by. Without such rules they are always served. Default false.
+    /// Whether to accept ambiguous paths, which members may interpret differently and which can bypass path rules. A
+    /// path is ambiguous if it contains an encoded slash or backslash (`%2F`, `%5C`), an encoded NUL, a `%` without two
+    /// hexadecimal digits, a backslash, or a `..` segment in any encoding. If false, such requests get 400. A virtual
+    /// server with no rules that match or rewrite paths always accepts them.
     pub allow_ambiguous_paths: bool,
-    /// Whether requests are served whose target has bytes from 0x80 on, which should have come escaped (`/?q=müller`);
-    /// otherwise they are answered 400. Members and policies get them escaped (`%C3%BC`). Default false.
+    /// Whether to accept and percent-encode raw non-ASCII bytes (0x80 and above) in the request URI. For `/?q=müller`,
+    /// members and policies then see `%C3%BC` in place of the `ü`. If false, such requests get 400.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub escape_non_ascii: bool,
-    /// Largest request body, in bytes. Absent: no limit.
+    /// Maximum size of a request body, in bytes. If omitted, there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub body_max_bytes: Option<u64>,
-    /// What is held of requests and responses, so that slow clients don't keep members busy.
+    /// Request and response buffering, which keeps slow clients from tying up members.
     pub buffering: Buffering,
-    /// What becomes of a request of HTTP/1.1 whose client closes its side of the connection meanwhile.
+    /// What happens to an HTTP/1.1 request in progress when the client half-closes the connection.
     pub client_half_close: ClientHalfClose,
-    /// Whether HTTP/2 is spoken with clients that want it: with `https` by ALPN, with `http` if the
-    /// connection begins with HTTP/2 (prior knowledge, RFC 9113 §3.3).
+    /// Whether clients can use HTTP/2. With `https` it is negotiated with ALPN; with `http` it requires prior knowledge
+    /// (h2c, RFC 9113 §3.3).
     pub http2: bool,
-    /// Limits of an HTTP/2 connection.
+    /// Limits for each HTTP/2 client connection.
     pub http2_limits: Http2Limits,
-    /// Protocols that a client may change its connection to, if a member agrees (`Upgrade`, RFC 9110
-    /// §7.8); 0 to 8. Over HTTP/2 only `websocket` (RFC 8441).
+    /// Protocols that clients can upgrade to if the member agrees (up to 8). They are matched against the `Upgrade`
+    /// header (RFC 9110 §7.8). Over HTTP/2, only `websocket` is supported (RFC 8441).
     pub upgrades: Vec<String>,
-    /// What is written to the node's access log.
+    /// Which requests and headers are written to the node's access log.
     #[serde(deserialize_with = "access_log::settings_or_bool")]
     pub access_log: AccessLogSettings,
-    /// What people get to read where a request fails before a member has answered; 0 to 16. Without one for the
-    /// status, it is the reason in a line of text.
+    /// Custom error pages for requests that fail before a member responds (up to 16). If no page matches the status,
+    /// the response is one line of text with the reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub error_pages: Vec<ErrorPage>,
-    /// The identifier of each request.
+    /// Request ID (`X-Request-ID`) settings.
     pub request_id: RequestIdSettings,
-    /// W3C trace context.
+    /// Distributed tracing with W3C Trace Context.
     pub tracing: TracingSettings,
-    /// For `http`: every client is sent to the same place with TLS. Absent: requests are served.
+    /// Redirects all requests to HTTPS, for the `http` protocol only. If omitted, requests are served normally.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force_https: Option<ForceHttps>,
-    /// For `https`: clients are told to come with TLS only. Absent: what members say of it is passed
-    /// on.
+    /// HTTP Strict Transport Security (HSTS), for the `https` protocol only. If omitted, a `Strict-Transport-Security`
+    /// header from the member is passed through.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hsts: Option<Hsts>,
 }

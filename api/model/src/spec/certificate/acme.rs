@@ -10,72 +10,72 @@ use crate::validate::FieldErrors;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// From whom a certificate comes, and for which names.
+/// The ACME account and domain names for an automatic certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AcmeSource {
-    /// The account that orders it.
+    /// Name of the ACME account that orders the certificate.
     pub account: String,
-    /// The names that it is for, 1 to 100: DNS names, `*.` before them, or IP addresses where the authority issues for
-    /// such.
+    /// Names that the certificate covers (1 to 100). Each is a DNS name, a wildcard such as `*.example.com`, or an IP
+    /// address if the CA supports that.
     pub names: Vec<String>,
-    /// The kind of certificate, where the authority offers several, such as `shortlived`. Absent: the authority's
-    /// default.
+    /// Certificate profile to request if the CA offers several, such as `shortlived`. If omitted, the CA's default
+    /// profile is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
-    /// The private key that is made for each certificate.
+    /// Type of the private key generated for each certificate. Defaults to `ecdsa_p256`.
     #[serde(default, skip_serializing_if = "CertificateKeyType::is_default")]
     pub key_type: CertificateKeyType,
 }
 
-/// The private key of a certificate.
+/// The type of a certificate's private key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CertificateKeyType {
-    /// ECDSA on P-256.
+    /// ECDSA with curve P-256.
     #[default]
     EcdsaP256,
-    /// ECDSA on P-384.
+    /// ECDSA with curve P-384.
     EcdsaP384,
-    /// RSA of 2,048 bits, for clients that know nothing else.
+    /// 2,048-bit RSA, for clients that do not support ECDSA.
     #[serde(rename = "rsa_2048")]
     Rsa2048,
-    /// RSA of 4,096 bits.
+    /// 4,096-bit RSA.
     #[serde(rename = "rsa_4096")]
     Rsa4096,
 }
 
-/// What an authority was asked for.
+/// The parameters with which a certificate was ordered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Ordered {
-    /// The authority's directory.
+    /// URL of the CA's ACME directory.
     pub directory_url: String,
-    /// The names.
+    /// Names that were requested.
     pub names: BTreeSet<String>,
-    /// The kind of certificate.
+    /// Certificate profile that was requested, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
-    /// The private key.
+    /// Type of the private key. Omitted for `ecdsa_p256`.
     #[serde(default, skip_serializing_if = "CertificateKeyType::is_default")]
     pub key_type: CertificateKeyType,
 }
 
-/// What is known of a certificate that came from an authority.
+/// Details of a certificate obtained with ACME.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Obtained {
-    /// What the authority was asked for. Where something else is declared now, another one is ordered at once.
+    /// Parameters of the order. If the configuration differs from them, a new certificate is ordered immediately.
     pub ordered: Ordered,
-    /// When it came, in ms since the Unix epoch.
+    /// Time at which the certificate was obtained, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// From when on it is valid, in ms since the Unix epoch.
+    /// Start of the validity period, in milliseconds since the Unix epoch.
     pub not_before_ms: u64,
-    /// Until when it is valid, in ms since the Unix epoch.
+    /// End of the validity period, in milliseconds since the Unix epoch.
     pub not_after_ms: u64,
 }
 

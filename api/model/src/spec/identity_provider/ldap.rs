@@ -17,43 +17,47 @@ pub const USERNAME: &str = "{username}";
 /// Stands for the distinguished name of the user's entry.
 pub const DN: &str = "{dn}";
 
-/// An LDAP directory (RFC 4511), and how users and their groups are found in it.
+/// An LDAP directory (RFC 4511) and how to look up users and groups in it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LdapSettings {
-    /// The servers, tried in this order: `ldaps://host[:636]`, or `ldap://host[:389]`, which is asked for TLS
-    /// (StartTLS) before anything else.
+    /// LDAP server URLs, tried in order (1 to 8). Use `ldaps://host[:636]`, or `ldap://host[:389]`, which is upgraded
+    /// with StartTLS before anything else is sent.
     pub servers: Vec<String>,
-    /// True: `ldap://` is used without TLS, and everybody on the way reads the passwords.
+    /// Whether `ldap://` servers are used without TLS. Anyone on the network path can then read the passwords.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub plain: bool,
-    /// The authorities whose certificates are believed, in PEM. Absent: those that the node's system trusts.
+    /// CA certificates used to verify the LDAP servers, in PEM format (up to 64 certificates and 256 KiB). If omitted,
+    /// the node's system trust store is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
-    /// The account that searches; its password is the provider's `secret`. Absent: searches are anonymous.
+    /// Distinguished name (DN) of the account used for searches. Its password is the provider's `secret`. If omitted,
+    /// searches are anonymous.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_dn: Option<String>,
-    /// The distinguished name of a user, such as `uid={username},ou=people,dc=example,dc=com`. Nothing is searched for
-    /// the user then. Exactly one of this and `user_base` is given.
+    /// Template for a user's DN, such as `uid={username},ou=people,dc=example,dc=com`. It replaces the user search and
+    /// must contain `{username}`. Set exactly one of `user_dn` and `user_base`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_dn: Option<String>,
-    /// Below which entry users are searched, such as `ou=people,dc=example,dc=com`.
+    /// Base DN for the user search, such as `ou=people,dc=example,dc=com`. Set exactly one of `user_dn` and
+    /// `user_base`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_base: Option<String>,
-    /// Which entry is the user's (RFC 4515); Active Directory needs `(sAMAccountName={username})`.
+    /// Search filter (RFC 4515) that finds the user's entry. Must contain `{username}`. For Active Directory, use
+    /// `(sAMAccountName={username})`.
     #[serde(default = "default_user_filter")]
     pub user_filter: String,
-    /// Below which entry groups are searched. Absent: only those count that the user's entry lists in `memberOf`.
+    /// Base DN for the group search. If omitted, only the groups in the user's `memberOf` attribute are used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_base: Option<String>,
-    /// Which entries are the user's groups.
+    /// Search filter that finds the user's groups. Must contain `{dn}` or `{username}`.
     #[serde(default = "default_group_filter")]
     pub group_filter: String,
-    /// Whether groups within groups count: Active Directory is then asked for all of them, below `group_base`.
+    /// Whether to resolve nested groups in Active Directory. Requires `group_base`, under which they are searched.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nested_groups: bool,
-    /// How long one server may take for everything, in ms, 100 to 30,000; then the next one is tried.
+    /// Total time allowed for each server, in milliseconds (100 to 30,000). When it expires, the next server is tried.
     #[serde(default = "default_timeout_ms")]
     pub timeout_ms: u32,
 }

@@ -9,33 +9,35 @@ use crate::spec::jwt_provider::JwtAlgorithm;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
 use crate::validate::FieldErrors;
 
-/// A provider of OpenID Connect, and Ballast as its client (OpenID Connect Core 1.0).
+/// An OpenID Connect (OIDC) provider and Ballast's client registration with it (OpenID Connect Core 1.0).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct OidcSettings {
-    /// The provider's address, exactly as its tokens name it in `iss`. Everything else is found below it, at
-    /// `/.well-known/openid-configuration`. With `http://` whoever is between can let anybody in.
+    /// Issuer URL, exactly as it appears in the `iss` claim of the provider's tokens. The other endpoints are
+    /// discovered at `/.well-known/openid-configuration` under this URL. With `http://`, anyone on the network path can
+    /// sign in as any user.
     pub issuer: String,
-    /// What the provider calls Ballast.
+    /// Client ID that the provider assigned to Ballast.
     pub client_id: String,
-    /// Where browsers reach the console, such as `https://lb.example.com:7443`. The provider has to allow the address
-    /// `<public_url>/api/v1/sign-in/<name of this provider>/callback`.
+    /// URL at which browsers reach the console, without a path, such as `https://lb.example.com:7443`. The provider
+    /// must allow the redirect URI `<public_url>/api/v1/sign-in/<name of this provider>/callback`.
     pub public_url: String,
-    /// The authorities whose certificates are believed, in PEM. Absent: those that the node's system trusts.
+    /// CA certificates used to verify an HTTPS issuer, in PEM format (up to 64 certificates and 256 KiB). If omitted,
+    /// the node's system trust store is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
-    /// What is asked for; `openid` always is.
+    /// Scopes to request (up to 32). The `openid` scope is always requested.
     #[serde(default = "default_scopes")]
     pub scopes: Vec<String>,
-    /// The claim that holds the user's name. Where it is missing, `email` and then `sub` are taken.
+    /// Claim that contains the username. If the claim is missing, `email` is used, and then `sub`.
     #[serde(default = "default_username_claim")]
     pub username_claim: String,
-    /// The claim that holds the groups, as a list or one text: a name such as `groups` or `roles`, or a path such as
-    /// `realm_access.roles`. Where the token has none, the provider's userinfo is asked.
+    /// Claim that contains the user's groups, as a list or a single string. Use a name such as `groups` or `roles`, or
+    /// a path such as `realm_access.roles`. If the token lacks the claim, the provider's userinfo endpoint is queried.
     #[serde(default = "default_groups_claim")]
     pub groups_claim: String,
-    /// The algorithms that are accepted for tokens.
+    /// Signature algorithms accepted for tokens (at least one).
     #[serde(default = "default_algorithms")]
     pub algorithms: Vec<JwtAlgorithm>,
 }

@@ -9,22 +9,22 @@ use crate::validate::FieldErrors;
 /// Longest text that an agent is sent, in bytes.
 pub const AGENT_SEND_MAX_BYTES: usize = 256;
 
-/// An agent beside the member: a small server on the monitor's `port` that answers each connection
-/// with a line of words and closes. The words are those of HAProxy's agent checks, in any case, apart
-/// by blanks, commas or tabs: `up`, `down`, `stopped`, `fail` (down for those); `ready`, `drain` (no
-/// new sessions), `maint` (none at all); `75%` (of the configured weight); `maxconn:30` (in flight
-/// through one node; 0: the configured limit again); `#` begins a text that is shown. What a line does
-/// not speak of stays as it was said before.
+/// Settings for an HAProxy-compatible agent check. The agent is a small server on the monitor's `port` that responds to
+/// each connection with one line and closes it. The line contains case-insensitive keywords separated by spaces, commas
+/// or tabs: `up`; `down`, `stopped` or `fail` (all mark the member down); `ready`; `drain` (no new sessions); `maint`
+/// (no sessions at all); a percentage of the configured weight, such as `75%`; and `maxconn:30` (requests in flight per
+/// node; 0 restores the configured limit). Text after `#` is displayed as a message. Anything that the line does not
+/// mention keeps its previous value.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct AgentProbe {
-    /// What the agent is sent first, up to 256 bytes, such as the member's name and a line break.
-    /// Absent: nothing.
+    /// String to send to the agent on connecting, such as the member's name and a newline (1 to 256 bytes). If omitted,
+    /// nothing is sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
-    /// Whether an agent that can't be asked, or says nothing that is understood, is held against the
-    /// member. False: what it said last goes on, and the reason tells.
+    /// Whether the probe fails if the agent is unreachable or its response is not understood. If false, the agent's
+    /// last response stays in effect and the problem is reported in the member's status reason.
     pub required: bool,
 }
 

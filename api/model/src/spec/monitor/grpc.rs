@@ -9,16 +9,17 @@ use crate::validate::FieldErrors;
 /// Longest name of a service, in bytes.
 pub const GRPC_SERVICE_MAX_BYTES: usize = 256;
 
-/// A probe by gRPC: `Check` of `grpc.health.v1.Health`, which must answer `SERVING`.
+/// Settings for a gRPC health check, which calls `Check` on `grpc.health.v1.Health` and expects `SERVING`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct GrpcProbe {
-    /// The service that is asked after, up to 256 bytes, as `shop.v1.Carts`. Empty: the server as a
-    /// whole.
+    /// Name of the service to check, such as `shop.v1.Carts` (up to 256 bytes). If empty, the server as a whole is
+    /// checked.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub service: String,
-    /// The `:authority` of the request. Absent: the member's address and port.
+    /// Value of the `:authority` pseudo-header (1 to 255 characters). If omitted, the member's address and port are
+    /// sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
 }

@@ -10,22 +10,22 @@ use crate::validate::FieldErrors;
 /// Longest time ahead that the end of a certificate is looked for, in days.
 pub const CERTIFICATE_DAYS_MAX: u32 = 3_650;
 
-/// A probe by TLS: a handshake with the pool's `tls`, or, where the pool has none, with any
-/// certificate that has not expired.
+/// Settings for a TLS health check. The handshake uses the pool's `tls` settings; if the pool has none, any unexpired
+/// certificate is accepted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct TlsProbe {
-    /// The name that is asked for (SNI) and that the certificate must hold where the pool's `tls`
-    /// verifies. Absent: the pool's `server_name`, or the member's address.
+    /// Server name to send (SNI). If the pool's `tls` verifies certificates, the certificate must match this name. If
+    /// omitted, the pool's `server_name` is used, or else the member's address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// The reason warns of a certificate that expires within so many days, 1 to 3650. Absent: no
-    /// warning.
+    /// Warns if the certificate expires within this many days (1 to 3,650). The warning appears in the member's status
+    /// reason. Must be greater than `fail_days`. If omitted, there is no warning.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warn_days: Option<u32>,
-    /// The probe fails where the certificate expires within so many days, 1 to 3650. Absent: only
-    /// once it has expired.
+    /// Fails the probe if the certificate expires within this many days (1 to 3,650). If omitted, the probe fails only
+    /// once the certificate has expired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_days: Option<u32>,
 }

@@ -11,24 +11,24 @@ use crate::validate::FieldErrors;
 /// Largest datagram that is sent, in bytes: what an Ethernet frame takes.
 pub const UDP_PROBE_MAX_BYTES: usize = 1_472;
 
-/// A probe by UDP: one datagram, and what comes back.
+/// Settings for a UDP health check, which sends one datagram and checks the response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct UdpProbe {
-    /// What is sent, as text, up to 1472 bytes. Absent, with `send_hex` absent too: an empty datagram.
+    /// Payload to send, as a string (up to 1,472 bytes). If both `send` and `send_hex` are omitted, an empty datagram
+    /// is sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
-    /// The same in hexadecimal digits; spaces and colons between bytes are allowed. Not together with
-    /// `send`.
+    /// Payload to send, in hexadecimal (up to 1,472 bytes). Bytes may be separated by spaces or colons. Not allowed
+    /// with `send`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub send_hex: Option<String>,
-    /// Whether an answer must come. False: silence for the whole `timeout_ms` is good; all that fails
-    /// then is word (ICMP) that nobody listens there or that the host is not reached, and an answer
-    /// that does not match `expect`.
+    /// Whether the member must respond. If false, the probe also passes when nothing arrives within `timeout_ms`; it
+    /// fails only on an ICMP port or host unreachable error, or on a response that does not match `expect`.
     pub answer_required: bool,
-    /// A regular expression over the bytes of the answer, such as `^\x00\x01` or `OK`; it may match
-    /// anywhere. Absent: any answer is good.
+    /// Regular expression that the response bytes must match, such as `^\x00\x01` or `OK`. It can match anywhere in the
+    /// response. If omitted, any response passes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
 }

@@ -9,22 +9,21 @@ use super::syntax;
 use crate::limits::{POLICY_BODY_MAX_BYTES, POLICY_SPLIT_MAX_COUNT};
 use crate::validate::FieldErrors;
 
-/// What finally becomes of a request. Written `{"pool": "web"}`, `"continue"` and so on.
+/// The action of a rule, such as `{"pool": "web"}` or `"continue"`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// Nothing yet: the rules that follow are tried. After the last, the virtual server's pool
-    /// serves the request.
+    /// Continues with the next rule. After the last rule, the request goes to the virtual server's pool.
     #[default]
     Continue,
-    /// The pool of that name serves it.
+    /// Forwards the request to the named pool.
     Pool(String),
-    /// One of several pools serves it, by shares.
+    /// Splits traffic between pools by percentage, for example for a canary release.
     Split(Split),
-    /// The client is sent elsewhere.
+    /// Redirects the client.
     Redirect(Redirect),
-    /// The answer is given here and now.
+    /// Returns a fixed response without contacting a member.
     Respond(Respond),
 }
 
@@ -47,55 +46,55 @@ impl Action {
     }
 }
 
-/// Several pools, by shares.
+/// A traffic split between pools by percentage.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Split {
-    /// The pools; their shares add up to 100 percent.
+    /// Pools and their shares of the traffic (1 to 32 pools). The percentages must add up to 100.
     pub pools: Vec<SplitPool>,
-    /// By what a client always gets the same pool while the shares stay; when a share grows, clients
-    /// come over from its neighbours only. Absent: drawn anew for each request.
+    /// Key that keeps a client on the same pool while the percentages are unchanged. When a share grows, it takes
+    /// clients only from the adjacent shares. If omitted, a pool is chosen at random for each request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_by: Option<StableBy>,
 }
 
-/// A pool's share.
+/// A pool and its share of a traffic split.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SplitPool {
-    /// Its name.
+    /// Name of the pool.
     pub pool: String,
-    /// Its share, in percent, 0 to 100.
+    /// Percentage of requests sent to the pool (0 to 100).
     pub percent: u8,
 }
 
-/// What tells clients apart. Written `"source"`, `{"cookie": "uid"}` or `{"header": "X-User"}`; a
-/// request without the cookie or header goes by its source.
+/// The key that identifies a client in a traffic split: `"source"`, `{"cookie": "uid"}` or `{"header": "X-User"}`.
+/// Requests without the cookie or header fall back to the client's IP address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum StableBy {
-    /// The client's address.
+    /// The client's IP address.
     Source,
-    /// The value of the cookie of that name.
+    /// The value of the named cookie.
     Cookie(String),
-    /// The value of the header field of that name.
+    /// The value of the named header.
     Header(String),
 }
 
-/// An answer given by the load balancer itself.
+/// A fixed response returned by the load balancer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Respond {
-    /// Status code, 200 to 599.
+    /// HTTP status code (200 to 599).
     pub status: u16,
-    /// Media type of the body.
+    /// Media type of the body, sent as `Content-Type`.
     #[serde(default = "default_content_type")]
     pub content_type: String,
-    /// The body, at most 64 KiB; none with status 204, 205 and 304.
+    /// Response body (up to 64 KiB). Must be empty for status 204, 205 and 304. If omitted, the body is empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub body: String,
 }

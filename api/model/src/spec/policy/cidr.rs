@@ -97,28 +97,28 @@ impl<'de> Deserialize<'de> for Cidr {
     }
 }
 
-/// A named list of networks, such as a country's or an office's.
+/// A named IP list (CIDR set), such as the networks of a country or an office.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RegionSpec {
-    /// The networks, at most 100,000.
+    /// Networks in CIDR notation, such as `192.0.2.0/24` (up to 100,000).
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub cidrs: Vec<Cidr>,
-    /// Networks that leave the region by themselves, at most 100,000; see `ballastctl region add`.
+    /// Networks that expire automatically (up to 100,000). See `ballastctl region add`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub temporary: Vec<TemporaryNetwork>,
 }
 
-/// A network that belongs to a region for a while.
+/// A network that belongs to a region until it expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TemporaryNetwork {
-    /// The network.
+    /// Network in CIDR notation.
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub cidr: Cidr,
-    /// When it leaves, in ms since the Unix epoch.
+    /// Expiration time, in milliseconds since the Unix epoch.
     pub until_ms: u64,
 }
 

@@ -10,76 +10,78 @@ use crate::limits::{
 };
 use crate::validate::{self, FieldErrors};
 
-/// A condition. Written `{"host": ["example.com"]}`, `{"all": [...]}` and so on; of a list of hosts,
-/// methods, types, networks or regions, one must match.
+/// A condition on a request, such as `{"host": ["example.com"]}` or `{"all": [...]}`. A list of hosts, methods, media
+/// types, networks or regions has 1 to 1,024 entries and matches if any entry does. A rule can have up to 256
+/// conditions, nested up to 8 levels deep.
 ///
-/// Hosts, methods, media types and header names are compared without regard to case, everything else
-/// with it. Regular expressions are those of RE2 without look-around and back-references, search
-/// anywhere unless anchored, and see bytes; `(?i)` ignores ASCII case.
+/// Hosts, methods, media types and header names are case-insensitive; everything else is case-sensitive. Regular
+/// expressions (up to 1,024 bytes) use RE2 syntax, without lookaround or backreferences. They operate on bytes and
+/// match anywhere unless anchored; `(?i)` ignores ASCII case.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "openapi", schema(no_recursion))]
 #[serde(rename_all = "snake_case")]
 pub enum Condition {
-    /// The host, without its port: `example.com`, or `*.example.com` for every name below it, at
-    /// any depth.
+    /// Matches the host name, without the port. Use an exact name such as `example.com`, or `*.example.com` for
+    /// subdomains at any depth.
     Host(Vec<String>),
-    /// The path, normalised: `%41` is `A`, `//` is `/`, `/a/../b` is `/b`.
+    /// Matches the normalized path. Normalization turns `%41` into `A`, `//` into `/`, and `/a/../b` into `/b`.
     Path(PathMatch),
-    /// The method, as `GET`; also where it comes as `get`, which many applications take for the same.
+    /// Matches the request method, such as `GET`. It also matches `get`, because many applications treat the two alike.
     Method(Vec<String>),
-    /// A header field.
+    /// Matches a request header.
     Header(FieldMatch),
-    /// A cookie.
+    /// Matches a cookie.
     Cookie(FieldMatch),
-    /// A parameter of the query; name and value without their encoding.
+    /// Matches a query parameter. The name and value are URL-decoded first.
     Query(FieldMatch),
-    /// The media type of the request's body without its parameters: `application/json`, `text/*`.
+    /// Matches the media type of the request body, such as `application/json` or `text/*`. Parameters are ignored.
     ContentType(Vec<String>),
-    /// The client's address, by network.
+    /// Matches the client's IP address against networks in CIDR notation.
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     Source(Vec<Cidr>),
-    /// The client's address, by the names of regions.
+    /// Matches the client's IP address against the named regions.
     Region(Vec<String>),
-    /// Every one of these; of none, true.
+    /// Matches if all of these conditions match (AND). An empty list always matches.
     All(Vec<Condition>),
-    /// At least one of these; of none, false.
+    /// Matches if any of these conditions matches (OR). An empty list never matches.
     Any(Vec<Condition>),
-    /// The contrary of this.
+    /// Matches if this condition does not match (NOT).
     Not(Box<Condition>),
 }
 
-/// What a path must be. Written `{"exact": "/login"}`, `{"prefix": "/api"}`, `{"prefix_ignore_case": "/admin"}` or
+/// A path match: `{"exact": "/login"}`, `{"prefix": "/api"}`, `{"prefix_ignore_case": "/admin"}` or
 /// `{"regex": "^/v[0-9]+/"}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PathMatch {
-    /// This path.
+    /// Matches this exact path.
     Exact(String),
-    /// This path and everything below: `/api` and `/api/` match `/api` and `/api/x`, not `/apix`.
+    /// Matches this path and everything under it. Both `/api` and `/api/` match `/api` and `/api/x`, but not `/apix`.
     Prefix(String),
-    /// The same whatever the case of its letters, as members take it that don't look at that (IIS, Express): rules that
-    /// guard something there would be got around by `/Admin`.
+    /// Matches a path prefix, ignoring case. Use it to protect paths on case-insensitive backends (IIS, Express), where
+    /// `/Admin` would bypass a `prefix` rule for `/admin`.
     PrefixIgnoreCase(String),
-    /// One in which the expression is found.
+    /// Matches the path against a regular expression.
     Regex(String),
 }
 
-/// What a header field, cookie or parameter must be; with its name alone, it must be there.
+/// A match on a header, cookie or query parameter. Set at most one of `equals`, `prefix` and `regex`; with only `name`,
+/// it matches if the field is present.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FieldMatch {
-    /// Its name. Where it comes several times, one of them must match.
+    /// Name of the header, cookie or query parameter. If it occurs more than once, any occurrence can match.
     pub name: String,
-    /// It has this value.
+    /// Exact value to match (up to 4,096 bytes).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub equals: Option<String>,
-    /// Its value starts so.
+    /// Prefix that the value must start with (up to 4,096 bytes).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// The expression is found in its value.
+    /// Regular expression that the value must match (up to 1,024 bytes).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regex: Option<String>,
 }

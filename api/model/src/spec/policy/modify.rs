@@ -13,19 +13,21 @@ use crate::limits::{
 };
 use crate::validate::{self, FieldErrors};
 
-/// Changes to a header, done in this order: `remove`, `set`, `add`.
+/// Header changes, applied in the order `remove`, `set`, `add`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct HeaderEdits {
-    /// Fields that go.
+    /// Names of the headers to remove (up to 64).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<String>,
-    /// Fields that have this value and no other afterwards.
+    /// Headers to set, replacing any existing values (up to 64). Values can contain variables such as
+    /// `${client_address}`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, String>))]
     pub set: BTreeMap<String, Template>,
-    /// Fields that are added to those of the same name.
+    /// Headers to add, keeping any existing values (up to 64). Values can contain variables such as
+    /// `${client_address}`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = BTreeMap<String, String>))]
     pub add: BTreeMap<String, Template>,
@@ -56,14 +58,14 @@ impl HeaderEdits {
     }
 }
 
-/// A pool that gets copies of requests.
+/// Traffic mirroring: sends copies of requests to another pool.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Mirror {
-    /// Its name.
+    /// Name of the pool that receives the copies.
     pub pool: String,
-    /// The share of requests that are copied, in percent, 0 to 100, drawn for each request.
+    /// Percentage of requests to mirror, sampled at random (0 to 100). Defaults to 100.
     #[serde(default = "default_mirror_percent")]
     pub percent: u8,
 }
@@ -75,22 +77,23 @@ impl Mirror {
     }
 }
 
-/// Timeouts instead of the virtual server's; what is absent stays.
+/// Timeout overrides for a rule. An omitted timeout keeps the virtual server's value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RequestTimeouts {
-    /// Longest silence in the middle of a request's body, in ms, and of what else the virtual server's
-    /// `body_idle_timeout_ms` is about.
+    /// Idle timeout while receiving the request body, in milliseconds (100 ms to 1 day). It overrides the virtual
+    /// server's `body_idle_timeout_ms` wherever that applies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub body_idle_timeout_ms: Option<u64>,
-    /// Longest silence of a member in the middle of a response, in ms.
+    /// Idle timeout while receiving the member's response, in milliseconds (100 ms to 1 day).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub response_idle_timeout_ms: Option<u64>,
-    /// Longest wait for the first byte of a member's response, in ms.
+    /// Timeout for the first byte of the member's response, in milliseconds (100 ms to 1 day).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub response_timeout_ms: Option<u64>,
-    /// Longest silence, both ways, of an upgraded connection (WebSocket), in ms.
+    /// Idle timeout for upgraded (WebSocket) connections, in milliseconds (100 ms to 1 day). Traffic in either
+    /// direction resets it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tunnel_idle_timeout_ms: Option<u64>,
 }
@@ -116,43 +119,42 @@ impl RequestTimeouts {
     }
 }
 
-/// How many requests with the same key are let through.
+/// A limit on the rate of requests that share a key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RateLimit {
-    /// What requests are counted by; all parts together are the key. A part that a request lacks
-    /// counts as empty, so that leaving it out is no way around the limit.
+    /// Request attributes that together form the rate limit key (1 to 8). A missing attribute counts as an empty value,
+    /// so clients cannot bypass the limit by omitting it.
     #[serde(default = "default_key")]
     pub key: Vec<KeyPart>,
-    /// Requests in an interval, spread evenly, 1 to 10,000,000.
+    /// Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
     pub requests: u32,
-    /// The interval, in seconds, 1 to 86,400.
+    /// Length of the interval, in seconds (1 to 86,400).
     #[serde(default = "default_interval_s")]
     pub interval_s: u32,
-    /// Requests that may come at once, 1 to 10,000,000. Absent: as many as `requests`.
+    /// Number of requests allowed in a burst (1 to 10,000,000). If omitted, it equals `requests`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<u32>,
 }
 
-/// A part of a rate limit's key. Written `"address"`, `{"header": "X-Api-Key"}` and so on.
+/// A component of a rate limit key, such as `"address"` or `{"header": "X-Api-Key"}`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KeyPart {
-    /// The client's address; of an IPv6 address the first 64 bits, since a client has all that
-    /// share them.
+    /// The client's IP address. For IPv6, only the first 64 bits are used, because one client controls a whole /64.
     Address,
-    /// The host, in lower case and without a port.
+    /// The host name, in lowercase and without the port.
     Host,
-    /// The normalised path.
+    /// The normalized path.
     Path,
-    /// The value of the header field of that name; nothing if there are several that differ.
+    /// The value of the named header. It is empty if the header occurs with different values.
     Header(String),
-    /// The value of the cookie of that name; nothing if there are several that differ.
+    /// The value of the named cookie. It is empty if the cookie occurs with different values.
     Cookie(String),
-    /// What that claim says of the token that `require_jwt` has checked, in this rule or one before; nothing where
-    /// there is none. A name that starts with `/` is a JSON pointer into the claims.
+    /// The value of the named JWT claim. The token must have been validated by `require_jwt` in this rule or an earlier
+    /// one; otherwise the value is empty. A name that starts with `/` is a JSON pointer into the claims.
     Claim(String),
 }
 
@@ -189,44 +191,43 @@ impl RateLimit {
     }
 }
 
-/// The token (RFC 7519) that a request must carry as `Authorization: Bearer`.
+/// JWT validation: requests must carry a valid token (RFC 7519) in `Authorization: Bearer`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RequireJwt {
-    /// Who must have issued it: the name of a provider, which has the keys, the issuer and the
-    /// audience.
+    /// Name of the JWT provider that defines the keys, issuer and audience.
     pub provider: String,
-    /// What its claims must be, each by name; a name that starts with `/` is a JSON pointer into
-    /// the claims, as `/realm_access/roles`.
+    /// Required claims, by name (up to 32). A name that starts with `/` is a JSON pointer into the claims, such as
+    /// `/realm_access/roles`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub claims: BTreeMap<String, ClaimMatch>,
-    /// Scopes it must have, all of them: of `scope` (RFC 8693 §4.2) or `scp`.
+    /// Required scopes (up to 32). All of them must be in the token's `scope` (RFC 8693 §4.2) or `scp` claim.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<String>,
 }
 
-/// What a claim must be. Written `{"equals": "x"}` or `{"contains": "x"}`.
+/// A match on a JWT claim: `{"equals": "x"}` or `{"contains": "x"}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ClaimMatch {
-    /// This value.
+    /// The claim equals this value.
     Equals(ClaimValue),
-    /// A list that has this value.
+    /// The claim is a list that contains this value.
     Contains(ClaimValue),
 }
 
-/// A text, a number or a truth value.
+/// A string, integer or boolean.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(untagged)]
 pub enum ClaimValue {
-    /// True or false.
+    /// A boolean.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Integer(i64),
-    /// A text.
+    /// A string.
     Text(String),
 }
 

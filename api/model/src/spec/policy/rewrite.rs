@@ -6,40 +6,40 @@ use super::syntax::{self, Regex};
 use super::template::{Place, Template};
 use crate::validate::FieldErrors;
 
-/// Sends the client elsewhere. What is absent stays as it was asked for; at least one part of the
-/// target must change.
+/// An HTTP redirect. Omitted parts of the URL are taken from the request; at least one part must change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Redirect {
-    /// 301, 302, 303, 307 or 308 (RFC 9110 §15.4).
+    /// Redirect status code: 301, 302, 303, 307 or 308 (RFC 9110 §15.4).
     #[serde(default = "default_redirect_status")]
     pub status: u16,
-    /// The scheme.
+    /// Scheme to redirect to. If omitted, the request's scheme is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
-    /// The host.
+    /// Host to redirect to. If omitted, the request's host is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<Template>,
-    /// The port, 1 to 65535. Absent: the scheme's own where scheme or host are given.
+    /// Port to redirect to (1 to 65535). If omitted while `scheme` or `host` is set, the scheme's standard port is
+    /// used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// The path.
+    /// Path to redirect to. If omitted, the request's path is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
-    /// The query.
+    /// Query string of the redirect URL. If omitted, the request's query string is kept.
     #[serde(default, skip_serializing_if = "QueryRewrite::is_keep")]
     pub query: QueryRewrite,
 }
 
-/// How the client speaks.
+/// A URL scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Scheme {
-    /// Without TLS.
+    /// Plain HTTP.
     Http,
-    /// Over TLS.
+    /// HTTP over TLS.
     Https,
 }
 
@@ -53,70 +53,69 @@ impl Scheme {
     }
 }
 
-/// Changes what the member is asked for; the client does not see it.
+/// A rewrite of the request sent to the member. The client does not see it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Rewrite {
-    /// The `Host` that the member gets.
+    /// New value of the `Host` header. If omitted, the host is unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<Template>,
-    /// The path.
+    /// How to rewrite the path. If omitted, the path is unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
-    /// The query.
+    /// How to rewrite the query string. If omitted, the query string is unchanged.
     #[serde(skip_serializing_if = "QueryRewrite::is_keep")]
     pub query: QueryRewrite,
 }
 
-/// A new path. It starts with `/` whatever comes out, and bytes that a path can't have are written
-/// as `%XX`.
+/// A path rewrite. The result always starts with `/`, and bytes that are not valid in a path are percent-encoded
+/// (`%XX`).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PathRewrite {
-    /// This one.
+    /// Replaces the whole path.
     Set(Template),
-    /// The old one with another beginning.
+    /// Replaces a path prefix.
     Prefix(PrefixRewrite),
-    /// The old one with the first match of a regular expression replaced.
+    /// Replaces the first match of a regular expression.
     Regex(RegexRewrite),
 }
 
-/// Another beginning for a path. A path that does not start so stays as it is.
+/// A path prefix replacement. Paths without the prefix are unchanged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PrefixRewrite {
-    /// The old one, in whole segments: `/api` is the beginning of `/api` and `/api/x`, not of
-    /// `/apix`.
+    /// Prefix to replace, matched on whole segments. For example, `/api` matches `/api` and `/api/x`, but not `/apix`.
     pub from: String,
-    /// The new one; `/` takes the old one away.
+    /// Replacement prefix. Use `/` to strip the prefix.
     pub to: String,
 }
 
-/// A match to be replaced in a path. A path without a match stays as it is.
+/// A regular expression replacement in the path. Paths that do not match are unchanged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RegexRewrite {
-    /// What is looked for.
+    /// Regular expression to search for (up to 1,024 bytes).
     pub pattern: String,
-    /// What it becomes; `$1` to `$9` are the groups.
+    /// Replacement string. Use `$1` to `$9` for capture groups.
     pub to: Template,
 }
 
-/// What becomes of the query. Written `"keep"`, `"drop"` or `{"set": "a=1"}`.
+/// How to handle the query string: `"keep"`, `"drop"` or `{"set": "a=1"}`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueryRewrite {
-    /// It stays.
+    /// Keeps the query string.
     #[default]
     Keep,
-    /// It goes.
+    /// Removes the query string.
     Drop,
-    /// It becomes this, without the `?`.
+    /// Replaces the query string with this value, given without the leading `?`.
     Set(Template),
 }
 

@@ -7,11 +7,12 @@ use serde::{Deserialize, Serialize};
 use crate::limits::POLICY_TEXT_MAX_BYTES;
 use crate::validate::FieldErrors;
 
-/// Text with variables: `${client_address}`, `${host}`, `${method}`, `${path}`, `${query}`,
-/// `${request_id}`, `${scheme}`; where a regular expression is replaced also `$0` (all of it) to
-/// `$9`; in header fields also `${jwt.NAME}`, a claim of the token that `require_jwt` has checked, as text or else JSON;
-/// a name that starts with `/` is a JSON pointer, as `${jwt./realm/roles}`. In request headers also
-/// `${secret.NAME}`, one of the policy's `secrets`. `$$` is a dollar. What has no value is empty.
+/// A string with variables (up to 4,096 bytes). The variables `${client_address}`, `${host}`, `${method}`, `${path}`,
+/// `${query}`, `${request_id}` and `${scheme}` are available everywhere. Regular expression replacements can also use
+/// `$0` (the whole match) to `$9`. Headers can also use `${jwt.NAME}`, a claim of the token validated by `require_jwt`,
+/// inserted as a string or otherwise as JSON; a name that starts with `/` is a JSON pointer, as in
+/// `${jwt./realm/roles}`. Request headers can also use `${secret.NAME}`, one of the policy's `secrets`. Write `$$` for
+/// a literal dollar sign. A variable without a value expands to an empty string.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(transparent)]

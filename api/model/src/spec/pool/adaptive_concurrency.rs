@@ -8,27 +8,28 @@ use crate::validate::FieldErrors;
 /// Largest limit.
 const LIMIT_MAX: u32 = 1_000_000;
 
-/// Limits the requests in flight to a pool through one node. The limit follows from how much longer members
-/// take to answer than without load. For `http` and `https`.
+/// An adaptive per-node limit on concurrent requests to a pool, for `http` and `https`. The limit is derived by
+/// comparing the members' current latency with their baseline latency without load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct AdaptiveConcurrency {
-    /// Fewest requests that are let through at once, and how many are while the shortest time is
-    /// measured, 1 to 1000000.
+    /// Lower bound of the concurrency limit (1 to 1,000,000). This is also the limit while the baseline latency is
+    /// measured.
     pub min_limit: u32,
-    /// Most requests that are let through at once, `min_limit` to 1000000.
+    /// Upper bound of the concurrency limit (`min_limit` to 1,000,000).
     pub max_limit: u32,
-    /// How often the limit is computed anew, in ms, 10 to 60000.
+    /// Interval at which the limit is recalculated, in milliseconds (10 to 60,000).
     pub sample_window_ms: u64,
-    /// How often the shortest time is measured anew, in ms, 1000 to 3600000; each time up to
-    /// `jitter_percent` later, so that nodes don't do it in step.
+    /// Interval at which the baseline latency (minimum RTT) is measured, in milliseconds (1,000 to 3,600,000). Each
+    /// measurement is delayed by up to `jitter_percent`.
     pub min_rtt_interval_ms: u64,
-    /// See above, 0 to 100.
+    /// Maximum random delay added to `min_rtt_interval_ms`, in percent (0 to 100). It keeps nodes from measuring at the
+    /// same time.
     pub jitter_percent: u8,
-    /// Of how many requests the shortest time is the middle, 5 to 1000.
+    /// Number of requests whose median latency becomes the baseline (5 to 1,000).
     pub min_rtt_request_count: u32,
-    /// How much longer than the shortest time is no sign of too much work, in percent, 0 to 500.
+    /// Latency increase over the baseline that is not treated as overload, in percent (0 to 500).
     pub tolerance_percent: u16,
 }
 

@@ -8,18 +8,18 @@ use crate::validate::FieldErrors;
 /// Largest limit.
 const LIMIT_MAX: u32 = 1_000_000;
 
-/// Limits on what a pool is asked at once through one node. How many requests wait is bounded by
-/// `queue.max_count`, and members that fail are left out by `outlier_ejection`.
+/// Per-node limits on concurrent requests to a pool. To limit waiting requests, use `queue.max_count`; to remove
+/// failing members, use `outlier_ejection`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct CircuitBreaker {
-    /// Most requests (TCP: connections; UDP: sessions) in flight to all members together, 1 to
-    /// 1000000; further ones fail with 503 `circuit_open`. Absent: no limit.
+    /// Maximum number of concurrent requests, TCP connections or UDP sessions across all members (1 to 1,000,000).
+    /// Excess requests fail with 503 `circuit_open`. If omitted, there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_max_count: Option<u32>,
-    /// Most requests that are being sent again at once, 1 to 1000000; a further one is not, and fails as
-    /// its last attempt did. Beside the budget of `retry`. Absent: no limit.
+    /// Maximum number of concurrent retries (1 to 1,000,000). Beyond it, a request is not retried and fails with the
+    /// error of its last attempt. This applies in addition to the `retry` budget. If omitted, there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_max_count: Option<u32>,
 }

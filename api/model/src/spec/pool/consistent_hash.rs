@@ -14,47 +14,47 @@ pub const HASH_TABLE_SIZE_MAX: u32 = 655_373;
 /// Longest name of a header, cookie or query parameter, in bytes.
 const KEY_NAME_MAX_BYTES: usize = 128;
 
-/// Settings of the algorithm `consistent_hash`.
+/// Settings for the `consistent_hash` algorithm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ConsistentHash {
-    /// What of a request decides; default: the client's address. Requests without it go by the
-    /// client's address, as do TCP connections.
+    /// Request attribute to hash. Defaults to the client's IP address, which is also used for TCP connections and for
+    /// requests that lack the attribute.
     pub key: HashKey,
-    /// Slots of the lookup table: a prime from 251 to 655373, default 65537. About a hundred for
-    /// each unit of weight spread the load evenly to one percent.
+    /// Number of slots in the lookup table (a prime from 251 to 655,373). About 100 slots per unit of weight balance
+    /// the load to within 1%.
     pub table_size: u32,
-    /// How far above its fair share of the requests in flight a member may get, in percent, 1 to
-    /// 1000 (Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", 2018).
-    /// What would go beyond goes to the next member of its key. Absent: no bound.
+    /// How far a member may exceed its fair share of requests in flight, in percent (1 to 1,000). Excess requests go to
+    /// the next member for their key (Mirrokni, Thorup and Zadimoghaddam, "Consistent Hashing with Bounded
+    /// Loads", 2018). If omitted, load is not bounded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_excess_percent: Option<u32>,
 }
 
-/// What of a request decides where it goes.
+/// The request attribute used as the hash key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case", tag = "type", deny_unknown_fields)]
 pub enum HashKey {
     /// The value of a cookie.
     Cookie {
-        /// The cookie's name.
+        /// Name of the cookie (1 to 128 characters).
         name: String,
     },
-    /// The value of a header field; the first, where there are several.
+    /// The value of a header. If it occurs more than once, the first value is used.
     Header {
-        /// The field's name, upper or lower case.
+        /// Name of the header, case-insensitive (1 to 128 characters).
         name: String,
     },
-    /// The path, without the query.
+    /// The path, without the query string.
     Path,
-    /// The value of a query parameter as it stands in the target, not decoded.
+    /// The raw value of a query parameter, without URL decoding.
     Query {
-        /// The parameter's name as it stands in the target.
+        /// Name of the parameter, exactly as it appears in the URL (1 to 128 characters).
         name: String,
     },
-    /// The client's address.
+    /// The client's IP address.
     #[default]
     SourceAddress,
 }

@@ -20,77 +20,81 @@ pub const DNS_RESOLVER_MAX_COUNT: usize = 4;
 /// Longest time that an answer may be held for, in s.
 pub const DNS_TTL_MAX_S: u32 = 86_400;
 
-/// A host name each address of which is a member, called `host@address:port`. Each traffic node
-/// resolves it for itself, again when the answer's time to live has passed. An address that is no
-/// longer in the answer is drained, perhaps after `missing_max_s`: it gets no new sessions, and is
-/// gone after `drain_s`, while connections through it go on. Where no answer can be had, the last good
-/// one stays.
+/// A host name for DNS service discovery; each of its addresses becomes a member named `host@address:port`. Each
+/// traffic node resolves the name independently and again when the TTL expires. An address that disappears from DNS is
+/// drained (see `missing_max_s`): it gets no new sessions and is removed after `drain_s`, while its open connections
+/// continue. If resolution fails, the last good result is kept.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DnsMember {
-    /// The name, whole: no search list of the system is appended.
+    /// Fully qualified host name, without a trailing dot (up to 253 characters). The system's search domains are not
+    /// appended.
     pub host: String,
-    /// What is asked for.
+    /// Type of DNS record to query.
     #[serde(default)]
     pub record: DnsRecord,
-    /// The port that all addresses serve. For `address` only, which needs it; `srv` brings its own.
+    /// Port that the members listen on (1 to 65535). Required if `record` is `address`; not allowed with `srv`, whose
+    /// records include the port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// Which addresses count.
+    /// Address family to use.
     #[serde(default)]
     pub family: AddressFamily,
-    /// The weight of each address, 0 to 256; see `weight` of members. For `srv` it stands for records
-    /// that say 0; others have their record's, scaled so that the heaviest has at most 256.
+    /// Weight of each address (0 to 256). With `srv`, it applies only to records with weight 0; other records use their
+    /// own weight, scaled so that the highest is at most 256.
     #[serde(default = "default_weight")]
     pub weight: u16,
-    /// The group that all addresses belong to; see `priority` of members. For `srv` the records'
-    /// priorities count upwards from this one: the lower a record's, the higher.
+    /// Priority group of the addresses, as for a member's `priority`. With `srv`, groups are numbered upward from this
+    /// value, and a lower SRV priority gives a higher group. Defaults to 0.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub priority: u32,
-    /// See `connection_limit` of members: that of each address.
+    /// Maximum number of concurrent requests or TCP connections to each address, per node (1 to 1,000,000). If omitted,
+    /// there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_limit: Option<u32>,
-    /// What the operator wants of all its addresses.
+    /// Administrative state of all addresses of this name. If omitted, an existing entry keeps its state and a new
+    /// entry is enabled.
     #[serde(default)]
     pub admin_state: AdminState,
-    /// While draining: when the last sessions are cut, in ms since the Unix epoch. Absent: never.
+    /// Drain deadline, at which the remaining sessions are closed, in milliseconds since the Unix epoch. Only for the
+    /// `draining` state. If omitted, there is no deadline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_until_ms: Option<u64>,
-    /// Most addresses that are members at once, 1 to 256; of more, those that are members already and
-    /// then the lowest. As many again may be draining.
+    /// Maximum number of addresses used as members (1 to 256). If DNS returns more, current members are preferred, and
+    /// then the lowest addresses. Up to the same number of additional addresses can be draining.
     #[serde(default = "default_address_max_count")]
     pub address_max_count: u32,
-    /// Shortest time between two answers, in s, 1 to 86400, whatever time to live they have.
+    /// Minimum time between lookups regardless of the TTL, in seconds (1 to 86,400).
     #[serde(default = "default_ttl_min_s")]
     pub ttl_min_s: u32,
-    /// Longest time that an answer is held for, in s, `ttl_min_s` to 86400.
+    /// Maximum time that a DNS response is cached, in seconds (`ttl_min_s` to 86,400).
     #[serde(default = "default_ttl_max_s")]
     pub ttl_max_s: u32,
-    /// How long an address may be missing from the answers before it is drained, in s, 0 to 86400.
-    /// Absent: not at all, unless answers rotate, as those of name servers do that tell a few addresses
-    /// of many: then 120 s.
+    /// How long an address can be missing from DNS responses before it is drained, in seconds (0 to 86,400). If
+    /// omitted, it is drained immediately, or after 120 seconds if the name server returns a rotating subset of the
+    /// addresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_max_s: Option<u32>,
-    /// How long an address that has vanished is drained, in s, 0 to 86400.
+    /// How long an address that disappeared from DNS is drained before it is removed, in seconds (0 to 86,400).
     #[serde(default = "default_drain_s")]
     pub drain_s: u32,
-    /// Name servers, as `10.0.0.53:53`, up to 4, asked in turn where one fails. None: those of the
-    /// node's `/etc/resolv.conf`.
+    /// Name servers to query, such as `10.0.0.53:53` (up to 4). If one fails, the next is tried. If empty, those in the
+    /// node's `/etc/resolv.conf` are used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub resolvers: Vec<SocketAddr>,
 }
 
-/// What is asked for.
+/// The type of DNS record to query.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DnsRecord {
-    /// Addresses: A and AAAA records.
+    /// A and AAAA records.
     #[default]
     Address,
-    /// Hosts with ports and weights: SRV records (RFC 2782), and the addresses of each.
+    /// SRV records (RFC 2782), which provide hosts, ports and weights. Each host is then resolved to its addresses.
     Srv,
 }
 
@@ -104,17 +108,17 @@ impl DnsRecord {
     }
 }
 
-/// Which addresses count.
+/// The IP address family to use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AddressFamily {
-    /// Both.
+    /// Both IPv4 and IPv6.
     #[default]
     Any,
-    /// A records.
+    /// IPv4 only (A records).
     Ipv4,
-    /// AAAA records.
+    /// IPv6 only (AAAA records).
     Ipv6,
 }
 

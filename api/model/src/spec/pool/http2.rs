@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::FieldErrors;
 
-/// What is spoken with members by virtual servers for HTTP, and by monitors of type `http` without a
-/// `port` of their own.
+/// The HTTP version used for connections to members. It applies to HTTP virtual servers and to `http` monitors without
+/// their own `port`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MemberProtocol {
-    /// HTTP/1.1 (RFC 9112): a connection for each request under way.
+    /// HTTP/1.1 (RFC 9112), with one connection per concurrent request.
     #[default]
     Http1,
-    /// HTTP/2 (RFC 9113): many requests on one connection. With `tls` it is asked for by ALPN, and
-    /// without, members must expect it (prior knowledge, RFC 9113 §3.3). `http2.websockets` says how WebSockets go; other upgrades go
-    /// over HTTP/1.1.
+    /// HTTP/2 (RFC 9113), with many requests multiplexed on one connection. With `tls`, it is negotiated with ALPN;
+    /// without, members must accept HTTP/2 with prior knowledge (h2c, RFC 9113 §3.3). WebSockets follow
+    /// `http2.websockets`; other upgrades use HTTP/1.1.
     Http2,
 }
 
@@ -29,39 +29,39 @@ impl MemberProtocol {
     }
 }
 
-/// HTTP/2 with members.
+/// Settings for HTTP/2 connections to members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct PoolHttp2 {
-    /// Connections to each member by each worker thread, 1 to 64. Another is opened when those there
-    /// are have as many streams as they may. Once there are as many as may be, and all their streams are
-    /// taken, requests wait for one for `connect_timeout_ms`, and then fail with 503 `queue_timeout`,
-    /// which is not held against the member.
+    /// Maximum number of connections per member and worker thread (1 to 64). A new connection is opened when the
+    /// existing ones reach their stream limit. When all connections are full, requests wait up to `connect_timeout_ms`
+    /// and then fail with 503 `queue_timeout`, which does not count as a member failure.
     pub connection_max_count: u32,
-    /// Streams on each connection, 1 to 1,024; fewer where the member allows fewer.
+    /// Maximum number of concurrent streams per connection (1 to 1,024). If the member's own limit is lower, that limit
+    /// applies.
     pub stream_max_count: u32,
-    /// How often a connection with requests under way is tested by `PING`, in ms, 100 or more; what
-    /// does not answer until the next is closed. Servers of gRPC take more than one in 5 min amiss.
-    /// Default 300,000; `null`: never.
+    /// Interval between `PING` frames on connections with active requests, in milliseconds (100 ms to 1 day). A
+    /// connection that does not respond before the next ping is closed. Note that gRPC servers object to more than one
+    /// ping every 5 minutes. Set to `null` to disable pings.
     pub ping_interval_ms: Option<u64>,
-    /// How WebSockets reach members that are spoken to by HTTP/2.
+    /// How WebSockets are proxied to HTTP/2 members.
     pub websockets: MemberWebSockets,
 }
 
-/// How WebSockets reach members that are spoken to by HTTP/2.
+/// How WebSockets are proxied to HTTP/2 members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MemberWebSockets {
-    /// Each as a stream of an HTTP/2 connection (extended CONNECT, RFC 8441) where the member announces
-    /// that it can (`SETTINGS_ENABLE_CONNECT_PROTOCOL`), else over a connection of HTTP/1.1.
+    /// Uses an HTTP/2 stream (extended CONNECT, RFC 8441) if the member advertises support
+    /// (`SETTINGS_ENABLE_CONNECT_PROTOCOL`), and an HTTP/1.1 connection otherwise.
     #[default]
     Auto,
-    /// Each over a connection of HTTP/1.1.
+    /// Always uses a separate HTTP/1.1 connection.
     Http1,
-    /// By HTTP/2 only: for members that speak nothing else. A member that does not announce extended
-    /// CONNECT is not asked, and the request fails with 502 `upstream_no_extended_connect`.
+    /// Always uses HTTP/2, for members that support nothing else. If the member does not advertise extended CONNECT,
+    /// the request is not forwarded and fails with 502 `upstream_no_extended_connect`.
     Http2,
 }
 

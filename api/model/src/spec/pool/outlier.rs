@@ -4,37 +4,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::FieldErrors;
 
-/// Leaves members out that serve badly, judged by their answers to clients. Each node judges for
-/// itself. A failure is a connection that is refused, times out or dies before its response, a
-/// response that does not come in time, or a 502, 503 or 504.
+/// Passive health checks: temporarily ejects members based on their responses to client traffic. Each node decides
+/// independently. A failure is a connection that is refused, times out or is lost before the response; a response
+/// timeout; or status 502, 503 or 504.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct OutlierEjection {
-    /// Failures in a row that eject a member, 0 to 1000, default 5; 0: any number is well.
+    /// Number of consecutive failures that eject a member (0 to 1,000). Set to 0 to disable this check.
     pub consecutive_failures: u32,
-    /// How far below the mean of the pool's success rates a member's must be to be ejected, in
-    /// hundredths of their standard deviation, 0 to 1000, default 190; 0: success rates are not
-    /// compared.
+    /// Ejects a member whose success rate is this far below the pool's mean, in percent of the standard deviation (0 to
+    /// 1,000). For example, 190 means 1.9 standard deviations. Set to 0 to disable this check.
     pub success_rate_deviations_percent: u32,
-    /// How long a member's average time to first byte must be to be ejected, in percent of the pool's
-    /// median, 150 to 10000. Absent: times are not compared.
+    /// Ejects a member whose average time to first byte reaches this percentage of the pool's median (150 to 10,000).
+    /// If omitted, latency is not compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_percent: Option<u32>,
-    /// Time between two comparisons, in ms, 1000 to a day, default 10000.
+    /// Interval between comparisons of success rate and latency, in milliseconds (1 second to 1 day).
     pub interval_ms: u64,
-    /// Requests that a member must have had since the last comparison to be part of one, 1 to
-    /// 1000000, default 100.
+    /// Minimum number of requests since the last comparison for a member to be included in the next (1 to 1,000,000).
     pub min_requests: u32,
-    /// Members that must have had as many for any to be ejected by comparison, 2 to 4096, default 3.
+    /// Minimum number of members that must reach `min_requests` before a comparison can eject any of them (2 to 4,096).
     pub min_members: u32,
-    /// How long the first ejection of a member lasts, in ms, 100 to a day, default 30000. Each that
-    /// follows lasts that much longer, until the member was well for `max_ejection_ms`.
+    /// Duration of a member's first ejection, in milliseconds (100 ms to 1 day). Each further ejection lasts longer by
+    /// this amount, until the member has stayed healthy for `max_ejection_ms`.
     pub base_ejection_ms: u64,
-    /// The longest ejection, in ms, at least `base_ejection_ms`, default 300000.
+    /// Maximum duration of an ejection, in milliseconds (`base_ejection_ms` to 1 day).
     pub max_ejection_ms: u64,
-    /// Most members of the pool that are ejected at once, in percent, 1 to 100, default 10; one may
-    /// be in any case, the last that takes requests never is.
+    /// Maximum percentage of the pool's members that can be ejected at once (1 to 100). One member can be ejected
+    /// regardless of this limit, but the last available member is never ejected.
     pub max_ejected_percent: u32,
 }
 

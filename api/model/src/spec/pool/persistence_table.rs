@@ -7,17 +7,17 @@ use crate::validate::FieldErrors;
 /// Most clients that a pool may remember.
 pub const PERSISTENCE_ENTRY_MAX_COUNT: u32 = 2_000_000;
 
-/// The table in which a pool remembers which member its clients belong to, for virtual servers and
-/// rules whose persistence is `source`, `header` or `application_cookie`. Traffic nodes share it.
+/// The table that maps clients to members for `source`, `header` and `application_cookie` persistence (a stick table).
+/// It is shared between traffic nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct PersistenceTableSettings {
-    /// Most clients that are remembered at once, 1 to 2000000, default 100000; one more takes the
-    /// place of one not seen for long. Each takes about 130 bytes on each traffic node.
+    /// Maximum number of entries (1 to 2,000,000). When the table is full, a new client replaces one that has not been
+    /// seen for a long time. Each entry uses about 130 bytes on every traffic node.
     pub entry_max_count: u32,
-    /// Clients that were remembered up to then are forgotten, in ms since the Unix epoch. Absent: none
-    /// are. The action `forget-clients` sets it to now.
+    /// Discards entries recorded up to this time, in milliseconds since the Unix epoch. The `forget-clients` action
+    /// sets it to the current time. If omitted, no entries are discarded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forgotten_until_ms: Option<u64>,
 }

@@ -9,21 +9,21 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ProxyProtocolVersion {
-    /// One line of text.
+    /// Version 1 (text).
     V1,
-    /// Binary.
+    /// Version 2 (binary).
     V2,
 }
 
-/// Which datagrams of a client begin with the header. UDP has no beginning of a connection.
+/// Which of a client's UDP datagrams carry the PROXY protocol header, since UDP has no connection setup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AnnouncedDatagrams {
-    /// Each, as name servers want it (Unbound, dnsdist, Knot, PowerDNS).
+    /// Every datagram, as DNS servers expect (Unbound, dnsdist, Knot, PowerDNS).
     #[default]
     Each,
-    /// The first of each session, as nginx sends it.
+    /// Only the first datagram of each session, as in nginx.
     First,
 }
 

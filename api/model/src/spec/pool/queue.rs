@@ -10,16 +10,17 @@ pub const QUEUE_MAX_COUNT: u32 = 100_000;
 /// Highest `queue_priority`; its negative is the lowest.
 pub const QUEUE_PRIORITY_MAX: i8 = 100;
 
-/// Where every member that could take a request is at its `connection_limit`: how many requests (TCP:
-/// connections) wait for room, and for how long. Per node.
+/// The per-node queue in which requests and TCP connections wait while every eligible member is at its
+/// `connection_limit`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct QueueSettings {
-    /// Most that wait at once, 0 to 100000, default 1024. One more is refused with 503 `queue_full`; or
-    /// the youngest of the lowest `queue_priority` is, where that is lower than its own.
+    /// Maximum queue length (0 to 100,000). When the queue is full, a new request gets 503 `queue_full`, unless a
+    /// queued request has a lower `queue_priority`; then the newest request with the lowest priority is rejected
+    /// instead.
     pub max_count: u32,
-    /// Longest wait, in ms, 10 to a day, default 5000; then it is refused with 503 `queue_timeout`.
+    /// Maximum time in the queue, in milliseconds (10 ms to 1 day). After that, the request gets 503 `queue_timeout`.
     pub timeout_ms: u64,
 }
 

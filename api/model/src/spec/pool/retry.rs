@@ -4,46 +4,45 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::FieldErrors;
 
-/// When a request that failed at a member is tried again, at another if there is one.
+/// When to retry a failed request. Retries go to another member if there is one.
 ///
-/// Only a request that is still whole is sent again: of whose body nothing has left the buffer. One
-/// that may have reached the member is sent again only if its method is idempotent (RFC 9110 §9.2.2),
-/// or `non_idempotent` says so.
+/// A request is retried only while none of its body has been discarded from the buffer. A request that may have reached
+/// the member is retried only if its method is idempotent (RFC 9110 §9.2.2) or `non_idempotent` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct RetryPolicy {
-    /// For what, default `connect_failure` and `reset_before_response`.
+    /// Failures that trigger a retry.
     pub causes: Vec<RetryCause>,
-    /// For the cause `status`: which, of 500 to 599, at most 16; default 502, 503, 504.
+    /// Status codes that trigger a retry if `causes` includes `status` (up to 16 codes, each 500 to 599).
     pub statuses: Vec<u16>,
-    /// Attempts at a request, the first included, 1 to 10, default 3.
+    /// Maximum number of attempts per request, including the first (1 to 10).
     pub max_attempts: u32,
-    /// Longest wait for a response in each attempt, in ms, 10 to a day. Absent: that of the virtual
-    /// server.
+    /// Response timeout for each attempt, in milliseconds (10 ms to 1 day). If omitted, the virtual server's response
+    /// timeout applies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub per_try_timeout_ms: Option<u64>,
-    /// Retries that are allowed, in percent of the pool's requests through this node in the last 10
-    /// seconds, 0 to 100, default 20: retries must not bury members that can't keep up.
+    /// Retry budget, as a percentage of this node's requests to the pool in the last 10 seconds (0 to 100). It keeps
+    /// retries from overwhelming members that are already overloaded.
     pub budget_percent: u32,
-    /// Retries that are allowed in each second besides, 0 to 10000, default 10.
+    /// Retries per second allowed in addition to `budget_percent` (0 to 10,000).
     pub budget_min_per_s: u32,
-    /// Whether requests of other methods are sent again although the member may have acted on them.
+    /// Whether to retry non-idempotent requests, such as `POST`, even if the member may have processed them.
     pub non_idempotent: bool,
 }
 
-/// For what a request is tried again.
+/// A failure that triggers a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RetryCause {
-    /// The connection was refused, timed out or could not be made otherwise.
+    /// The connection was refused, timed out or otherwise could not be established.
     ConnectFailure,
-    /// The connection died before the first byte of a response.
+    /// The connection was lost before the first byte of the response.
     ResetBeforeResponse,
-    /// The response has one of `statuses`.
+    /// The response status is listed in `statuses`.
     Status,
-    /// No response came in time.
+    /// The response timed out.
     Timeout,
 }
 

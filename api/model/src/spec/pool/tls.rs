@@ -11,42 +11,42 @@ use crate::spec::tls::{TlsVersion, is_server_name, tidy_pem, validate_ca_pem, va
 use crate::spec::yes;
 use crate::validate::FieldErrors;
 
-/// TLS to the members of a pool. Virtual servers for HTTP use it, and so do monitors of type `http`
-/// without a `port` of their own; virtual servers for `tcp` pass on what clients send.
+/// TLS settings for connections to a pool's members. They apply to `http`, `https`, `tcp` and `tls` virtual servers,
+/// and to `http` monitors without their own `port`. With `tls_passthrough`, the client's own TLS is forwarded instead.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PoolTls {
-    /// Whether members must show a certificate that is valid, for the right name and from an
-    /// authority that is trusted. Without, whoever can answer at a member's address is trusted.
+    /// Whether to verify member certificates. A certificate must be valid, match the server name and be issued by a
+    /// trusted CA. If false, anything that responds at a member's address is trusted.
     #[serde(default = "yes")]
     pub verify: bool,
-    /// Certificates of the authorities that are trusted, in PEM, up to 256 KiB and 64 certificates.
-    /// Absent: those that the node's operating system trusts.
+    /// CA certificates used to verify members, in PEM format (up to 64 certificates and 256 KiB). Requires `verify`. If
+    /// omitted, the node's system trust store is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
-    /// The name that members are asked for (SNI, RFC 6066 §3) and that their certificates must hold: a
-    /// DNS name or an IP address. Absent: the host name whose addresses the members are, where that is one
-    /// (`dns_members`, not by SRV); each member's address otherwise.
+    /// Server name to send (SNI, RFC 6066 §3) and to verify in member certificates: a DNS name or an IP address. If
+    /// omitted, it is the host name in `dns_members` when all members come from that one name (not through SRV), and
+    /// each member's address otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// The certificate that members are shown where they ask for one (mutual TLS). Absent: none.
+    /// Name of the certificate to present to members that request one (mutual TLS, mTLS). If omitted, none is
+    /// presented.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_certificate: Option<String>,
-    /// The lowest version of TLS.
+    /// Minimum TLS version.
     #[serde(default = "tls_12")]
     pub min_version: TlsVersion,
-    /// The highest version of TLS.
+    /// Maximum TLS version.
     #[serde(default = "tls_13")]
     pub max_version: TlsVersion,
-    /// Cipher suites that members are offered, by their IANA names, the most wanted first. Each version
-    /// that is allowed needs one. Empty: all of them.
+    /// Cipher suites offered to members, by IANA name, in order of preference. Each enabled TLS version needs at least
+    /// one. If empty, all supported suites are offered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cipher_suites: Vec<CipherSuite>,
-    /// Groups for the exchange of keys that members are offered, by their IANA names, the most wanted
-    /// first: of TLS 1.3 that one's key is sent at once, and a member that wants another costs one more
-    /// round trip. Each version that is allowed needs one. Empty: `x25519`, `secp256r1`, `secp384r1`
-    /// and `X25519MLKEM768`.
+    /// Key exchange groups offered to members, by IANA name, in order of preference. TLS 1.3 sends a key share for the
+    /// first group, so a member that wants another costs an extra round trip. Each enabled TLS version needs at least
+    /// one. If empty, `x25519`, `secp256r1`, `secp384r1` and `X25519MLKEM768` are offered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub key_exchange_groups: Vec<KeyExchangeGroup>,
 }

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use crate::spec::tls::TlsVersion;
 use crate::validate::FieldErrors;
 
-/// A cipher suite, by its IANA name. All have forward secrecy and AEAD; there are no others.
+/// A cipher suite, by IANA name. Only AEAD suites with forward secrecy are supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum CipherSuite {
     /// TLS 1.3 (RFC 8446 §B.4).
     #[serde(rename = "TLS_AES_256_GCM_SHA384")]
     Tls13Aes256GcmSha384,
-    /// TLS 1.3 (RFC 8446 §B.4), which asks every implementation for it.
+    /// TLS 1.3 (RFC 8446 §B.4); mandatory for every implementation.
     #[serde(rename = "TLS_AES_128_GCM_SHA256")]
     Tls13Aes128GcmSha256,
     /// TLS 1.3 (RFC 8446 §B.4).
@@ -58,11 +58,11 @@ impl CipherSuite {
     }
 }
 
-/// A group in which keys are exchanged, by its IANA name.
+/// A key exchange group, by IANA name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub enum KeyExchangeGroup {
-    /// RFC 7748.
+    /// X25519 (RFC 7748).
     #[serde(rename = "x25519")]
     X25519,
     /// NIST P-256 (RFC 8422).
@@ -71,10 +71,10 @@ pub enum KeyExchangeGroup {
     /// NIST P-384 (RFC 8422).
     #[serde(rename = "secp384r1")]
     Secp384r1,
-    /// X25519 together with ML-KEM-768 (FIPS 203), which quantum computers don't break; TLS 1.3 only.
+    /// Post-quantum hybrid of X25519 and ML-KEM-768 (FIPS 203); TLS 1.3 only.
     #[serde(rename = "X25519MLKEM768")]
     X25519MlKem768,
-    /// NIST P-256 together with ML-KEM-768 (FIPS 203); TLS 1.3 only.
+    /// Post-quantum hybrid of NIST P-256 and ML-KEM-768 (FIPS 203); TLS 1.3 only.
     #[serde(rename = "SecP256r1MLKEM768")]
     Secp256r1MlKem768,
 }

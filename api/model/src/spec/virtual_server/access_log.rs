@@ -13,26 +13,26 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::limits::{LOGGED_HEADER_MAX_COUNT, LOGGED_HEADER_NAME_MAX_BYTES};
 use crate::validate::FieldErrors;
 
-/// What is written to the access log. `true` and `false` stand for these settings with `enabled` as
-/// it says and everything else at its default.
+/// Access log settings. A plain `true` or `false` is shorthand for setting `enabled` and leaving the other fields at
+/// their defaults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct AccessLogSettings {
     /// Whether requests are written to the node's access log.
     pub enabled: bool,
-    /// How many of the requests that did not fail are written, in percent, 0 to 100; fractions such
-    /// as 0.1 are possible. Requests that failed are always written: those with a reason, and those
-    /// answered with a status of 500 or more.
+    /// Percentage of successful requests to log (0 to 100; fractions such as 0.1 are allowed). Failed requests, which
+    /// have a failure reason or a status of 500 or higher, are always logged.
     pub sample_percent: f64,
-    /// Only requests that failed are written.
+    /// Whether to log only failed requests.
     pub failures_only: bool,
-    /// Request header fields whose values are written, by name, 0 to 16 of them. No other is: so
-    /// `authorization` and `cookie` stay out of the log unless they are named here. Of each value,
-    /// the first 1,024 bytes are kept; of a field that comes more than once, the first one.
+    /// Names of the request headers to log (up to 16). Other headers, including `authorization` and `cookie`, are not
+    /// logged unless listed here. Values are truncated to 1,024 bytes, and only the first value of a repeated header is
+    /// logged.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub request_headers: Vec<String>,
-    /// The same of the response's header fields, as the member sent them, 0 to 16.
+    /// Names of the response headers to log, as sent by the member (up to 16). Values are handled as for
+    /// `request_headers`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub response_headers: Vec<String>,
 }

@@ -13,28 +13,27 @@ const MESSAGE_MAX_BYTES: u32 = 64 * 1024 * 1024;
 /// Most that the messages of one connection may hold, in bytes.
 const CONNECTION_MAX_BYTES: u32 = 256 * 1024 * 1024;
 
-/// What is held of requests and responses. Off unless asked for. Where a connection, or all connections
-/// of a worker thread together (`data_plane.buffering_max_bytes` in the node's file), hold as much as
-/// they may, messages are passed on as they come.
+/// Request and response buffering, which is off unless configured. Messages are streamed unbuffered once a connection
+/// reaches its limit, or once all connections of a worker thread together reach `data_plane.buffering_max_bytes` in
+/// `node.toml`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Buffering {
-    /// Request bodies of up to so many bytes, 1,024 to 67,108,864, are taken whole before a member is
-    /// chosen: a client that sends slowly keeps no member waiting, and the request can be sent again as
-    /// the pool's `retry` says. A body that turns out to be larger is passed on as it comes from there
-    /// on, and one that says so beforehand from the start: `body_max_bytes` is what refuses bodies.
-    /// Calls of gRPC, to pools with `protocol` `http2`, and upgrades are never held. Absent: bodies are passed on as they come.
+    /// Maximum request body size to buffer before selecting a member, in bytes (1,024 to 67,108,864). Buffering keeps
+    /// slow uploads from tying up a member and lets the pool's `retry` resend the request. A larger body is streamed
+    /// once it exceeds this size, or from the start if its length is known; to reject large bodies, use
+    /// `body_max_bytes`. Upgrades and gRPC calls to pools with `protocol` `http2` are never buffered. If omitted,
+    /// request bodies are streamed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_max_bytes: Option<u32>,
-    /// What a client does not take at once of a response waits here, up to so many bytes, 1,024 to
-    /// 67,108,864 (in steps of 20 KiB), while the member goes on: it is free as soon as it has answered,
-    /// however slowly the client reads. Nothing is held back from a client that reads. Absent: a member
-    /// waits for its client.
+    /// Maximum amount of a response to buffer for a slow client, in bytes (1,024 to 67,108,864). The buffer grows in
+    /// steps of 20 KiB. It frees the member as soon as it has sent its response, and does not delay clients that keep
+    /// up. If omitted, the member waits for the client.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub response_max_bytes: Option<u32>,
-    /// What all messages of one connection may hold together, in bytes, up to 268,435,456; no less than
-    /// either of the above. It matters for HTTP/2, where many share a connection. Default 4,194,304.
+    /// Maximum total buffer size for one connection, in bytes (1,024 to 268,435,456). Must be at least
+    /// `request_max_bytes` and `response_max_bytes`. It matters for HTTP/2, where many requests share a connection.
     pub connection_max_bytes: u32,
 }
 

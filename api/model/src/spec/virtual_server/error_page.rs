@@ -8,19 +8,20 @@ use crate::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
 use crate::spec::policy::validate_content_type;
 use crate::validate::FieldErrors;
 
-/// A page that clients get where a request fails before a member has answered, instead of the reason in a line of
-/// text. Answers of members, and of policies, stay as they are, and calls of gRPC get its status as ever.
+/// A custom error page for requests that fail before a member responds. It replaces the one-line text error. Responses
+/// from members and policies are not replaced, and gRPC calls still get a gRPC status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ErrorPage {
-    /// The status codes that it is for, 400 to 599; none: all that no other page is for.
+    /// Status codes that use this page (400 to 599). If empty, the page is used for every status that has no page of
+    /// its own.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub statuses: BTreeSet<u16>,
-    /// Its media type.
+    /// Media type of the page, sent as `Content-Type`.
     #[serde(default = "html")]
     pub content_type: String,
-    /// The page itself, at most 64 KiB.
+    /// Content of the page (1 byte to 64 KiB).
     pub body: String,
 }
 

@@ -2,22 +2,21 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What becomes of a request of HTTP/1.1 whose client closes its side of the connection (FIN) while the
-/// request is under way. The node can't tell a client that has left from one that only sends no more
-/// (half-close) and waits for its answer. A connection that is reset ends its request in any case.
+/// What happens to an HTTP/1.1 request in progress when the client closes its side of the connection (FIN). The node
+/// cannot distinguish a client that has disconnected from one that has half-closed and is waiting for the response. A
+/// connection reset always aborts the request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ClientHalfClose {
-    /// The request is served, and its client gets the answer if it is still there.
+    /// Completes the request and sends the response if the client is still connected.
     Continue,
-    /// A request that waits for a member with room leaves the queue: nobody has begun to work on it.
-    /// One that a member has is served. This is the default: it costs clients that do half-close
-    /// nothing but where members are all busy, and keeps members from working for nobody just there.
+    /// Aborts the request if it is still queued, and completes it if a member already has it. This affects half-closing
+    /// clients only when all members are busy, which is when skipping abandoned requests helps most.
     #[default]
     AbortQueued,
-    /// The request ends within about a second wherever it is, and the member is told by the end of its
-    /// connection or stream. For answers that are dear to make, and clients that never half-close.
+    /// Aborts the request at any stage within about a second, closing its connection or stream to the member. Use this
+    /// if responses are expensive to produce and clients never half-close.
     Abort,
 }
 

@@ -6,21 +6,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::FieldErrors;
 
-/// Limits of an HTTP/2 connection. A client that goes beyond one is told so (`REFUSED_STREAM`, or
-/// `GOAWAY` with `ENHANCE_YOUR_CALM`), and it is counted.
+/// Limits for each HTTP/2 client connection. A client that exceeds a limit gets `REFUSED_STREAM`, or `GOAWAY` with
+/// `ENHANCE_YOUR_CALM`, and the violation is counted.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Http2Limits {
-    /// Most requests under way at once (`SETTINGS_MAX_CONCURRENT_STREAMS`); 1 to 1,000.
+    /// Maximum number of concurrent streams (1 to 1,000). It is advertised as `SETTINGS_MAX_CONCURRENT_STREAMS`.
     pub stream_max_count: u16,
-    /// Requests served by one connection; then the client is asked to open another (`GOAWAY`), and
-    /// what is under way is finished. 1 to 1,000,000,000.
+    /// Maximum number of requests per connection (1 to 1,000,000,000). The client then gets `GOAWAY` and must open a
+    /// new connection; requests in flight complete.
     pub request_max_count: u32,
-    /// Most requests broken off (`RST_STREAM`) within 10 seconds; 10 to 1,000,000.
+    /// Maximum number of stream resets (`RST_STREAM`) in 10 seconds (10 to 1,000,000).
     pub reset_max_count: u32,
-    /// Most frames that only cause work (`SETTINGS`, `PING`, `PRIORITY` and unknown ones) within 10
-    /// seconds; 10 to 1,000,000.
+    /// Maximum number of control frames in 10 seconds (10 to 1,000,000). This counts `SETTINGS`, `PING`, `PRIORITY` and
+    /// unknown frames.
     pub control_frame_max_count: u32,
 }
 

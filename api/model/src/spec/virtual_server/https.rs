@@ -9,16 +9,15 @@ const MAX_AGE_MAX_S: u64 = 10 * 365 * 24 * 3_600;
 /// What browsers ask of whoever wants to stand in their lists, in seconds (a year).
 const PRELOAD_MAX_AGE_MIN_S: u64 = 365 * 24 * 3_600;
 
-/// Sends every client of a virtual server without TLS to the same place with TLS. Nothing reaches a
-/// member or a policy.
+/// A redirect of every HTTP request to the same URL over HTTPS. Requests do not reach policies or members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ForceHttps {
-    /// 308, 307, 301 or 302. 308 and 307 keep method and body (RFC 9110 §15.4); 301 and 308 may be
-    /// remembered by clients.
+    /// Redirect status code: 301, 302, 307 or 308. Codes 307 and 308 preserve the method and body (RFC 9110 §15.4);
+    /// clients may cache 301 and 308.
     pub status: u16,
-    /// The port to be sent to, 1 to 65535.
+    /// HTTPS port to redirect to (1 to 65535).
     pub port: u16,
 }
 
@@ -38,19 +37,20 @@ impl ForceHttps {
     }
 }
 
-/// Tells clients to come with TLS only (`Strict-Transport-Security`, RFC 6797), in every answer: what
-/// a member says of it itself is replaced, unless a policy says otherwise for the request.
+/// HTTP Strict Transport Security (HSTS, RFC 6797): adds `Strict-Transport-Security` to every response. It replaces the
+/// member's header, unless a policy overrides it for the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Hsts {
-    /// For how long, in seconds, 0 to 315,360,000 (10 years); 0 has clients forget it.
+    /// How long clients must use only HTTPS, in seconds (0 to 315,360,000, or 10 years). Set to 0 to make clients
+    /// forget the policy.
     pub max_age_s: u64,
-    /// For the names below the host's, too.
+    /// Whether the policy also applies to subdomains.
     #[serde(default)]
     pub include_subdomains: bool,
-    /// That browsers may put the host into the lists that they come with. They ask for
-    /// `include_subdomains` and a year at least, and getting out of the lists takes months.
+    /// Whether browsers may add the host to their HSTS preload lists. Requires `include_subdomains` and a `max_age_s`
+    /// of at least one year (31,536,000). Removal from the lists takes months.
     #[serde(default)]
     pub preload: bool,
 }

@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::FieldErrors;
 
-/// How much a virtual server matters beside the others of its node, where the node runs short of
-/// descriptors, memory or time: those of lower priority are refused new connections first.
+/// The load shedding priority of a virtual server. When a node runs low on file descriptors, memory or CPU time,
+/// virtual servers with a lower priority refuse new connections first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Priority {
-    /// Refused from 80 % of what the node has.
+    /// Refuses new connections from 80% of the node's capacity.
     Low,
-    /// Refused from 95 % of what the node has.
+    /// Refuses new connections from 95% of the node's capacity.
     #[default]
     Normal,
-    /// Refused only where nothing is left.
+    /// Refuses new connections only when the node's capacity is exhausted.
     High,
 }
 
@@ -39,28 +39,28 @@ impl Priority {
     }
 }
 
-/// What one source of a virtual server's connections may do, on each node. A source is an address, or
-/// all addresses that share its first bits. A node counts up to 262,144 sources at once, all its
-/// virtual servers together; of further ones connections are let in, and
-/// `ballast_untracked_sources_total` tells how many.
+/// Per-source connection limits, enforced separately on each node. A source is an IP address or a subnet. A node tracks
+/// up to 262,144 sources across all virtual servers; connections from further sources are accepted and counted in
+/// `ballast_untracked_sources_total`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct SourceLimits {
-    /// Most connections (UDP: sessions) of one source at once, 1 to 1,000,000. Absent: no limit.
+    /// Maximum number of concurrent connections or UDP sessions per source (1 to 1,000,000). Not available in the
+    /// kernel modes. If omitted, there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_max_count: Option<u32>,
-    /// Most new connections of one source per second in the long run, 1 to 1,000,000. Absent: no
+    /// Maximum sustained rate of new connections per source, per second (1 to 1,000,000). If omitted, there is no
     /// limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_rate_per_s: Option<u32>,
-    /// How many new connections may come at once after a time of silence, 1 to 1,000,000; needs
-    /// `connection_rate_per_s`. Absent: as many as may come in a second.
+    /// Number of new connections allowed in a burst (1 to 1,000,000). Requires `connection_rate_per_s`, and equals it
+    /// if omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_burst_count: Option<u32>,
-    /// First bits of an IPv4 address that make a source, 8 to 32.
+    /// Prefix length that groups IPv4 addresses into one source (8 to 32).
     pub ipv4_prefix_length: u8,
-    /// First bits of an IPv6 address that make a source, 16 to 128. One subscriber usually has a /64.
+    /// Prefix length that groups IPv6 addresses into one source (16 to 128). A subscriber usually has a /64.
     pub ipv6_prefix_length: u8,
 }
 

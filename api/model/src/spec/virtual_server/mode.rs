@@ -2,22 +2,24 @@
 
 use serde::{Deserialize, Serialize};
 
-/// How packets reach the members.
+/// How traffic is forwarded to members.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
-    /// Connections end at the node, which opens others to the members.
+    /// Full proxy: the node terminates client connections and opens its own connections to members.
     #[default]
     Proxy,
-    /// For `tcp` and `udp`: the node's kernel writes other addresses into each packet, there and back. Answers come
-    /// back through the node.
+    /// NAT, for `tcp` and `udp`: the node's kernel rewrites packet addresses in both directions. Responses return
+    /// through the node.
     Nat,
-    /// For `tcp` and `udp`: packets go to members on the same link as they came; members answer clients directly.
+    /// Direct server return (DSR), for `tcp` and `udp`: IP packets are forwarded unchanged to members on the same layer
+    /// 2 network. Members respond directly to clients.
     Dr,
-    /// For `tcp` and `udp`: packets go to members anywhere, each in another packet; members answer clients directly.
+    /// DSR through a tunnel, for `tcp` and `udp`: packets are encapsulated, so members can be on any network. Members
+    /// respond directly to clients.
     Tunnel,
 }
 

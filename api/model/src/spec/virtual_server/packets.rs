@@ -13,81 +13,83 @@ use crate::validate::{self, FieldErrors};
 /// Most packets of a source per second that can be declared.
 const PACKET_RATE_MAX: u32 = 100_000_000;
 
-/// Settings for the modes `nat`, `dr` and `tunnel`.
+/// Settings for the kernel modes `nat`, `dr` and `tunnel`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct PacketSettings {
-    /// For `nat`: addresses that members see instead of the client's, 0 to 64. They belong in the traffic group of the
-    /// virtual server, so that answers come back to the node that has the connection. None: members see the client, and
-    /// must answer through the node: an address of its traffic group is their gateway.
+    /// Source NAT (SNAT) addresses that members see instead of the client's address, for mode `nat` (up to 64). Put
+    /// them in the virtual server's traffic group so that responses return to the node that has the connection. If
+    /// empty, members see the client's address and must use an address of that traffic group as their gateway.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<crate::schema::IpAddress>))]
     pub source_addresses: Vec<IpAddr>,
-    /// For `tunnel`: what packets are put into on their way to members.
+    /// Encapsulation used to send packets to members, for mode `tunnel`.
     pub tunnel: Tunnel,
-    /// For `tunnel` `gue`: the UDP port at which members take packets out again. Default 6080.
+    /// UDP port on which members decapsulate packets if `tunnel` is `gue` (1 to 65535).
     #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::Port))]
     pub gue_port: u16,
-    /// For `tcp`: when new clients must answer before a member hears of them, against floods from forged addresses.
+    /// When to use SYN cookies, for protocol `tcp`. They protect members from SYN floods with spoofed addresses: a new
+    /// client must respond before its connection is forwarded.
     pub syn_cookies: SynCookies,
-    /// For `syn_cookies` `auto`: how many clients on one node may have begun a connection and not yet answered before
-    /// cookies are switched on, 16 to 1,000,000. After 30 s of calm they are switched off. Default 4096.
+    /// Number of half-open connections per node above which `auto` turns SYN cookies on (16 to 1,000,000). They are
+    /// turned off again 30 seconds after the flood subsides.
     pub half_open_max_count: u32,
-    /// Regions whose clients are turned away, 0 to 64.
+    /// Deny list: regions whose clients are blocked (up to 64).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub deny_regions: Vec<String>,
-    /// Regions whose clients alone get in, 0 to 64. None: everybody gets in whom `deny_regions` does not turn away.
+    /// Allow list: regions whose clients are the only ones accepted (up to 64). If empty, all clients outside
+    /// `deny_regions` are accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allow_regions: Vec<String>,
-    /// Pools for clients of certain regions, 0 to 64; of networks within each other the smallest decides.
+    /// Pools for clients in specific regions (up to 64). If networks overlap, the longest prefix wins.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub region_pools: Vec<RegionPool>,
-    /// Most packets of one source per second in the long run, 1 to 100,000,000; further ones are dropped. What a source
-    /// is, `source_limits` says by its prefix lengths. Absent: no limit.
+    /// Maximum sustained packet rate per source, in packets per second (1 to 100,000,000). Excess packets are dropped.
+    /// Sources are grouped by the prefix lengths in `source_limits`. If omitted, there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub packet_rate_per_s: Option<u32>,
-    /// How many packets of a source may come at once after a time of silence, 1 to 100,000,000; needs
-    /// `packet_rate_per_s`. Absent: as many as may come in a second.
+    /// Number of packets allowed in a burst from one source (1 to 100,000,000). Requires `packet_rate_per_s`, and
+    /// equals it if omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub packet_burst_count: Option<u32>,
 }
 
-/// What packets are put into on their way to members.
+/// The encapsulation used to send packets to members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Tunnel {
-    /// An IP packet (RFC 2003, RFC 2473): what Linux calls `ipip` and `ip6tnl`.
+    /// IP-in-IP (RFC 2003, RFC 2473), known in Linux as `ipip` and `ip6tnl`.
     #[default]
     Ip,
-    /// A UDP datagram (Generic UDP Encapsulation, variant 1): what Linux calls `fou`. It also passes where networks let
-    /// nothing but TCP and UDP through, and spreads over the queues of members' network cards.
+    /// Generic UDP Encapsulation (GUE) variant 1, known in Linux as `fou`. It crosses networks that allow only TCP and
+    /// UDP, and spreads traffic across the receive queues of the members' NICs.
     Gue,
 }
 
-/// When new clients must answer before a member hears of them.
+/// When to use SYN cookies to verify new clients before their connections reach a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SynCookies {
-    /// While more than `half_open_max_count` clients have not answered.
+    /// While more than `half_open_max_count` connections are half-open.
     #[default]
     Auto,
-    /// Always.
+    /// For every new connection.
     Always,
     /// Never.
     Never,
 }
 
-/// The pool of a region's clients.
+/// A pool for the clients in a region.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RegionPool {
-    /// The region.
+    /// Name of the region.
     pub region: String,
-    /// The pool that serves its clients instead of the virtual server's.
+    /// Name of the pool that serves these clients instead of the virtual server's pool.
     pub pool: String,
 }
 

@@ -11,18 +11,18 @@ use crate::validate::FieldErrors;
 /// Most application protocols of one route.
 const ALPN_MAX_COUNT: usize = 16;
 
-/// For `tls_passthrough`: which pool gets a connection, by what the client's first message shows
-/// (`ClientHello`, RFC 8446 §4.1.2). With Encrypted Client Hello that is the outer name.
+/// SNI routing for `tls_passthrough`: selects a pool from the TLS `ClientHello` (RFC 8446 §4.1.2). With Encrypted
+/// Client Hello (ECH), the outer name is used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct TlsPassthrough {
-    /// An exact name comes before a wildcard, a longer wildcard before a shorter one; of routes with
-    /// one name the first that fits counts.
+    /// Routes from server names to pools (up to 1,000 routes and 10,000 names in total). Exact names take precedence
+    /// over wildcards, and longer wildcards over shorter ones. Among routes for the same name, the first match wins.
     pub routes: Vec<SniRoute>,
-    /// What becomes of connections that no route fits, or that name no server.
+    /// How to handle connections that match no route or send no server name.
     pub unmatched: UnmatchedName,
-    /// Longest wait for the client's first message, in ms.
+    /// Timeout for receiving the `ClientHello`, in milliseconds (100 ms to 1 day).
     pub hello_timeout_ms: u64,
 }
 
@@ -31,25 +31,26 @@ pub struct TlsPassthrough {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SniRoute {
-    /// Names (SNI, RFC 6066 §3); `*.example.com` stands for every name that ends in `.example.com`.
+    /// Server names to match (SNI, RFC 6066 §3). The wildcard `*.example.com` matches every name that ends in
+    /// `.example.com`.
     pub server_names: Vec<String>,
-    /// Only for clients that offer one of these application protocols (ALPN, RFC 7301), such as `h2`;
-    /// empty: for all.
+    /// Application protocols to match (ALPN, RFC 7301), such as `h2` (up to 16). The client must offer at least one of
+    /// them. If empty, the route matches regardless of ALPN.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alpn_protocols: Vec<String>,
-    /// The pool that serves them.
+    /// Name of the pool that receives matching connections.
     pub pool: String,
 }
 
-/// What becomes of connections that no route fits.
+/// How to handle connections that match no route.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum UnmatchedName {
-    /// The virtual server's own pool gets them.
+    /// Sends them to the virtual server's pool.
     #[default]
     Pool,
-    /// They are reset.
+    /// Resets them.
     Refuse,
 }
 

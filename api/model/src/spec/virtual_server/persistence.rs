@@ -10,55 +10,55 @@ pub const PERSISTENCE_IDLE_MAX_S: u32 = 30 * 24 * 3_600;
 /// Shortest, in seconds.
 const IDLE_MIN_S: u32 = 1;
 
-/// How a client finds back to the member that served it before.
+/// Session persistence (sticky sessions): how a returning client is sent to the same member.
 ///
-/// `source`, `header` and `application_cookie` remember each client in a table of the pool (see the
-/// pool's `persistence_table`), which the traffic nodes share: after a failover the other node knows
-/// it too. A client whose member takes no requests any more gets another one, and is remembered there.
+/// The `source`, `header` and `application_cookie` types store clients in the pool's `persistence_table`. Traffic nodes
+/// share the table, so it survives a failover. If a client's member stops accepting requests, the client is assigned to
+/// another member and stays there.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case", tag = "type", deny_unknown_fields)]
 pub enum Persistence {
-    /// It does not.
+    /// No persistence.
     #[default]
     None,
-    /// By a cookie that holds the member's keyed identity: no address and no index is shown, and
-    /// every node of the cluster understands it.
+    /// Uses a cookie set by Ballast. The cookie holds a keyed identifier of the member, reveals neither its address nor
+    /// its index, and is valid on every node of the cluster.
     Cookie {
-        /// The cookie's name (an RFC 9110 token).
+        /// Name of the cookie (an RFC 9110 token of 1 to 64 characters). Defaults to `BALLAST`.
         #[serde(default = "default_cookie_name")]
         name: String,
-        /// `Max-Age`, in seconds; 0 makes a session cookie.
+        /// Cookie lifetime (`Max-Age`), in seconds (up to 400 days). If 0 or omitted, it is a session cookie.
         #[serde(default)]
         ttl_s: u64,
     },
-    /// By its address. The only one for `tcp`, `tls_passthrough` and `udp`.
+    /// Uses the client's IP address. This is the only type available for `tcp`, `tls`, `tls_passthrough` and `udp`.
     Source {
-        /// Leading bits of an IPv4 address that count, 1 to 32, default 32: clients that share them
-        /// share a member.
+        /// Prefix length that groups IPv4 clients onto the same member (1 to 32). Defaults to 32.
         #[serde(default = "default_ipv4_prefix_bits")]
         ipv4_prefix_bits: u8,
-        /// The same for IPv6, 1 to 128, default 64: what one client is usually given.
+        /// Prefix length that groups IPv6 clients onto the same member (1 to 128). Defaults to 64, the usual allocation
+        /// for one client.
         #[serde(default = "default_ipv6_prefix_bits")]
         ipv6_prefix_bits: u8,
-        /// How long a client is remembered without a request, in seconds, 1 to 30 days, default 1800.
+        /// How long a client is remembered after its last request, in seconds (1 second to 30 days). Defaults to 1,800.
         #[serde(default = "default_idle_timeout_s")]
         idle_timeout_s: u32,
     },
-    /// By the value of a request's header field; requests without it go to any member.
+    /// Uses the value of a request header. Requests without the header are load balanced normally.
     Header {
-        /// The field's name (an RFC 9110 token of 1 to 64 characters).
+        /// Name of the header (an RFC 9110 token of 1 to 64 characters).
         name: String,
-        /// As for `source`.
+        /// How long a client is remembered after its last request, in seconds (1 second to 30 days). Defaults to 1,800.
         #[serde(default = "default_idle_timeout_s")]
         idle_timeout_s: u32,
     },
-    /// By a cookie of the application's own: whoever a member gives it to belongs to that member. One
-    /// that comes and is not known is remembered with the member that serves it.
+    /// Uses the application's own session cookie. A client sticks to the member that set the cookie; an unknown cookie
+    /// value is bound to the member that serves the request.
     ApplicationCookie {
-        /// The cookie's name (an RFC 9110 token of 1 to 64 characters), such as `JSESSIONID`.
+        /// Name of the cookie, such as `JSESSIONID` (an RFC 9110 token of 1 to 64 characters).
         name: String,
-        /// As for `source`.
+        /// How long a client is remembered after its last request, in seconds (1 second to 30 days). Defaults to 1,800.
         #[serde(default = "default_idle_timeout_s")]
         idle_timeout_s: u32,
     },

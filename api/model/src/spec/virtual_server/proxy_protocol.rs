@@ -6,32 +6,32 @@ use crate::Cidr;
 use crate::limits::TRUSTED_SOURCE_MAX_COUNT;
 use crate::validate::FieldErrors;
 
-/// Connections come through another load balancer, which says by the PROXY protocol (version 1 or 2)
-/// who the client is. That address is then the client's everywhere: in logs, `X-Forwarded-For`,
-/// hashing, policies and limits per source.
+/// Accepts the PROXY protocol (version 1 or 2) from a load balancer in front of Ballast. The address in the header
+/// becomes the client address everywhere: in logs, `X-Forwarded-For`, hashing, policies and per-source limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AcceptProxyProtocol {
-    /// Networks whose connections must begin with a header, which is believed; 1 to 256.
+    /// Networks trusted to send a PROXY protocol header (1 to 256). Connections from these networks must start with
+    /// one.
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub trusted_sources: Vec<Cidr>,
-    /// What becomes of connections from elsewhere.
+    /// How to handle connections from other addresses.
     #[serde(default)]
     pub other_sources: OtherSources,
-    /// Longest wait for the whole header, in ms.
+    /// Timeout for receiving the complete header, in milliseconds (100 ms to 1 day).
     #[serde(default = "default_timeout_ms")]
     pub timeout_ms: u64,
 }
 
-/// What becomes of connections from sources that are not trusted.
+/// How to handle connections from untrusted sources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OtherSources {
-    /// They are served as clients of their own; a header of theirs is content, and not believed.
+    /// Serves them as direct clients. A PROXY protocol header from them is treated as ordinary data and is not trusted.
     Direct,
-    /// They are reset.
+    /// Resets them.
     #[default]
     Refuse,
 }

@@ -4,22 +4,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::FieldErrors;
 
-/// Settings for `tcp`, `tls` and `tls_passthrough`.
+/// Settings for the `tcp`, `tls` and `tls_passthrough` protocols.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct TcpSettings {
-    /// For `tls`: longest handshake with a client, in ms.
+    /// Timeout for the client's TLS handshake with protocol `tls`, in milliseconds (100 ms to 1 day).
     pub handshake_timeout_ms: u64,
-    /// Longest silence, both ways, of a connection, in ms.
+    /// Idle timeout for a connection, in milliseconds (100 ms to 1 day). Traffic in either direction resets it.
     pub idle_timeout_ms: u64,
-    /// Longest life of a connection, however busy, in ms. Absent: no limit.
+    /// Maximum lifetime of a connection, even an active one, in milliseconds (1 second to 1 day). Not available in the
+    /// kernel modes. If omitted, there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lifetime_max_ms: Option<u64>,
-    /// Members that are tried, one after another, before the client is turned away, 1 to 16.
+    /// Maximum number of members to try, one after another, before the client's connection fails (1 to 16).
     pub connect_attempt_max_count: u8,
-    /// Silence after which the kernel asks clients and members whether they are still there
-    /// (`SO_KEEPALIVE`, RFC 9293 §3.8.4), in seconds, 1 to 32,767. Absent: it does not ask.
+    /// Idle time before TCP keepalive probes are sent to clients and members, in seconds (1 to 32,767). If omitted,
+    /// keepalive (`SO_KEEPALIVE`, RFC 9293 §3.8.4) is disabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_alive_s: Option<u32>,
 }

@@ -16,94 +16,95 @@ const ALPN_PROTOCOL_MAX_COUNT: usize = 8;
 /// Most groups of names with settings of their own.
 const BY_NAME_MAX_COUNT: usize = 64;
 
-/// TLS with clients. A change is for new connections: those that are there go on as they began.
+/// TLS termination settings. Changes apply to new connections only.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ServerTls {
-    /// The lowest version.
+    /// Minimum TLS version.
     pub min_version: TlsVersion,
-    /// The highest version.
+    /// Maximum TLS version.
     pub max_version: TlsVersion,
-    /// Cipher suites by their IANA names, the most wanted first: of those that a client offers, it gets
-    /// the first in this list. Each version that is allowed needs one. Empty: all of them, in the
-    /// client's order.
+    /// Cipher suites by IANA name, in order of preference. The first one that the client also offers is used. Each
+    /// enabled TLS version needs at least one. If empty, all supported suites are enabled and the client's order
+    /// applies.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cipher_suites: Vec<CipherSuite>,
-    /// Groups for the exchange of keys by their IANA names, in any order: the client's order counts.
-    /// Each version that is allowed needs one. Empty: `x25519`, `secp256r1`, `secp384r1` and
-    /// `X25519MLKEM768`.
+    /// Key exchange groups by IANA name. The client's order of preference applies. Each enabled TLS version needs at
+    /// least one. If empty, `x25519`, `secp256r1`, `secp384r1` and `X25519MLKEM768` are enabled.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub key_exchange_groups: Vec<KeyExchangeGroup>,
-    /// What becomes of clients that ask for a name for which there is no certificate.
+    /// How to handle clients that request a server name (SNI) with no matching certificate.
     pub unknown_name: UnknownName,
-    /// Certificates of clients (mutual TLS). Absent: clients are not asked for one.
+    /// Client certificate authentication (mutual TLS, mTLS). If omitted, no client certificate is requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_auth: Option<ClientAuth>,
-    /// For `tls`: what clients may have agreed on by ALPN (RFC 7301), the most wanted first, up to 8,
-    /// such as `postgresql`. A client that offers only others fails. Empty: nothing is agreed on.
+    /// ALPN protocols (RFC 7301) for protocol `tls`, such as `postgresql`, in order of preference (up to 8). The
+    /// handshake fails if a client offers only other protocols. If empty, ALPN is not negotiated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub alpn_protocols: Vec<String>,
-    /// Other settings for clients that ask for certain names (SNI), in up to 64 groups. A name itself comes before
-    /// wildcards, a longer wildcard before a shorter one.
+    /// Separate TLS settings for specific server names (up to 64 entries). They are selected by SNI: exact names take
+    /// precedence over wildcards, and longer wildcards over shorter ones.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub by_name: Vec<NamedTls>,
 }
 
-/// TLS with clients that ask for certain names. With `https`, a request for one of them over a connection that
-/// began with other settings is answered 421, and the other way round.
+/// TLS settings for specific server names. With `https`, a request gets 421 if its host has different TLS settings than
+/// those that its connection was established with.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NamedTls {
-    /// The names; `*.example.com` stands for every name that ends in `.example.com`. None may stand twice.
+    /// Server names that use these settings. The wildcard `*.example.com` matches every name that ends in
+    /// `.example.com`. Each name can be listed only once.
     pub server_names: Vec<String>,
-    /// All that holds for them: what is not said here has its default, whatever holds for other names.
-    /// `unknown_name` and `by_name` can't be set here; with protocol `tls`, `client_auth` is the same for all.
+    /// Complete TLS settings for these names. Omitted fields take their defaults; nothing is inherited from the outer
+    /// settings. `unknown_name` and `by_name` are not allowed here, and with protocol `tls`, `client_auth` must be the
+    /// same for all names.
     #[cfg_attr(feature = "openapi", schema(no_recursion))]
     pub tls: ServerTls,
 }
 
-/// What becomes of clients that ask for a name (SNI) for which there is no certificate.
+/// How to handle clients that request a server name (SNI) with no matching certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum UnknownName {
-    /// They get the first certificate, as those do that ask for none.
+    /// Serves the first certificate, as for clients that send no name.
     #[default]
     Default,
-    /// The handshake fails.
+    /// Fails the handshake.
     Refuse,
 }
 
-/// Whether clients must show a certificate.
+/// Whether clients must present a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ClientAuthMode {
-    /// They may; one that is shown must be good.
+    /// A certificate is optional, but must be valid if presented.
     Optional,
-    /// They must: the handshake fails without a good one.
+    /// The handshake fails without a valid certificate.
     Required,
 }
 
-/// Certificates of clients.
+/// Client certificate authentication (mutual TLS, mTLS).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientAuth {
-    /// Whether clients must show one.
+    /// Whether a client certificate is required or optional.
     pub mode: ClientAuthMode,
-    /// Certificates of the authorities that are trusted, in PEM, up to 256 KiB and 64 certificates.
+    /// CA certificates used to verify client certificates, in PEM format (up to 64 certificates and 256 KiB).
     pub ca_pem: String,
-    /// What those authorities have revoked (RFC 5280), in PEM, up to 256 KiB. A certificate of which
-    /// no list tells is taken to be good; a list that is out of date is refused with what it covers.
+    /// Certificate revocation lists (CRLs, RFC 5280) of those CAs, in PEM format (up to 256 KiB). A certificate that no
+    /// CRL covers is accepted. If a CRL has expired, all certificates that it covers are rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crl_pem: Option<String>,
-    /// Whether members are told who clients are: `X-Client-Verify` (`SUCCESS` or `NONE`) and, of a
-    /// client with a certificate, `X-Client-Subject`, `X-Client-Issuer`, `X-Client-Serial`,
-    /// `X-Client-SAN`, `X-Client-Fingerprint` and `X-Client-Not-After`. What clients send under these
-    /// names is dropped in any case. Policies see the true values.
+    /// Whether to pass the client's identity to members in request headers. `X-Client-Verify` is `SUCCESS` or `NONE`.
+    /// If the client presented a certificate, members also receive `X-Client-Subject`, `X-Client-Issuer`,
+    /// `X-Client-Serial`, `X-Client-SAN`, `X-Client-Fingerprint` and `X-Client-Not-After`. Headers with these names
+    /// sent by clients are always removed, and policies see the verified values.
     #[serde(default = "identity_headers")]
     pub identity_headers: bool,
 }

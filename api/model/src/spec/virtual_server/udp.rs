@@ -4,22 +4,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::FieldErrors;
 
-/// Settings for `udp`. What a client sends from one port to one address is a session: one member serves
-/// it. A session counts as a connection wherever those are limited.
+/// Settings for the `udp` protocol. Datagrams from one client port to one address form a session, which is served by
+/// one member. A session counts as a connection for all connection limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct UdpSettings {
-    /// Longest silence, both ways, of a session, in ms, once its member has answered.
+    /// Idle timeout for a session after the member has responded, in milliseconds (100 ms to 1 day). Traffic in either
+    /// direction resets it.
     pub idle_timeout_ms: u64,
-    /// The same while its member has not answered yet, in ms. Absent: `idle_timeout_ms`, and 5 s at
-    /// most, as anybody can send in others' names.
+    /// Idle timeout for a session before the member has responded, in milliseconds (100 ms to 1 day). If omitted, it is
+    /// `idle_timeout_ms` capped at 5 seconds, because UDP source addresses can be spoofed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_answer_timeout_ms: Option<u64>,
-    /// Datagrams that a member sends for each that it gets, 0 to 1,000,000: once they have passed, the
-    /// session has ended, and the next datagram goes to whichever member is chosen then. For DNS: 1.
-    /// 0 is for what is never answered, such as syslog: each datagram goes to a member of its own
-    /// choice, and answers are dropped. Absent: sessions end by silence only.
+    /// Number of response datagrams expected for each client datagram (0 to 1,000,000). Once they have been forwarded,
+    /// the session ends and the next datagram is load balanced again. Use 1 for DNS. Use 0 for one-way protocols such
+    /// as syslog: each datagram is balanced separately and responses are dropped. The kernel modes allow only 0. If
+    /// omitted, sessions end only by idle timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub responses: Option<u32>,
 }

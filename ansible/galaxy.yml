@@ -5,7 +5,7 @@ version: 0.3.0
 readme: README.md
 authors:
   - Ballast (https://github.com/ballast-lb)
-description: Configures and operates Ballast, a clustered load balancer.
+description: Modules, roles and playbooks to install, configure and operate Ballast, a clustered load balancer.
 license_file: LICENSE
 tags:
   - infrastructure

@@ -1,8 +1,8 @@
 ---
-# Updates one application server after the other. Each is drained before, and checked afterwards, so no request is lost
-# if app_pool names every pool that has the server.
-# BALLAST_URL, BALLAST_TOKEN and BALLAST_CA_CERT say how Ansible reaches the cluster.
-- name: Update one server after the other
+# Updates application servers one at a time. Each is drained first and health-checked afterward, so no request is lost
+# as long as app_pool lists every pool that contains the server.
+# Ansible connects to the cluster using BALLAST_URL, BALLAST_TOKEN and BALLAST_CA_CERT.
+- name: Update servers one at a time
   hosts: app
   gather_facts: false
   serial: 1
@@ -18,7 +18,7 @@
       become: false
       register: app_before
 
-    - name: Skip a server that an operator or another deploy has taken out of service
+    - name: Skip a server that an operator or another deployment has taken out of service
       ansible.builtin.set_fact:
         app_skipped: >-
           {{ app_before.states.values() | reject('eq', 'enabled') | list | length > 0
@@ -27,13 +27,13 @@
     - name: Deploy
       when: not app_skipped
       block:
-        - name: Drain the server, and wait until nothing is in flight
+        - name: Drain the server, and wait until it is idle
           ballast.lb.pool_member:
             pool: "{{ app_pool }}"
             member: "{{ app_member_name }}"
             state: drained
             if_state: "{{ omit if app_enable_out | default(false) | bool else 'enabled' }}"
-            # Connections that are left after so many seconds are cut.
+            # Connections still open after this many seconds are closed.
             deadline: "{{ app_drain_deadline | default(120) }}"
             # The playbook stops here if fewer healthy servers would remain (default: 1), unless app_force is true.
             min_healthy: "{{ app_min_healthy | default(omit) }}"
@@ -44,7 +44,7 @@
         - name: Update the application
           ansible.builtin.include_tasks: "{{ app_update }}"
 
-        - name: Verify the release before it gets traffic
+        - name: Verify the release before it receives traffic
           ansible.builtin.include_tasks: "{{ app_verify }}"
           when: app_verify is defined
 
@@ -55,12 +55,12 @@
             state: enabled
             # The playbook stops here if someone enabled the server during the update,
             if_state: forced_offline
-            # or if new health checks have not passed after so many seconds.
+            # or if new health checks have not passed within this many seconds.
             wait_timeout: "{{ app_health_timeout | default(120) }}"
           delegate_to: localhost
           become: false
 
-    - name: Verify the release with traffic
+    - name: Verify the release with live traffic
       when: not app_skipped and app_verify_live is defined
       block:
         - name: Run the verification
@@ -75,7 +75,7 @@
           delegate_to: localhost
           become: false
 
-        - name: Stop the deploy
+        - name: Stop the deployment
           ansible.builtin.fail:
             msg: The release failed its verification on {{ inventory_hostname }}, which is out of service again.
 
@@ -83,7 +83,7 @@
   hosts: app
   gather_facts: false
   tasks:
-    - name: Fail, because the server does not have the release
+    - name: Fail if the server was skipped
       ansible.builtin.fail:
         msg: >-
           {{ inventory_hostname }} was not updated, because it was out of service: {{ app_before.states }}.

@@ -1,6 +1,6 @@
 ---
-# From nothing to a cluster that serves. Run it again after any change of the inventory: it does what is missing.
-- name: Set up one node after the other
+# Installs, forms and configures a cluster. It is idempotent: run it again after any change to the inventory.
+- name: Set up nodes one at a time
   hosts: ballast
   gather_facts: false
   become: true
@@ -9,12 +9,12 @@
   roles:
     - role: ballast.lb.cluster
 
-- name: Say what the cluster serves
+- name: Configure the cluster
   hosts: ballast[0]
   gather_facts: false
   become: true
   tasks:
-    - name: Declare it
+    - name: Apply the configuration
       ansible.builtin.include_role:
         name: ballast.lb.cluster
         tasks_from: declare

@@ -1,18 +1,18 @@
 ---
-# Upgrades to the package that the inventory names. Begins if all nodes are healthy, and ends at the first that fails.
-- name: Look at the cluster first
+# Upgrades to the package given in the inventory. Starts only if all nodes are healthy, and stops at the first failure.
+- name: Run pre-upgrade checks
   hosts: ballast[0]
   gather_facts: false
   become: true
   tasks:
-    - name: Make sure that it is healthy
+    - name: Check that the cluster is healthy
       ansible.builtin.include_role:
         name: ballast.lb.cluster
         tasks_from: settle
       vars:
         ballast_wait_timeout: 10
 
-- name: Upgrade one node after the other
+- name: Upgrade nodes one at a time
   hosts: ballast
   gather_facts: false
   become: true

@@ -58,36 +58,36 @@ if __name__ == "__main__":
 '''
 RETURNED = """\
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 """
 RETURNED_UNCONFIRMED = """\
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 RETURNED_SECRET = """\
 secret:
-  description: The token itself. It is shown this once, so register the result with C(no_log).
-  returned: if the token is new
+  description: The token's secret. It is returned only once, so register the result with C(no_log).
+  returned: when the token is created
   type: str
 """
 
@@ -220,7 +220,7 @@ def manual(modules: dict[str, str]) -> str:
     rows = "".join(f"| `{name}` | {purpose} |\n" for name, purpose in modules.items())
     before, rest = page.split(MARKS[0])
     after = rest.split(MARKS[1])[1]
-    return f"{before}{MARKS[0]}\n| module | does |\n|---|---|\n{rows}\n{MARKS[1]}{after}"
+    return f"{before}{MARKS[0]}\n| Module | Description |\n|---|---|\n{rows}\n{MARKS[1]}{after}"
 
 
 def files() -> dict[Path, str]:

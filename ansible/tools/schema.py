@@ -55,7 +55,7 @@ class Schemas:
             if is_required and whole:
                 option["required"] = True
             elif is_required:
-                option["description"].append("Required unless it is there already.")
+                option["description"].append("Required unless it is already set.")
             if WRITE_ONLY in text or of_property.get("writeOnly"):
                 option["no_log"] = True
             elif SECRET_NAME.search(name):

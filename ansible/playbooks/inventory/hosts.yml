@@ -1,5 +1,5 @@
 ---
-# An example: two nodes that carry traffic, a witness, and the two servers of a shop behind them.
+# Example: two traffic nodes and a witness in front of a shop with two backend servers.
 ballast:
   hosts:
     lb1: {ansible_host: 192.0.2.11}
@@ -46,7 +46,7 @@ ballast:
             ports: [80]
             http: {force_https: {}}
             pool: shop
-    # The floating address that clients know: one node has it at a time.
+    # The floating IP address (VIP) that clients connect to. One node owns it at a time.
     shop_address: 192.0.2.80
 app:
   hosts:
@@ -54,5 +54,5 @@ app:
     app2: {ansible_host: 192.0.2.22}
   vars:
     app_pool: shop
-    # Your tasks that put the new version on one server.
+    # Your task file that deploys the new version to one server.
     app_update: "{{ inventory_dir }}/update.yml"

@@ -10,17 +10,18 @@ class ModuleDocFragment:
     DOCUMENTATION = r"""
 options:
   note:
-    description: Why this is changed. The history shows it.
+    description: The reason for the change, shown in the history.
     type: str
   wait:
     description:
       - >-
-        Whether to wait until every node works with the change, and to fail if one can't, such as where another
-        program has the port. A node that does not answer causes a warning: it catches up when it is back.
+        Whether to wait until every node has applied the change, and fail if a node can't apply it, for example because
+        another process is using the port. An unreachable node causes only a warning, because it catches up when it
+        returns.
     type: bool
     default: true
   wait_timeout:
-    description: How long to wait for that, in seconds, at most 60.
+    description: Seconds to wait for the nodes to apply the change, up to 60.
     type: int
     default: 10
 attributes:
@@ -34,7 +35,7 @@ options:
   confirm_within:
     description:
       - >-
-        The change undoes itself after this time, such as C(5m), unless M(ballast.lb.confirm) confirms it. From one
-        second (C(1s)) to one day (C(1d)).
+        Makes the change a confirmed commit, which is rolled back automatically after this time, such as C(5m), unless
+        you confirm it with M(ballast.lb.confirm). The range is one second (C(1s)) to one day (C(1d)).
     type: str
 """

@@ -11,44 +11,46 @@ class ModuleDocFragment:
 options:
   api_url:
     description:
-      - The nodes, such as C(https://lb1:7443). Each can do everything. If one does not answer, the next is asked.
-      - Without it, the environment variable C(BALLAST_URL) counts, with commas between several nodes.
+      - >-
+        Node URLs, such as C(https://lb1:7443). Any node can handle any request. If a node does not respond, the next
+        one is tried.
+      - Defaults to the C(BALLAST_URL) environment variable, which is a comma-separated list.
     type: list
     elements: str
     required: true
   token:
     description:
-      - An API token, which C(ballastctl token create) makes. Whitespace around it is ignored.
-      - Without it, the environment variable C(BALLAST_TOKEN) counts.
+      - An API token from C(ballastctl token create). Surrounding whitespace is ignored.
+      - Defaults to the C(BALLAST_TOKEN) environment variable.
     type: str
     required: true
   ca_cert:
     description:
       - >-
-        The authority that the nodes' certificates are checked against: a file in PEM where the module runs, or its
-        text. C(ballastctl cluster status -o json) has it as C(ca_certificate_pem).
-      - >-
-        Without it, the environment variable C(BALLAST_CA_CERT) counts, then the authorities that the system trusts.
+        The certificate authority (CA) certificate that verifies the nodes, as PEM text or the path of a PEM file on the
+        host that runs the module. C(ballastctl cluster status -o json) prints it as C(ca_certificate_pem).
+      - Defaults to the C(BALLAST_CA_CERT) environment variable, and then to the system trust store.
     type: path
   validate_certs:
     description:
       - >-
-        Whether certificates are checked. Without that, whoever is between can read the token: for experiments only.
+        Whether to verify TLS certificates. Disable this only for testing, because a man-in-the-middle attacker could
+        then read the token.
     type: bool
     default: true
   timeout:
     description:
       - >-
-        How long to try while no node answers, or while the cluster elects a leader, in seconds. A single answer may
-        take as long.
+        Seconds to keep retrying while no node responds or the cluster is electing a leader. This is also the timeout
+        for each response.
     type: int
     default: 30
 attributes:
   check_mode:
-    description: Says what would change and changes nothing.
+    description: Reports what would change without changing anything.
     support: full
   action_group:
-    description: C(module_defaults) with C(group/ballast.lb.all) sets options for all modules of the collection.
+    description: Use C(group/ballast.lb.all) in C(module_defaults) to set options for all modules in the collection.
     support: full
     membership: ballast.lb.all
 """

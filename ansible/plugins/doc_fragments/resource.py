@@ -10,14 +10,14 @@ class ModuleDocFragment:
     DOCUMENTATION = r"""
 options:
   name:
-    description: The name, unique among resources of this kind.
+    description: The resource name, which must be unique within its kind.
     type: str
     required: true
   description:
-    description: Free text.
+    description: A free-form description.
     type: str
   labels:
-    description: Free pairs of key and value by which resources are selected.
+    description: Arbitrary key-value pairs for selecting resources.
     type: dict
 seealso:
   - module: ballast.lb.config
@@ -28,11 +28,9 @@ seealso:
 options:
   state:
     description:
-      - >-
-        C(present): it is there and has the given settings. Settings that are not given stay as they are. Lists are
-        replaced as a whole.
-      - "C(replaced): it is there, has the given settings, and those that are not given have their defaults."
-      - "C(absent): it is not there. What others use can't be deleted."
+      - C(present) creates or updates the resource. Omitted settings are left unchanged. Lists are replaced as a whole.
+      - C(replaced) creates or replaces the resource. Omitted settings are reset to their defaults.
+      - C(absent) deletes the resource. A resource that is in use can't be deleted.
     type: str
     choices: [present, replaced, absent]
     default: present
@@ -42,8 +40,8 @@ options:
 options:
   state:
     description:
-      - "C(present): it has the given settings. Settings that are not given stay as they are."
-      - "C(absent): it is removed from the cluster."
+      - C(present) applies the given settings. Omitted settings are left unchanged.
+      - C(absent) removes the resource from the cluster.
     type: str
     choices: [present, absent]
     default: present

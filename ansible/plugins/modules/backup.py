@@ -9,8 +9,8 @@ module: backup
 short_description: Save an encrypted backup of the whole cluster
 description:
   - >-
-    Saves configuration, certificates with their private keys, users and tokens in one encrypted file, which
-    C(ballastctl restore) reads. The token needs the role C(admin).
+    Saves the configuration, certificates and their private keys, users and tokens in one encrypted file, for use with
+    C(ballastctl restore). Requires a token with the C(admin) role.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -18,23 +18,25 @@ extends_documentation_fragment:
   - ansible.builtin.files
 options:
   dest:
-    description: The file to write, where the module runs. Only its owner may read it unless C(mode) says otherwise.
+    description: >-
+      The path to write to, on the host that runs the module. Only the owner can read the file, unless you set C(mode).
     type: path
     required: true
   passphrase:
-    description: Encrypts it with a passphrase. Nobody can open it without that.
+    description: Encrypts the backup with this passphrase. The backup can't be decrypted without it.
     type: str
   recipients:
-    description: Encrypts it for the public keys (C(age1...)) of those who may open it.
+    description: Encrypts the backup to these age public keys (C(age1...)).
     type: list
     elements: str
   force:
-    description: Whether to replace a file that is there. Each backup is a new file, and so a change.
+    description: >-
+      Whether to overwrite an existing file. Every backup is different, so writing one always reports a change.
     type: bool
     default: true
 attributes:
   diff_mode:
-    description: The file is encrypted, so that there is nothing to compare.
+    description: The file is encrypted, so there is nothing to compare.
     support: none
 """
 
@@ -48,12 +50,12 @@ EXAMPLES = r"""
 
 RETURN = r"""
 dest:
-  description: The file.
+  description: The path of the backup file.
   returned: success
   type: str
 size:
-  description: Its size in bytes.
-  returned: if it was written
+  description: The file size in bytes.
+  returned: when the file was written
   type: int
 """
 

@@ -8,14 +8,14 @@ DOCUMENTATION = r"""
 module: cluster_info
 short_description: Read the state of the cluster
 description:
-  - Returns the nodes, what they report, who owns which traffic group, and everything that is not as it should be.
+  - Returns the nodes and their status, the owner of each traffic group, and all current problems.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
   - ballast.lb.connection
 attributes:
   diff_mode:
-    description: Nothing is changed.
+    description: This module makes no changes.
     support: none
 """
 
@@ -24,24 +24,24 @@ EXAMPLES = r"""
   ballast.lb.cluster_info:
   register: cluster
 
-- name: Fail if clients are turned away
+- name: Fail if there is a critical problem
   ansible.builtin.assert:
     that: cluster.status.diagnostics | selectattr('severity', 'eq', 'critical') | length == 0
 """
 
 RETURN = r"""
 cluster:
-  description: What the cluster knows of itself, such as C(name), C(leader), C(writable), C(nodes) and C(steps).
+  description: Cluster information, such as C(name), C(leader), C(writable), C(nodes) and C(steps).
   returned: success
   type: dict
 status:
   description: >-
-    What the nodes report, C(nodes), and what is wrong, the worst first, as sentences in C(problems) and for programs in
-    C(diagnostics).
+    The status of each node in C(nodes), and the current problems, most severe first. Problems are listed as text in
+    C(problems) and in machine-readable form in C(diagnostics).
   returned: success
   type: dict
 ha:
-  description: The traffic groups, with their owners and who is next.
+  description: The traffic groups, each with its owner and the node that would take over next.
   returned: success
   type: dict
 """

@@ -6,12 +6,12 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: config
-short_description: Make the configuration what a declaration says
+short_description: Apply a declarative configuration
 description:
   - >-
-    Creates, changes and, if asked to, deletes resources of all kinds in one step: all of it or nothing. The cluster
-    itself says what would change, so that check mode and diff are exact.
-  - Members of pools keep the state that operators gave them, unless the declaration has C(admin_state).
+    Creates, updates and optionally deletes resources of all kinds in one atomic change. The cluster computes the plan,
+    so check mode and diff mode are exact.
+  - Pool members keep the state that operators have set, unless the configuration sets C(admin_state).
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -22,39 +22,40 @@ options:
   declaration:
     description:
       - >-
-        Lists of resources, each with C(name), C(spec) and perhaps C(labels) and C(description), under C(certificates),
-        C(monitors), C(policies), C(pools), C(regions), C(traffic_groups), C(virtual_servers) and so on. What a C(spec)
-        holds is what the module of that kind has as options.
-      - C(ballastctl export -o yaml) prints the present one.
+        Lists of resources under C(certificates), C(monitors), C(policies), C(pools), C(regions), C(traffic_groups),
+        C(virtual_servers) and so on. Each resource has a C(name), a C(spec), and optionally C(labels) and a
+        C(description). The fields of C(spec) are the options of the module for that kind.
+      - C(ballastctl export -o yaml) prints the current configuration in this format.
       - >-
-        Or one resource with its C(kind), as in the files that C(ballastctl export --split) writes. Or a list of
-        resources and declarations, which are applied together.
-      - The tags C(!file) and C(!env) are for C(ballastctl) only, and C(from_yaml) fails on them. Use lookups instead.
+        Also accepts a single resource with its C(kind), as written by C(ballastctl export --split), or a list of
+        resources and configurations to apply together.
+      - The C(!file) and C(!env) tags work only in C(ballastctl), and C(from_yaml) fails on them. Use lookups instead.
     type: raw
     required: true
   prune:
     description:
       - >-
-        Deletes what is there and not declared, but only of the kinds that the declaration names: C(pools) with an
-        empty list means no pools.
+        Deletes resources that are not declared, but only for the kinds that the configuration lists. For example, an
+        empty C(pools) list means no pools.
     type: bool
     default: false
   label:
     description: With C(prune), deletes only resources with this label, such as C(team=web).
     type: str
   delete_max_percent:
-    description: With C(prune), refuses to delete a larger share of what is there, in percent.
+    description: With C(prune), fails if more than this percentage of the existing resources would be deleted.
     type: int
     default: 50
   allow_empty:
-    description: With C(prune), accepts a declaration without any resource, which deletes all of the named kinds.
+    description: >-
+      With C(prune), accepts a configuration with no resources, which deletes all resources of the listed kinds.
     type: bool
     default: false
   if_index:
     description:
       - >-
-        Refuses if something has changed since this index, which an earlier run returned: the change is then the one
-        that was looked at.
+        Fails if the configuration has changed since this index, which an earlier run returned. This ensures that the
+        applied change is the one that you reviewed.
     type: int
 seealso:
   - module: ballast.lb.confirm
@@ -78,7 +79,7 @@ EXAMPLES = r"""
         - name: shop
           spec: {protocol: http, addresses: [0.0.0.0], ports: [80], pool: web}
 
-- name: Make the cluster like a file, and delete what the file no longer has
+- name: Apply a file, and delete resources that were removed from it
   ballast.lb.config:
     declaration: "{{ lookup('ansible.builtin.file', 'site.yml') | from_yaml }}"
     prune: true
@@ -96,12 +97,12 @@ EXAMPLES = r"""
 
 RETURN = r"""
 index:
-  description: The index of the change, or of the configuration that was left as it is.
+  description: The index of the change, or of the current configuration if nothing changed.
   returned: success
   type: int
   sample: 141
 resources:
-  description: What was done, or would be, with each resource.
+  description: The action taken for each resource, or the planned action in check mode.
   returned: success
   type: list
   elements: dict
@@ -110,22 +111,21 @@ resources:
       description: C(create), C(update), C(delete) or C(unchanged).
       type: str
     resource:
-      description: Its kind and name.
+      description: The kind and name of the resource.
       type: dict
     fields:
-      description: For updates, each setting that differs, with its place, and its values before and after.
+      description: For updates, each changed field with its path and its old and new values.
       type: list
       elements: dict
 diagnostics:
   description: >-
-    What is wrong afterwards that was not before, such as a virtual server that turns clients away, with codes for
-    programs.
+    New problems that the change causes, such as a virtual server that can't serve clients, with machine-readable codes.
   returned: success
   type: list
   elements: dict
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

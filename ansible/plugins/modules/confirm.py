@@ -6,22 +6,22 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: confirm
-short_description: Keep or undo a change that waits to be confirmed
+short_description: Confirm or roll back an unconfirmed change
 description:
   - >-
-    A change that was made with C(confirm_within) undoes itself unless it is confirmed in time. So a playbook can make
-    a change, test whether clients are still served, and confirm it.
+    A change made with C(confirm_within) is a confirmed commit, which is rolled back automatically unless it is
+    confirmed in time. This lets a playbook apply a change, check that clients are still served, and then confirm it.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
   - ballast.lb.connection
 options:
   index:
-    description: The index of the change, which the module that made it returned as C(unconfirmed).
+    description: The index of the change, returned as C(unconfirmed) by the task that made it.
     type: int
     required: true
   state:
-    description: C(confirmed) keeps the change, C(undone) undoes it at once.
+    description: C(confirmed) keeps the change. C(undone) rolls it back immediately.
     type: str
     choices: [confirmed, undone]
     default: confirmed
@@ -32,18 +32,18 @@ attributes:
 """
 
 EXAMPLES = r"""
-- name: Change the pool; without a confirmation that undoes itself
+- name: Change the pool, with automatic rollback unless confirmed
   ballast.lb.pool:
     name: web
     algorithm: least_connections
     confirm_within: 2m
   register: change
 
-- name: Test whether the shop answers
+- name: Check that the shop responds
   ansible.builtin.uri:
     url: http://shop.example.com/
 
-- name: Keep the change
+- name: Confirm the change
   ballast.lb.confirm:
     index: "{{ change.unconfirmed }}"
   when: change.unconfirmed is defined
@@ -51,7 +51,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 index:
-  description: The change that was confirmed or undone.
+  description: The index of the change that was confirmed or rolled back.
   returned: success
   type: int
 """

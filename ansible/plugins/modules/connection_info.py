@@ -8,29 +8,29 @@ DOCUMENTATION = r"""
 module: connection_info
 short_description: List the connections that the kernel forwards
 description:
-  - Returns the connections of virtual servers in the modes C(nat), C(dr) and C(tunnel), on all traffic nodes.
-  - Needs the role C(operator).
+  - Returns the connections of virtual servers in the kernel modes C(nat), C(dr) and C(tunnel), from all traffic nodes.
+  - Requires the C(operator) role.
 author:
   - Ballast (@ballast-lb)
 options:
   virtual_server:
-    description: Only this virtual server.
+    description: Filters by virtual server.
     type: str
   client:
-    description: Only clients with this IP address, or in this network.
+    description: Filters by client IP address or network.
     type: str
   member:
-    description: Only members with this name, IP address, or address and port.
+    description: Filters by member name, IP address, or address and port.
     type: str
   connection_state:
-    description: Only connections in this state.
+    description: Filters by connection state.
     type: str
     choices: [opening, established, closing, closed]
   node:
-    description: Only this node.
+    description: Filters by node.
     type: str
   synced:
-    description: Also list the copies that nodes keep of each other's connections for failover.
+    description: Also lists the copies of connections that are synchronized between nodes for failover.
     type: bool
     default: false
   limit:
@@ -41,7 +41,7 @@ extends_documentation_fragment:
   - ballast.lb.connection
 attributes:
   diff_mode:
-    description: Nothing is changed.
+    description: This module makes no changes.
     support: none
 """
 
@@ -64,11 +64,11 @@ connections:
   type: list
   elements: dict
 matched_count:
-  description: How many connections match, including those beyond I(limit).
+  description: The number of matching connections, including those beyond I(limit).
   returned: success
   type: int
 errors:
-  description: Nodes whose connections are missing, each with the reason.
+  description: Nodes whose connections could not be listed, each with the reason.
   returned: success
   type: list
   elements: str

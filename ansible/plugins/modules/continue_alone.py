@@ -9,11 +9,11 @@ module: continue_alone
 short_description: Continue with one node after the others have failed
 description:
   - >-
-    The node that is called drops all others, so that it has a quorum on its own. Traffic is not interrupted. The task
-    fails while another node is up, and changes nothing if the node is alone already.
+    The node that receives the request drops all other nodes, so that it has a quorum on its own. Traffic is not
+    interrupted. The task fails if another node is up, and changes nothing if the node is already alone.
   - >-
-    Make sure that the other nodes are down, not just unreachable, and give only the survivor's URL. Run
-    C(ballastd rejoin) on a dropped node when it is back.
+    Make sure that the other nodes are down, not just unreachable, and pass only the URL of the surviving node. When a
+    dropped node comes back, run C(ballastd rejoin) on it.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:

@@ -6,29 +6,29 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: failover
-short_description: Move traffic groups to other nodes
+short_description: Fail traffic groups over to other nodes
 description:
   - >-
-    Moves floating addresses to another node before work on their own. Clients notice nothing. It does not need a
-    quorum.
+    Performs a planned failover of floating IP addresses (VIPs), for example before maintenance on their owner. Clients
+    are not interrupted. No quorum is required.
   - >-
-    A group that was moved stays where it is until that node fails. To keep groups away from a node, set its
-    C(availability) with M(ballast.lb.node) too.
+    After the failover, a group stays on its new owner until that node fails. To keep groups off a node, also set the
+    node's C(availability) with M(ballast.lb.node).
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
   - ballast.lb.connection
 options:
   group:
-    description: The traffic group to move.
+    description: The traffic group to fail over.
     type: str
   to:
     description:
-      - The node that is to own C(group). If it does already, nothing changes.
-      - Without it, the group moves to the node that would take over by itself, each time the module runs.
+      - The node that should own C(group). If it already does, nothing changes.
+      - If omitted, every run fails the group over to the node that is next in line.
     type: str
   node:
-    description: Moves all groups away from this node.
+    description: Fails over all groups that this node owns.
     type: str
 attributes:
   diff_mode:
@@ -37,11 +37,11 @@ attributes:
 """
 
 EXAMPLES = r"""
-- name: Move all addresses away from lb1
+- name: Fail over all groups that lb1 owns
   ballast.lb.failover:
     node: lb1
 
-- name: Move one group back
+- name: Fail one group back to lb1
   ballast.lb.failover:
     group: blue
     to: lb1
@@ -49,22 +49,22 @@ EXAMPLES = r"""
 
 RETURN = r"""
 moves:
-  description: Each group that was moved, or would be.
+  description: The groups that failed over, or that would in check mode.
   returned: success
   type: list
   elements: dict
   contains:
     group:
-      description: The group.
+      description: The traffic group.
       type: str
     from:
-      description: The node that had it.
+      description: The previous owner.
       type: str
     to:
-      description: The node that has it now.
+      description: The new owner.
       type: str
     moved_ms:
-      description: How long the move took, in ms.
+      description: The duration of the failover, in milliseconds.
       type: int
 """
 

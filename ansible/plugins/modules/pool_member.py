@@ -6,11 +6,11 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: pool_member
-short_description: Drain, enable, add and remove single members of a pool
+short_description: Drain, enable, add or remove a pool member
 description:
   - >-
-    Takes a server out of service before a deploy without losing a request, and brings it back afterwards. Servers can
-    also add themselves to a pool.
+    Takes a backend server out of service before a deployment without dropping requests, and returns it to service
+    afterward. Servers can also use this module to register themselves in a pool.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -18,71 +18,83 @@ extends_documentation_fragment:
   - ballast.lb.change
 options:
   pool:
-    description: The pool, or several that have the member. A drain starts only if all of them can do without it.
+    description: >-
+      The pool, or a list of pools that contain the member. A drain starts only if every pool would keep enough healthy
+      members.
     type: list
     elements: str
     required: true
   member:
     description:
       - The member's name, or its C(address:port).
-      - Members that come from the pool's C(dns_members) can't be changed one by one, and the module fails for them.
+      - >-
+        Members discovered through the pool's C(dns_members) can't be changed individually, so the module fails for
+        them.
     type: str
   address:
     description:
-      - Its address. With C(port), a member that is not there is added.
-      - Without C(member), address and port select the member, whatever its name is.
+      - The member's IP address. If C(address) and C(port) are set and the member does not exist, it is added.
+      - If C(member) is omitted, the address and port select the member regardless of its name.
     type: str
   port:
-    description: Its port.
+    description: The member's port.
     type: int
   weight:
-    description: Its share of the load relative to the others, 0 to 256.
+    description: The member's share of the load relative to other members, from 0 to 256.
     type: int
   priority:
-    description: The group that it belongs to. The higher, the sooner it serves.
+    description: The member's priority group. Groups with a higher priority receive traffic first.
     type: int
   connection_limit:
-    description: Most requests (TCP, connections) in flight to it through one node.
+    description: The maximum number of concurrent requests (for TCP, connections) to the member, per node.
     type: int
   state:
     description:
-      - "C(present): it is in the pool, with the given settings. A new one is enabled; others keep their state."
       - >-
-        C(enabled): it serves once health checks that start afterwards have passed. With C(wait), the module returns
-        when new checks have passed on every node, even if the member was enabled already, and fails with their result
-        after C(wait_timeout).
+        C(present) adds the member or updates its settings. A new member is enabled, and an existing one keeps its
+        state.
       - >-
-        C(drained): it gets no new clients. With C(wait), the module returns once no request or connection is in
-        flight; from then on clients that belong to it are served by others too (C(forced_offline)).
-      - "C(disabled): it serves only clients that belong to it by persistence."
+        C(enabled) sends traffic to the member once it passes new health checks. With C(wait), the module returns when
+        new checks have passed on every node, even if the member was already enabled. After C(wait_timeout), it fails
+        and reports their result.
       - >-
-        C(forced_offline): it gets nothing from now on. WebSockets and TCP connections are cut. Requests finish; with
-        C(wait), the module returns when they have.
-      - "C(absent): it is not in the pool, or there is no such pool."
+        C(drained) stops sending new clients to the member. With C(wait), the module waits until no request or
+        connection is in flight. It then sets the member to C(forced_offline), so that clients with a sticky session
+        also go to other members.
+      - C(disabled) sends the member only clients that have a sticky session (persistence) on it.
+      - >-
+        C(forced_offline) stops all traffic to the member immediately. WebSockets and TCP connections are closed.
+        Requests in flight are allowed to finish, and with C(wait) the module waits for them.
+      - C(absent) removes the member from the pool. It also succeeds if the pool does not exist.
     type: str
     choices: [present, enabled, drained, disabled, forced_offline, absent]
     default: present
   if_state:
     description:
-      - Fails without a change unless the member is in this state. Of two runs that race, only one gets the member.
-      - A wait always fails if someone else changes the member's state meanwhile.
+      - >-
+        Fails without making a change unless the member is in this state. If two runs race, only one of them changes the
+        member.
+      - A wait always fails if someone else changes the member's state in the meantime.
     type: str
     choices: [enabled, disabled, draining, forced_offline]
   deadline:
     description:
       - >-
-        With C(state=drained), the seconds after which the connections that are left are cut. The module waits for
-        that. Without it they may take as long as they like, and the module fails after C(wait_timeout).
+        With C(state=drained), the number of seconds after which the remaining connections are closed. The module waits
+        for this deadline if necessary. Without a deadline, connections can stay open indefinitely, and the module fails
+        after C(wait_timeout).
     type: int
   force:
     description:
       - >-
-        Takes the member out even if too few healthy members remain. Without it, the module refuses to drain the last
-        healthy member of a pool that a virtual server uses.
+        Takes the member out of service even if too few healthy members would remain. By default, the module refuses to
+        drain the last healthy member of a pool that a virtual server uses.
     type: bool
     default: false
   min_healthy:
-    description: Refuses to drain, disable, force offline or remove the member if fewer healthy ones would remain.
+    description: >-
+      Refuses to drain, disable, force offline or remove the member if fewer than this many healthy members would
+      remain.
     type: int
   wait_timeout:
     description: How long to wait, in seconds.
@@ -98,7 +110,7 @@ EXAMPLES = r"""
     state: drained
     deadline: 600
 
-- name: Bring it back, and go on once it is healthy
+- name: Enable the server, and wait until it is healthy
   ballast.lb.pool_member:
     pool: web
     member: 10.0.0.21:8080
@@ -115,18 +127,18 @@ EXAMPLES = r"""
 
 RETURN = r"""
 member:
-  description: The member as the first pool has it.
-  returned: unless it is absent
+  description: The member's configuration in the first pool.
+  returned: unless the member is absent
   type: dict
   sample: {address: 10.0.0.21, port: 8080, admin_state: forced_offline}
 states:
-  description: Its state in each pool that has it.
+  description: The member's state in each pool that contains it.
   returned: success
   type: dict
   sample: {web: enabled, api: forced_offline}
 observed:
-  description: What each node that answers sees of it, such as C(health), C(reason) and C(in_flight).
-  returned: if C(wait) is set, and C(state) is C(enabled), C(drained) or C(forced_offline)
+  description: The member's status on each responding node, such as C(health), C(reason) and C(in_flight).
+  returned: when C(wait) is set and C(state) is C(enabled), C(drained) or C(forced_offline)
   type: list
   elements: dict
 """

@@ -8,32 +8,33 @@ DOCUMENTATION = r"""
 module: resource_info
 short_description: Read resources of any kind
 description:
-  - Returns resources as they are declared and, if asked to, what the nodes observe of them.
+  - Returns the configuration of resources and, optionally, their runtime status on each node.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
   - ballast.lb.connection
 options:
   kind:
-    description: The kind, named like the module that manages it, such as C(pool) or C(virtual_server).
+    description: >-
+      The resource kind, which is the name of the module that manages it, such as C(pool) or C(virtual_server).
     type: str
     required: true
   name:
-    description: Only the resource of this name.
+    description: Returns only the resource with this name.
     type: str
   labels:
-    description: Only resources with all of these labels.
+    description: Returns only resources that have all of these labels.
     type: dict
   query:
-    description: Only resources with this text in their name, description or labels.
+    description: Returns only resources whose name, description or labels contain this string.
     type: str
   status:
-    description: Adds what each node observes, such as the health of members or when a certificate expires.
+    description: Includes the runtime status from each node, such as member health or certificate expiry.
     type: bool
     default: false
 attributes:
   diff_mode:
-    description: Nothing is changed.
+    description: This module makes no changes.
     support: none
 """
 
@@ -54,26 +55,26 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resources:
-  description: The resources, by name. Secrets are left out.
+  description: The resources, sorted by name, without secrets.
   returned: success
   type: list
   elements: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, named like the options of the module of that kind.
+      description: The settings, with the same names as the options of the module for that kind.
       type: dict
     status:
-      description: What the nodes observe.
-      returned: if C(status) is set and there is something to observe
+      description: The runtime status that the nodes report.
+      returned: when C(status) is set and the resource has a status
       type: dict
 """
 

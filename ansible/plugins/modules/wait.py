@@ -9,8 +9,8 @@ module: wait
 short_description: Wait until the cluster is healthy
 description:
   - >-
-    Returns once every node answers, votes, and works with the present configuration, and changes can be made. Run it
-    after work on one node, before the next one.
+    Returns once every node responds, is a voter and has applied the current configuration, and the cluster accepts
+    writes. Run it after maintenance on one node, before you move on to the next.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -18,20 +18,21 @@ extends_documentation_fragment:
 options:
   nodes:
     description:
-      - Names of nodes that must be there. Without them, those that are part of the cluster count.
+      - Names of nodes that must be in the cluster. By default, the module checks only the cluster's current nodes.
     type: list
     elements: str
   index:
-    description: The index of a change that every node must work with, such as M(ballast.lb.config) returns.
+    description: The index of a change that every node must have applied, such as one returned by M(ballast.lb.config).
     type: int
   serving:
-    description: Also waits until no client is turned away, as far as the cluster knows.
+    description: >-
+      Also waits until the cluster reports no critical problems, such as a virtual server that can't serve clients.
     type: bool
     default: false
   certificates:
     description:
-      - Names of certificates that must have been issued by ACME, for the names that they declare now.
-      - If the CA rejects an order, the task fails at once with the CA's error.
+      - Names of ACME certificates that must have been issued for their currently configured domain names.
+      - If the certificate authority (CA) rejects an order, the task fails immediately with the CA's error.
     type: list
     elements: str
   wait_timeout:
@@ -40,12 +41,12 @@ options:
     default: 300
 attributes:
   diff_mode:
-    description: Nothing is changed.
+    description: This module makes no changes.
     support: none
 """
 
 EXAMPLES = r"""
-- name: Go on once the cluster is healthy
+- name: Wait until the cluster is healthy
   ballast.lb.wait:
     nodes: [lb1, lb2, witness]
     serving: true
@@ -57,11 +58,11 @@ EXAMPLES = r"""
 
 RETURN = r"""
 index:
-  description: The index of the configuration that every node works with.
+  description: The index of the configuration that every node has applied.
   returned: success
   type: int
 problems:
-  description: What is not as it should be all the same, such as a member that is down, in sentences.
+  description: Messages for any remaining problems, such as a member that is down.
   returned: success
   type: list
   elements: str

@@ -1,5 +1,5 @@
 ---
-- name: Let people of the directory sign in
+- name: Let LDAP users sign in
   ballast.lb.identity_provider:
     name: directory
     ldap:

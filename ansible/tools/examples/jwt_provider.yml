@@ -1,5 +1,5 @@
 ---
-- name: Believe tokens that are signed with these keys
+- name: Trust JWTs signed with these keys
   ballast.lb.jwt_provider:
     name: login
     issuer: https://login.example.com

@@ -1,5 +1,5 @@
 ---
-- name: Ask every member for /health
+- name: Check /health on every member
   ballast.lb.monitor:
     name: alive
     type: http
@@ -8,7 +8,7 @@
       path: /health
       expect_status: ["200"]
 
-- name: See whether DNS servers take connections
+- name: Check that DNS servers accept TCP connections
   ballast.lb.monitor:
     name: dns
     type: tcp

@@ -1,5 +1,5 @@
 ---
-- name: Say that this machine can carry twice the load
+- name: Declare that this node can handle twice the load
   ballast.lb.node:
     name: lb1
     capacity: 200

@@ -1,5 +1,5 @@
 ---
-- name: Let only the offices see the administration, and slow down whoever asks too often
+- name: Restrict /admin to the office networks, and rate-limit clients
   ballast.lb.policy:
     name: shop
     rules:

@@ -1,5 +1,5 @@
 ---
-- name: Two servers share the load
+- name: Balance the load across two web servers
   ballast.lb.pool:
     name: web
     labels:
@@ -10,7 +10,7 @@
       - {address: 192.0.2.21, port: 8080}
       - {address: 192.0.2.22, port: 8080, weight: 2}
 
-- name: Two servers answer DNS
+- name: Create a pool of two DNS servers
   ballast.lb.pool:
     name: dns
     monitors: [dns]

@@ -1,12 +1,12 @@
 ---
-- name: Name the networks of the offices
+- name: Define the office networks
   ballast.lb.region:
     name: offices
     cidrs:
       - 192.0.2.0/24
       - 2001:db8::/32
 
-- name: Name a network that leaves the region at the end of 2099
+- name: Add a temporary network that expires at the end of 2099
   ballast.lb.region:
     name: bots
     cidrs: []

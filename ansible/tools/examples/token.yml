@@ -1,5 +1,5 @@
 ---
-- name: Make a token for deployments
+- name: Create a token for deployments
   ballast.lb.token:
     name: deploy
     role: operator

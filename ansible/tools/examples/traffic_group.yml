@@ -1,5 +1,5 @@
 ---
-- name: Share an address that moves when its node fails
+- name: Create a floating IP address (VIP) that fails over between two nodes
   ballast.lb.traffic_group:
     name: blue
     virtual_router_id: 51

@@ -1,5 +1,5 @@
 ---
-- name: Let Ada change the configuration of her team
+- name: Let Ada edit her team's resources
   ballast.lb.user:
     name: ada
     role: editor

@@ -9,7 +9,7 @@
     policies: [shop]
     pool: web
 
-- name: Have the kernel forward DNS, but not that of bots
+- name: Forward DNS in the kernel, and block bots
   ballast.lb.virtual_server:
     name: dns
     mode: nat

@@ -1,31 +1,31 @@
 ---
-# The inventory's group with all nodes of the cluster.
+# The inventory group that contains all nodes of the cluster.
 ballast_group: ballast
 ballast_cluster_name: prod
 
-# The first administrator, who is made with the cluster, and signs in for what the role does later.
+# The user that the role signs in as. A new cluster is created with the user admin and this password.
 ballast_admin: admin
 ballast_admin_password: ""
-# An API token with the role admin, instead of signing in: for administrators with a second factor.
+# An API token with the admin role, used instead of signing in. Use it if the administrator has 2FA.
 ballast_token: ""
 
-# Whether other nodes take a node's floating addresses while it is upgraded.
+# Whether to fail a node's floating addresses over to other nodes while it is upgraded.
 ballast_standby: true
-# Whether a machine without a node gets the place of the dead node that had its name.
+# Whether a new machine replaces the failed node of the same name.
 ballast_replace: false
 # Whether a stopped node that was dropped by "continue alone" rejoins.
 ballast_rejoin: false
-# How long a node may take until it works with the others, in seconds.
+# Seconds to wait for a node to become a healthy part of the cluster.
 ballast_wait_timeout: 300
 
-# Where a node's own machine reaches its API, and what its certificate is checked against.
+# The API URL as seen from the node itself, and the CA certificate that verifies it.
 ballast_api_url: https://127.0.0.1:7443
 ballast_ca_cert: "{{ ballast_state_dir }}/identity/ca.pem"
 
-# As the role node has them.
+# The same defaults as in the node role.
 ballast_name: "{{ inventory_hostname }}"
 ballast_role: traffic
 ballast_state_dir: /var/lib/ballast
 
-# What the cluster shall serve: a declaration, as the module ballast.lb.config takes it.
+# The configuration to apply, in the format of the ballast.lb.config module.
 ballast_declaration: {}

@@ -1,4 +1,4 @@
-# Joins through the first node that answers. The token comes in by standard input, so that no list of processes has it.
+# Joins through the first node that responds. The token is read from standard input to keep it out of the process list.
 # usage: sh -c SCRIPT sh PEER…
 read -r BALLAST_JOIN_TOKEN
 export BALLAST_JOIN_TOKEN
@@ -7,7 +7,7 @@ for peer in "$@"; do
         exit 0
     fi
     echo "$said" >&2
-    # The others would refuse, too.
+    # The other nodes would refuse too.
     case $said in *refuses:*) exit 1 ;; esac
 done
 exit 1

@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: Ballast
-  description: Forms a cluster of Ballast nodes, and upgrades them one after the other.
+  description: Forms a cluster of Ballast nodes, and upgrades them one at a time.
   license: GPL-3.0-or-later
   min_ansible_version: "2.14"
   platforms:

@@ -5,7 +5,7 @@
   vars:
     ballast_seed: "{{ inventory_hostname }}"
 
-- name: Declare what the cluster serves
+- name: Apply the configuration
   ballast.lb.config:
     declaration: "{{ ballast_declaration }}"
     api_url: "{{ ballast_api_url }}"

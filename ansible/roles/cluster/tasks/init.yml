@@ -1,5 +1,5 @@
 ---
-- name: Make sure that there is no cluster yet
+- name: Check that no cluster exists yet
   ansible.builtin.assert:
     that:
       - ballast_cluster_unknown | length == 0
@@ -15,7 +15,7 @@
          if ballast_admin_password | length == 0 else '' }}
     quiet: true
 
-- name: Make the cluster
+- name: Create the cluster
   ansible.builtin.command:
     argv: [ballastd, init, --json, --cluster-name, "{{ ballast_cluster_name }}"]
     stdin: "{{ ballast_admin_password }}"
@@ -26,7 +26,7 @@
   ignore_errors: true
   no_log: true
 
-- name: Say why there is no cluster
+- name: Report why the cluster was not created
   ansible.builtin.fail:
     msg: "{{ ballast_cluster_made.stderr | default(ballast_cluster_made.msg, true) }}"
   when: ballast_cluster_made is failed

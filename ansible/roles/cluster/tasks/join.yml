@@ -8,7 +8,7 @@
   ignore_unreachable: true
   register: ballast_cluster_others
 
-- name: Make the cluster
+- name: Create the cluster
   ansible.builtin.include_tasks: init.yml
   when: ballast_cluster_members | length == 0
 
@@ -16,7 +16,7 @@
   ansible.builtin.include_tasks: redeem.yml
   when: ballast_cluster_members | length > 0
 
-- name: Remember that the machine has a node
+- name: Record that the machine is a cluster node
   ansible.builtin.set_fact:
     ballast_machine: "{{ ballast_machine | combine({'is_member': true}) }}"
   when: not ansible_check_mode

@@ -1,11 +1,11 @@
 ---
-- name: Look at the machine
+- name: Inspect the machine
   ansible.builtin.include_role:
     name: ballast.lb.node
     tasks_from: look
     public: true
 
-- name: Have other nodes take its floating addresses
+- name: Fail over the node's floating addresses
   ansible.builtin.include_tasks: stand_by.yml
   when:
     - ballast_standby | bool
@@ -18,7 +18,7 @@
     name: ballast.lb.node
     tasks_from: install
 
-- name: Make the cluster, or join it
+- name: Create or join the cluster
   ansible.builtin.include_tasks: join.yml
   when: not ballast_machine.is_member
 
@@ -31,7 +31,7 @@
     - ballast_machine.is_member
     - not ballast_machine.is_running
 
-- name: Run it
+- name: Run Ballast
   ansible.builtin.include_role:
     name: ballast.lb.node
     tasks_from: run

@@ -9,7 +9,7 @@
     - ballast_session is not defined
 
 # The error for an invalid header value would print the token.
-- name: Check that the token can be sent
+- name: Check that the token is a valid header value
   ansible.builtin.assert:
     that: ballast_token | trim is match('[!-~]*$')
     fail_msg: ballast_token must be one word of printable ASCII, with no space or line break.
@@ -33,7 +33,7 @@
   ignore_errors: true
   no_log: true
 
-- name: Join
+- name: Join the cluster with the token
   ansible.builtin.command:
     argv: "{{ ['sh', '-c', lookup('ansible.builtin.file', 'join.sh'), 'sh'] + ballast_join_token.json.peers | default([]) }}"
     stdin: "{{ ballast_join_token.json.token | default('') }}"
@@ -43,7 +43,7 @@
   ignore_errors: true
   no_log: true
 
-- name: Say why it has not joined
+- name: Report why the node did not join
   ansible.builtin.fail:
     msg: "{{ ballast_join_error }}{{ ballast_join_hint if 'exists already' in ballast_join_error else '' }}"
   vars:

@@ -5,7 +5,7 @@
   vars:
     ballast_seed: "{{ inventory_hostname }}"
 
-- name: Wait until all nodes work together
+- name: Wait until all nodes are healthy
   ballast.lb.wait:
     nodes: ["{{ ballast_name }}"]
     wait_timeout: "{{ ballast_wait_timeout }}"
@@ -13,7 +13,7 @@
     ca_cert: "{{ ballast_ca_cert }}"
     token: "{{ ballast_token | default(ballast_session, true) }}"
 
-- name: Give its floating addresses back
+- name: Return the floating addresses to the node
   ballast.lb.failover:
     group: "{{ item.group }}"
     to: "{{ ballast_name }}"

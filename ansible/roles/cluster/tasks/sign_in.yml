@@ -1,6 +1,6 @@
 ---
-# Sets ballast_session to what signs in at every node, for 12 hours. Only this run of Ansible knows it.
-- name: Use the session of another host
+# Sets ballast_session to a session that is valid on every node for 12 hours. It is not stored outside this Ansible run.
+- name: Reuse the session of another host
   ansible.builtin.set_fact:
     ballast_session: "{{ ballast_sessions | first }}"
   vars:
@@ -30,12 +30,12 @@
   ignore_errors: true
   no_log: true
 
-- name: Say why nobody is signed in
+- name: Report why sign-in failed
   ansible.builtin.fail:
     msg: "{{ ballast_signed_in.json.detail | default(ballast_signed_in.msg) }}"
   when: ballast_signed_in is failed
 
-- name: Keep the session
+- name: Remember the session
   ansible.builtin.set_fact:
     ballast_session: "{{ ballast_signed_in.cookies['__Host-ballast-session'] }}"
   when: ballast_signed_in is not skipped

@@ -5,7 +5,7 @@
   vars:
     ballast_seed: "{{ inventory_hostname }}"
 
-- name: Have other nodes take its floating addresses
+- name: Fail over the node's floating addresses
   ballast.lb.failover:
     node: "{{ ballast_name }}"
     api_url: "{{ ballast_api_url }}"

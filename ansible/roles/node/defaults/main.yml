@@ -1,20 +1,20 @@
 ---
-# The package: a file where Ansible runs, or an https URL. "" takes what the machine has already.
+# The package, as a path on the control node or an https URL. "" uses the installed version.
 ballast_package: ""
-# Its checksum, such as "sha256:…". URLs need one.
+# The package checksum, as "sha256:…". Required for a URL.
 ballast_package_checksum: ""
 
 # The node's name in the cluster.
 ballast_name: "{{ inventory_hostname }}"
-# "traffic", or "witness", which only votes.
+# "traffic", or "witness" for a node that only votes.
 ballast_role: traffic
-# Where the other nodes reach this one: an address or a host name.
+# The IP address or host name that other nodes use to reach this node.
 ballast_address: "{{ ansible_host | default(inventory_hostname) }}"
-# What else the node's file shall say, by its sections.
+# Additional node.toml settings, by section.
 ballast_settings: {}
 
-# Where the node keeps its keys and the configuration.
+# The directory where the node stores its keys and the configuration.
 ballast_state_dir: /var/lib/ballast
 
-# How the service is controlled where there is no systemd: commands for pid, start, hand_over and restart.
+# Commands that control the service on machines without systemd: pid, start, hand_over and restart.
 ballast_service_commands: {}

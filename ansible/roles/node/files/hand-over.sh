@@ -1,4 +1,4 @@
-# Has the node's process hand over to a new one, or restarts it, and fails if the old one goes on.
+# Hands the node over to a new process, or restarts it. Fails if the old process keeps serving.
 # usage: sh -s COMMAND COMMAND_FOR_THE_PROCESS_ID always|if-outdated
 command=$1
 pid_command=$2
@@ -10,7 +10,7 @@ pid() {
 before=$(pid)
 
 if [ "$when" = if-outdated ]; then
-    # Installing the package may have done it.
+    # Installing the package may already have triggered the handover.
     case $(readlink "/proc/$before/exe") in
     *"(deleted)") ;;
     *) exit 0 ;;
@@ -18,13 +18,13 @@ if [ "$when" = if-outdated ]; then
 fi
 eval "$command" </dev/null || exit 1
 
-# The new process is there at first, then it serves, and only then the old one takes no new clients. That takes at most
+# The new process starts and begins serving before the old one stops accepting connections. This takes at most
 # data_plane.upgrade_timeout_s.
 unchanged=0
 tries=0
 while [ $unchanged -lt 50 ] && [ $tries -lt 3000 ]; do
     now=$(pid)
-    # systemd says 0 where none runs.
+    # systemd reports PID 0 if no process is running.
     if [ "$now" = "$before" ] || [ "${now:-0}" = 0 ]; then
         unchanged=$((unchanged + 1))
     elif ! ss -Hltnp | grep -q "pid=$before,"; then

@@ -1,4 +1,4 @@
-# Installs a Debian package or an archive of Ballast. A node that runs under systemd hands over to the new program.
+# Installs Ballast from a Debian package or an archive. A node running under systemd hands over to the new binary.
 # usage: sh -s PACKAGE
 set -e
 case $1 in

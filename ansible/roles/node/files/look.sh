@@ -1,4 +1,4 @@
-# Says as JSON what there is of Ballast on this machine, and changes nothing.
+# Prints the state of Ballast on this machine as JSON. Changes nothing.
 # usage: sh -s STATE_DIR PACKAGE CHECKSUM COMMAND_FOR_THE_PROCESS_ID
 state_dir=$1
 package=$2
@@ -22,7 +22,7 @@ if [ -f "$package" ]; then
         esac
         ;;
     *)
-        # Its one folder is called ballast-VERSION-MACHINE-linux.
+        # The archive's only top-level directory is named ballast-VERSION-MACHINE-linux.
         offered=$(tar -tzf "$package" | head -n 1 | sed -n 's/^ballast-\(.*\)-[^-]*-linux.*/\1/p')
         if [ -z "$offered" ]; then
             echo "ballast_package is no archive of Ballast" >&2
@@ -43,11 +43,11 @@ is_running=false
 is_outdated=false
 if [ "${pid:-0}" -gt 0 ] 2>/dev/null && [ -d "/proc/$pid" ]; then
     is_running=true
-    # Its program was replaced, and it has not handed over to the new one.
+    # The binary was replaced, but the process has not handed over yet.
     case $(readlink "/proc/$pid/exe") in *"(deleted)") is_outdated=true ;; esac
 fi
 
-# Where other nodes reach it, as its file says.
+# The node's cluster addresses, from node.toml.
 addresses=$(sed -n '/^\[cluster\]/,/^\[[^c]/s/^ *\(listen\|advertise\) *= *"\(.*\)".*/\1=\2/p' \
     /etc/ballast/node.toml 2>/dev/null | sort | tr '\n' ' ')
 

@@ -1,20 +1,20 @@
 ---
 argument_specs:
   main:
-    short_description: Install Ballast, write the node's file, and run the service
+    short_description: Install Ballast, write node.toml, and run the service
     options:
       ballast_package:
         description:
-          - The Debian package or the archive, as a file where Ansible runs or as a URL.
-          - Without it, Ballast must be installed already.
+          - The Debian package or archive, as a path on the control node or a URL.
+          - If unset, Ballast must already be installed.
         type: str
         default: ""
       ballast_package_checksum:
-        description: Its SHA-256, as C(sha256:…). A URL needs it.
+        description: The SHA-256 checksum of the package, as C(sha256:…). Required for a URL.
         type: str
         default: ""
       ballast_name:
-        description: The node's name in the cluster. The default is its name in the inventory.
+        description: The node's name in the cluster. Defaults to its inventory name.
         type: str
       ballast_role:
         description: C(traffic), or C(witness) for a node that only votes.
@@ -22,25 +22,26 @@ argument_specs:
         choices: [traffic, witness]
         default: traffic
       ballast_address:
-        description: Where the other nodes reach it, an address or a host name. The default is C(ansible_host).
+        description: The IP address or host name that other nodes use to reach this node. Defaults to C(ansible_host).
         type: str
       ballast_settings:
         description: >-
-          Further settings of the node's file, by section, such as C({data_plane: {workers: 4}}).
+          Additional C(node.toml) settings, by section, such as C({data_plane: {workers: 4}}).
         type: dict
         default: {}
       ballast_state_dir:
-        description: Where the node keeps its keys and the configuration.
+        description: The directory where the node stores its keys and the configuration.
         type: path
         default: /var/lib/ballast
       ballast_service_commands:
         description: >-
-          Four commands that control the service where there is no systemd. Nothing else starts it then, at boot neither.
+          Four commands that control the service on machines without systemd. In this case nothing else starts the
+          service, not even at boot.
         type: dict
         default: {}
         options:
           pid:
-            description: Prints the process id of the newest ballastd, or nothing.
+            description: Prints the PID of the newest ballastd process, or nothing if none is running.
             type: str
           start:
             description: Starts ballastd in the background.
@@ -49,5 +50,5 @@ argument_specs:
             description: Sends SIGUSR2 to that process, which hands over to a new one.
             type: str
           restart:
-            description: Stops and starts it.
+            description: Restarts ballastd.
             type: str

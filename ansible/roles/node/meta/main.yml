@@ -1,7 +1,7 @@
 ---
 galaxy_info:
   author: Ballast
-  description: Installs Ballast, writes the node's file, and runs the service.
+  description: Installs Ballast, writes node.toml, and runs the service.
   license: GPL-3.0-or-later
   min_ansible_version: "2.14"
   platforms:

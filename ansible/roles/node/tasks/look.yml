@@ -16,7 +16,7 @@
     mode: "0644"
   when: ballast_package is match('https?://')
 
-- name: Look at the machine
+- name: Inspect the machine
   ansible.builtin.command:
     argv:
       - sh
@@ -30,6 +30,6 @@
   check_mode: false
   register: ballast_node_look
 
-- name: Remember what there is
+- name: Record the machine's state
   ansible.builtin.set_fact:
     ballast_machine: "{{ ballast_node_look.stdout | from_json }}"

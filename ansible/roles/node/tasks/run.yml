@@ -1,5 +1,5 @@
 ---
-- name: Start Ballast, and at every boot
+- name: Start Ballast and enable it at boot
   ansible.builtin.systemd_service:
     name: ballast.service
     enabled: true
@@ -8,7 +8,7 @@
     - ballast_machine.is_member
     - ballast_node_has_systemd
 
-- name: Start Ballast by the given command
+- name: Start Ballast with the custom command
   ansible.builtin.command:
     argv: [sh, -c, "{{ ballast_node_commands.start }}"]
     removes: "{{ ballast_state_dir }}"
@@ -17,7 +17,7 @@
     - not ballast_node_has_systemd
     - not ballast_machine.is_running
 
-- name: Hand over to a new process, or restart where the address is another
+- name: Hand over to a new process, or restart if the address has changed
   ansible.builtin.command:
     argv:
       - sh

@@ -1,5 +1,5 @@
 ---
-# Where the package lies on the node: the next one replaces it.
+# Path of the package on the node. Each new package overwrites it.
 ballast_node_package: "/var/cache/ballast-package{{ '.deb' if ballast_package is search('\\.deb$') else '.tar.gz' }}"
 
 ballast_node_host: "{{ '[' ~ ballast_address ~ ']' if ':' in ballast_address else ballast_address }}"

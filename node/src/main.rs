@@ -49,7 +49,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A node of a Ballast cluster.
+/// Run and manage a Ballast node.
 #[derive(Debug, Parser)]
 #[command(name = "ballastd", version, about, max_term_width = 100)]
 struct Arguments {
@@ -59,34 +59,34 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Makes a cluster and its first node
+    /// Create a cluster with this machine as its first node
     Init(command::init::Arguments),
-    /// Makes this machine a node of a cluster that is there
+    /// Join this machine to an existing cluster
     Join(command::join::Arguments),
-    /// Takes this node back into its cluster after it was dropped or its store was damaged
+    /// Rejoin the cluster after this node was dropped or its store was damaged
     Rejoin(command::rejoin::Arguments),
-    /// Has this machine's node leave its cluster for good: others take its addresses first
+    /// Permanently leave the cluster, after moving this node's floating addresses to other nodes
     Leave(command::leave::Arguments),
-    /// Runs the node
+    /// Run the node
     Run {
-        /// The node's file
+        /// Path to the node configuration file
         #[arg(long, default_value = "/etc/ballast/node.toml")]
         config: PathBuf,
     },
-    /// Runs a cluster of one node on loopback, without root and without a file, to try things out
+    /// Run a single-node test cluster on loopback; requires neither root nor a configuration file
     Dev(command::dev::Arguments),
-    /// Says what of this machine's network would not work, and what to do
+    /// Check this machine's network for problems and suggest fixes
     CheckNetwork(check_network::Arguments),
-    /// Plays a recording of a traffic group again, to see that this version decides as it was decided
+    /// Replay a traffic group recording to verify that this version makes the same decisions
     Replay(command::replay::Arguments),
-    /// Goes on with the one node that is left, where most others are gone for good
+    /// Recover the cluster from one surviving node after a majority of nodes is permanently lost
     Recover(command::recover::Arguments),
-    /// Prints a one-time code that makes an administrator, where nobody is left who can sign in
+    /// Print a one-time code for creating an administrator when no one can sign in
     RecoverAdmin(command::recover_admin::Arguments),
-    /// Writes man pages, and scripts that complete the command line, into a folder
+    /// Write man pages and shell completion scripts to a directory
     #[command(hide = true)]
     Manual(command::manual::Arguments),
-    /// Looks at a node's file
+    /// Validate a node configuration file, or print an example
     Config {
         #[command(subcommand)]
         command: command::config::Command,

@@ -48,32 +48,32 @@ use crate::text::safe;
 
 const AFTER_HELP: &str = "\
 Environment:
-  BALLAST_URL             the node to ask, such as https://10.0.0.1:7443; several, separated by commas
-  BALLAST_TOKEN           an API token, instead of signing in
-  BALLAST_CA_FINGERPRINT  SHA-256 of the cluster's authority, as `ballastd init` prints it
-  BALLAST_CA_CERT         the CA certificate, as a PEM file or its text, instead of the fingerprint
-  NO_COLOR                no colours on a terminal either
+  BALLAST_URL             API URL of a node, such as https://10.0.0.1:7443; separate several with commas
+  BALLAST_TOKEN           API token to use instead of signing in
+  BALLAST_CA_FINGERPRINT  SHA-256 fingerprint of the cluster CA, as printed by `ballastd init`
+  BALLAST_CA_CERT         CA certificate to use instead of the fingerprint: a PEM file or PEM text
+  NO_COLOR                disable colored output
 
 Exit codes:
-  0  done
-  1  refused, not possible, or not carried out in time
-  2  the command line, the environment or a file can't be used: nothing was sent
+  0  success
+  1  the request was refused, failed, or was not applied in time
+  2  invalid arguments, environment or input file; nothing was sent
 
 Exit codes with --detailed-exitcode:
-  0  nothing would change
+  0  no changes
   1  any error
-  2  something would change";
+  2  there are changes to apply";
 
-/// Ballast on the command line. Any node of the cluster takes any command.
+/// Manage a Ballast cluster. Any command can be sent to any node.
 #[derive(Debug, Parser)]
 #[command(name = "ballastctl", version, after_help = AFTER_HELP)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
-    /// How answers are printed
+    /// Output format
     #[arg(short, long, global = true, value_enum, default_value_t)]
     output: Format,
-    /// Why you change something; `history` shows it
+    /// Reason for the change, shown by `history`
     #[arg(short = 'm', long, global = true, value_name = "TEXT")]
     note: Option<String>,
 }
@@ -113,7 +113,7 @@ enum Command {
     #[command(subcommand)]
     Node(node::Node),
     Password(account::Password),
-    /// Say what a declaration would change, and change nothing: `apply --dry-run`
+    /// Preview the changes that configuration files would make (same as `apply --dry-run`)
     Plan(apply::Apply),
     #[command(subcommand)]
     Region(region::Region),
@@ -226,16 +226,16 @@ fn label(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// What somebody may do.
+/// An RBAC role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum RoleName {
-    /// Reads everything but secrets
+    /// Read everything except secrets
     Viewer,
-    /// Also enables, disables and drains
+    /// Also enable, disable and drain
     Operator,
-    /// Also changes the configuration
+    /// Also change the configuration
     Editor,
-    /// Everything
+    /// Full access
     Admin,
 }
 

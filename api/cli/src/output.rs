@@ -15,15 +15,15 @@ use crate::yaml;
 /// Whether anything was written to standard output.
 static HAS_PRINTED: AtomicBool = AtomicBool::new(false);
 
-/// How answers are printed.
+/// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Table,
-    /// For programs: what the API answers.
+    /// The API response as JSON.
     Json,
-    /// The same in YAML.
+    /// The API response as YAML.
     Yaml,
 }
 

@@ -21,44 +21,44 @@ mod steps;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Page<T> {
-    /// The resources, in the order asked for.
+    /// The resources, in the requested order.
     pub items: Vec<T>,
-    /// How many match on all pages together.
+    /// Total number of matches across all pages.
     pub total: usize,
-    /// What to send as `cursor` for the next page; absent on the last one.
+    /// The `cursor` value for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
 }
 
-/// Every resource with what it names: `GET /resources`. Enough to search, and to see who uses what.
+/// All resources and their references, for search and dependency lookups: `GET /resources`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ResourceIndex {
-    /// The index of the configuration.
+    /// The configuration index.
     pub index: u64,
-    /// The resources, by kind and name.
+    /// The resources, sorted by kind and name.
     pub items: Vec<IndexedResource>,
 }
 
-/// A resource without what it declares.
+/// A resource without its spec.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IndexedResource {
-    /// Its kind.
+    /// The resource kind.
     pub kind: Kind,
-    /// Its name.
+    /// The resource name.
     pub name: String,
-    /// Free text.
+    /// Free-form description.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// Free key/value pairs that select resources.
+    /// Key/value pairs for selecting resources.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// The Raft index that last changed it.
+    /// The Raft index of the last change.
     pub revision: u64,
-    /// When it last changed, in milliseconds since the Unix epoch.
+    /// Time of the last change, in ms since the Unix epoch.
     pub updated_at_ms: u64,
-    /// The resources that it names, each once.
+    /// The resources that this one refers to, without duplicates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub uses: Vec<ResourceRef>,
 }
@@ -71,16 +71,16 @@ pub fn revision_of_etag(tag: &str) -> Option<u64> {
     tag.split_once('-').map_or(tag, |(revision, _encoding)| revision).parse().ok()
 }
 
-/// Whom to sign in: `POST /sessions`.
+/// Sign-in credentials: `POST /sessions`.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Credentials {
-    /// The user.
+    /// The username.
     pub username: String,
     /// The password.
     pub password: String,
-    /// A code of the second factor, or a recovery code, where the user has one.
+    /// A 2FA code or a recovery code, if the user has 2FA enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
 }
@@ -89,105 +89,104 @@ pub struct Credentials {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AccountInfo {
-    /// The user, or `token/<name>`.
+    /// The username, or `token/<name>`.
     pub user: String,
-    /// What the caller may do.
+    /// The caller's role.
     pub role: Role,
-    /// Labels such as `team=web`: the caller has only resources with one of them. Empty: all.
+    /// Labels such as `team=web`. The caller is limited to resources that have one of them. Empty means no limit.
     #[serde(default)]
     pub scope: Vec<String>,
-    /// Whether the password and the second factor are kept here; those of other people are their identity provider's.
+    /// Whether Ballast manages the password and 2FA. For SSO users, the identity provider does.
     pub is_local: bool,
-    /// Since when there is a second factor, in ms since the Unix epoch. Absent: there is none.
+    /// When 2FA was enabled, in ms since the Unix epoch. Absent if it is not enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second_factor_since_ms: Option<u64>,
-    /// How many recovery codes are left.
+    /// Number of unused recovery codes.
     #[serde(default)]
     pub recovery_code_count: usize,
-    /// Whether the caller has to have a second factor.
+    /// Whether the caller is required to use 2FA.
     #[serde(default)]
     pub second_factor_required: bool,
 }
 
-/// Gives the caller another password: `PUT /account/password`.
+/// A request to change the caller's password: `PUT /account/password`.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PasswordChange {
-    /// The present password.
+    /// The current password.
     pub old_password: String,
-    /// The one from now on.
+    /// The new password.
     pub new_password: String,
 }
 
-/// Begins or ends a second factor: `POST /account/totp`, `POST /account/totp/disable`.
+/// A request to set up or disable 2FA: `POST /account/totp`, `POST /account/totp/disable`.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SecondFactorRequest {
     /// The caller's password.
     pub password: String,
-    /// A code of the second factor that is there, or a recovery code.
+    /// A current 2FA code or a recovery code, if 2FA is already enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
 }
 
-/// A second factor that waits for its first code. Shown once; nothing is stored yet.
+/// A new TOTP secret, to be confirmed with its first code. It is shown only once, and nothing is stored yet.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SecondFactorOffer {
-    /// What apps read from a QR code.
+    /// The URI to encode as a QR code for authenticator apps.
     pub otpauth_uri: String,
-    /// The same secret for typing.
+    /// The same secret, for manual entry.
     pub secret: String,
-    /// What to send back with the first code.
+    /// The value to send back with the first code.
     pub enrolment: String,
 }
 
-/// The first code of a new second factor: `POST /account/totp/confirm`.
+/// A request to complete 2FA setup: `POST /account/totp/confirm`.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SecondFactorConfirmation {
-    /// What came with the secret.
+    /// The `enrolment` value that was returned with the secret.
     pub enrolment: String,
-    /// The code that the app shows.
+    /// The code shown by the authenticator app.
     pub code: String,
 }
 
-/// What accounts have to keep to: `GET /account-rules`, `PUT /account-rules`.
+/// Requirements for all accounts: `GET /account-rules`, `PUT /account-rules`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AccountRules {
-    /// Users with this role or a greater one need a second factor. Absent: only those whose `second_factor_required`
-    /// says so.
+    /// Users with this role or higher must use 2FA. If absent, only users with `second_factor_required` must.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub second_factor_role: Option<Role>,
 }
 
-/// Codes for the day on which the second factor is lost; each works once. Shown once.
+/// Single-use codes for signing in after the 2FA device is lost. They are shown only once.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RecoveryCodes {
-    /// The codes.
+    /// The recovery codes.
     pub recovery_codes: Vec<String>,
 }
 
-/// Makes the first administrator: `POST /setup`.
+/// A request to create the first administrator: `POST /setup`.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetupRequest {
-    /// The one-time code that the first start printed.
+    /// The one-time setup code printed at first start.
     pub code: String,
-    /// The user to make.
+    /// The administrator's username.
     pub username: String,
-    /// The user's password.
+    /// The administrator's password.
     pub password: String,
 }
 
-/// Whether the cluster waits for its first administrator: `GET /setup`.
+/// Whether the first administrator has yet to be created: `GET /setup`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SetupState {
@@ -195,144 +194,144 @@ pub struct SetupState {
     pub required: bool,
 }
 
-/// Who is signed in.
+/// The current session.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionInfo {
-    /// The user, or `token/<name>`.
+    /// The username, or `token/<name>`.
     pub user: String,
-    /// What the user may do.
+    /// The user's role.
     pub role: Role,
-    /// When it ends, in ms since the Unix epoch. Absent: never by itself.
+    /// When the session expires, in ms since the Unix epoch. Absent if it does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at_ms: Option<u64>,
-    /// What to send as `X-CSRF-Token` with every change, where the session's cookie is used.
+    /// The value to send in `X-CSRF-Token` with every change when authenticating with the session cookie.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub csrf_token: Option<String>,
 }
 
-/// How a member is to be drained.
+/// Options for draining a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DrainRequest {
-    /// When the last sessions are cut, in seconds from now. Absent: never.
+    /// Seconds until the remaining sessions are closed. If absent, there is no deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_s: Option<u64>,
 }
 
-/// Asks for leave to join: `POST /cluster/join-tokens`.
+/// A request for a join token: `POST /cluster/join-tokens`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct JoinTokenRequest {
-    /// What the node will do.
+    /// The role of the new node.
     pub role: NodeRole,
 }
 
-/// Leave to join, for `ballastd join --token`. Shown once.
+/// A join token for `ballastd join --token`. It is shown only once.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct JoinTokenInfo {
-    /// The token: it names the ticket, its secret and the fingerprint of the cluster's authority.
+    /// The token. It contains the ticket ID, the secret and the fingerprint of the cluster CA.
     pub token: String,
-    /// What the node will do.
+    /// The role of the new node.
     pub role: NodeRole,
-    /// When it expires, in ms since the Unix epoch.
+    /// When the token expires, in ms since the Unix epoch.
     pub expires_at_ms: u64,
-    /// Where the present nodes can be reached, for `--peer`.
+    /// Cluster addresses of the existing nodes, for `--peer`.
     pub peers: Vec<String>,
 }
 
-/// What the cluster knows of itself: `GET /cluster`.
+/// Information about the cluster: `GET /cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterInfo {
-    /// Its name.
+    /// The cluster name.
     pub name: String,
     /// A random identifier.
     pub uid: String,
-    /// Its certificate authority, in PEM.
+    /// The certificate of the cluster's certificate authority (CA), in PEM format.
     pub ca_certificate_pem: String,
-    /// SHA-256 of that, in hexadecimal.
+    /// The SHA-256 fingerprint of the CA certificate, in hexadecimal.
     pub ca_fingerprint_sha256: String,
-    /// The node that answers.
+    /// The node that served this request.
     pub answered_by: String,
-    /// The leader's name, as the answering node knows it.
+    /// The name of the leader, as known to the responding node.
     pub leader: Option<String>,
-    /// Whether the configuration can be changed now.
+    /// Whether the configuration can currently be changed.
     pub writable: bool,
-    /// The nodes, as declared.
+    /// The configured nodes.
     pub nodes: Vec<ClusterNode>,
     /// Nodes that were dropped when the cluster continued alone, and have not rejoined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropped_nodes: Vec<ClusterNode>,
-    /// How many join tokens wait to be used.
+    /// Number of unused join tokens.
     pub join_tokens: usize,
-    /// What is under way with its nodes.
+    /// Membership changes and key rotations in progress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<ClusterStep>,
 }
 
-/// A node as the cluster knows it.
+/// A node in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterNode {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Its number.
+    /// The node ID.
     pub node_id: u64,
-    /// What it does.
+    /// The node's role.
     pub role: NodeRole,
-    /// Whether it votes; a node that has just joined does not yet.
+    /// Whether the node votes. A node that has just joined does not vote yet.
     pub voter: bool,
-    /// `host:port` where the other nodes reach it.
+    /// The `host:port` at which other nodes reach this node.
     pub cluster_address: String,
-    /// `host:port` of its API.
+    /// The `host:port` addresses of the node's API.
     pub api_addresses: Vec<String>,
 }
 
-/// What `POST /apply` did.
+/// The result of `POST /apply`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ApplyReport {
-    /// Whether anything was written: false for a dry run, and where nothing was to change.
+    /// Whether anything was written. False for a dry run, or if there were no changes.
     pub applied: bool,
-    /// The index of the change, or of the configuration that was left as it is.
+    /// The index of the change, or of the current configuration if nothing was written.
     pub index: u64,
-    /// What changed, or would.
+    /// The changes that were made, or that a dry run would make.
     pub plan: Plan,
 }
 
-/// A change that waits to be confirmed: `GET /unconfirmed`.
+/// A change awaiting confirmation (confirmed commit): `GET /unconfirmed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct UnconfirmedChange {
-    /// Its index.
+    /// The index of the change.
     pub change: u64,
-    /// Who made it.
+    /// Who made the change.
     pub actor: String,
-    /// When, in ms since the Unix epoch.
+    /// When the change was made, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// How long it still waits, as the answering node counts, in ms.
+    /// Time left until automatic rollback, in ms, as measured by the responding node.
     pub left_ms: u64,
-    /// How many resources it touched.
+    /// Number of affected resources.
     pub resource_count: usize,
-    /// The first 100 of them.
+    /// The first 100 affected resources.
     pub resources: Vec<ResourceRef>,
-    /// The first 100 that others have changed since: undoing it undoes that, too.
+    /// The first 100 affected resources that others have changed since. A rollback also reverts those changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changed_since: Vec<ResourceRef>,
 }
 
-/// A token that was just made, with the secret that is never shown again.
+/// A newly created API token and its secret, which is shown only once.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NewToken {
     /// The token.
     #[serde(flatten)]
     pub token: Resource<TokenSpec>,
-    /// What to send as `Authorization: Bearer`.
+    /// The value to send in `Authorization: Bearer`.
     pub secret: String,
 }
 

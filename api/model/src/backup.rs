@@ -77,38 +77,39 @@ pub struct BackupFile {
     pub passphrase: Option<String>,
 }
 
-/// The backups that nodes make by themselves: `GET /backups`.
+/// The automatic backups of all nodes: `GET /backups`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct BackupReport {
-    /// What each node says.
+    /// The report from each node.
     pub nodes: Vec<NodeBackups>,
 }
 
-/// The backups that one node makes by itself.
+/// The automatic backups of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeBackups {
     /// The node.
     pub node: String,
-    /// Those that it has kept; absent where its file says of nobody who could open them, so that it makes none.
+    /// The retained backups. Absent if the node configuration file lists no recipients, which disables automatic
+    /// backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<KeptBackups>,
-    /// Why that is not known: the node does not answer, or is of an older version.
+    /// Why there is no report: the node is unreachable or runs an older version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// The backups that a node has made and kept.
+/// The backups that a node has created and retained.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeptBackups {
-    /// How many there are.
+    /// Number of backups.
     pub count: usize,
-    /// When the newest was made, in ms since the Unix epoch; absent where there is none.
+    /// When the latest backup was created, in ms since the Unix epoch. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_at_ms: Option<u64>,
-    /// Why the last one that was due could not be made.
+    /// Why the last scheduled backup failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<String>,
 }

@@ -324,16 +324,16 @@ pub enum Precondition {
     },
 }
 
-/// Who asked for a command, for the audit trail.
+/// The origin of a command, as recorded in the audit trail.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Origin {
-    /// The user, `token/<name>` or `node/<name>`.
+    /// The username, `token/<name>` or `node/<name>`.
     pub actor: String,
-    /// The client's address, where there is one.
+    /// The client address, if any.
     #[serde(default)]
     pub source: String,
-    /// The request's identifier.
+    /// The request ID.
     #[serde(default)]
     pub request_id: String,
 }

@@ -91,52 +91,52 @@ pub const TEXT_MAX_CHARS: usize = 300;
 /// The code of a text whose facts are not known: it comes from a node of an older version.
 pub const TEXT_ONLY: &str = "text_only";
 
-/// Something that is wrong, or worth telling.
+/// A problem, warning or notice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Diagnostic {
-    /// What it is. Codes are never renamed; newer nodes may send codes that are not documented yet.
+    /// The diagnostic code. Codes are never renamed; newer nodes may send codes that are not documented yet.
     pub code: String,
-    /// How bad it is.
+    /// The severity.
     pub severity: Severity,
-    /// The resource that it is about; absent where that is the whole cluster.
+    /// The affected resource. Absent if the diagnostic applies to the whole cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<Subject>,
-    /// The facts, by name. Which there are depends on the code.
+    /// Named details. The available parameters depend on the code.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(value_type = Object))]
     pub parameters: Map<String, Value>,
-    /// The same in an English sentence.
+    /// A human-readable message in English.
     pub message: String,
 }
 
-/// How bad a problem is.
+/// The severity of a diagnostic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Clients are turned away, or nothing can be changed.
+    /// Clients are being rejected, or the configuration cannot be changed.
     Critical,
-    /// Nothing is wrong.
+    /// Informational; nothing is wrong.
     Info,
-    /// Something has failed, or will soon; clients are served.
+    /// Something has failed or is about to, but clients are still being served.
     // So that severities of newer nodes can be read.
     #[serde(other)]
     Warning,
 }
 
-/// The resource that a problem is about.
+/// The resource that a diagnostic refers to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Subject {
-    /// Its kind, such as `pool`.
+    /// The resource kind, such as `pool`.
     pub kind: String,
-    /// Its name.
+    /// The resource name.
     pub name: String,
-    /// The member, where it is about one member of a pool.
+    /// The pool member, if only one member is affected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
-    /// The node, where only one node has the problem.
+    /// The node, if only one node is affected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
 }

@@ -6,20 +6,20 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// A field that differs.
+/// A changed field.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FieldDiff {
     /// JSON pointer (RFC 6901) to the field.
     pub pointer: String,
-    /// Elements of lists on the way there that have a name, or an address and port, the outermost first. A position
-    /// alone does not say which member it was. The last is `order` where a list's elements change places.
+    /// Identifies the list elements along the pointer by name, or by address and port, outermost first, because a
+    /// position alone does not identify a member. The last entry is `order` if a list was reordered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elements: Vec<String>,
-    /// What it was; absent where it was not there.
+    /// The old value. Absent if the field is added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,
-    /// What it becomes; absent where it goes.
+    /// The new value. Absent if the field is removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Value>,
 }

@@ -8,22 +8,22 @@ use crate::ha::HaTransition;
 use crate::resource::ResourceRef;
 use crate::status::Health;
 
-/// Something that happened.
+/// An entry in the event stream.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Event {
-    /// Increases by one; what `Last-Event-ID` resumes after.
+    /// A sequential ID. Send it in `Last-Event-ID` to resume after this event.
     pub id: u64,
-    /// When, in ms since the Unix epoch.
+    /// Time of the event, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// The node that saw it.
+    /// The node that observed the event.
     pub node: String,
-    /// What.
+    /// The event type and details.
     #[serde(flatten)]
     pub body: EventBody,
 }
 
-/// What happened.
+/// The type and details of an event.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -32,14 +32,14 @@ pub enum EventBody {
     Config {
         /// The Raft index.
         index: u64,
-        /// What changed.
+        /// The changed resources.
         changed: Vec<ResourceRef>,
-        /// Who asked.
+        /// Who requested the change.
         origin: Origin,
     },
-    /// A node took a traffic group over, let it go, or changed its part in another way.
+    /// A node took over or released a traffic group, or otherwise changed its state in the group.
     Ha {
-        /// What, why, and what was done.
+        /// The transition, its reason and the actions taken.
         transition: HaTransition,
     },
     /// A member's health changed.
@@ -48,20 +48,20 @@ pub enum EventBody {
         pool: String,
         /// The member.
         member: String,
-        /// What the monitors found.
+        /// The new health state.
         health: Health,
-        /// Why, in a sentence.
+        /// A human-readable reason.
         reason: String,
-        /// The same for programs; absent while nothing is wrong.
+        /// The reason in machine-readable form. Absent if nothing is wrong.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         diagnostic: Option<Box<Diagnostic>>,
     },
     /// The Raft leader changed.
     Leader {
-        /// Its name; none while there is none.
+        /// The name of the new leader, if there is one.
         leader: Option<String>,
     },
-    /// Events were lost because the reader was too slow or came back too late: read everything anew.
+    /// Events were lost because the client read too slowly or reconnected too late. Reload all state.
     Lagged,
 }
 

@@ -7,26 +7,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::status::MemberStatus;
 
-/// A described request.
+/// A hypothetical request to evaluate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExplainRequest {
-    /// The virtual server that it would come to.
+    /// The virtual server that receives the request.
     pub virtual_server: String,
-    /// Its method.
+    /// The request method.
     #[serde(default = "get")]
     pub method: String,
-    /// The host that it asks for, with or without a port.
+    /// The request host, with or without a port.
     #[serde(default)]
     pub host: String,
-    /// Path and query.
+    /// The path and query string.
     #[serde(default = "root")]
     pub path: String,
-    /// Header fields.
+    /// The request headers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// Cookies.
+    /// The request cookies.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cookies: BTreeMap<String, String>,
     /// The client's address.
@@ -35,65 +35,63 @@ pub struct ExplainRequest {
     pub source: IpAddr,
 }
 
-/// What would become of a described request on the node that answers, and why. Nothing is counted or
-/// used up by asking.
+/// How the responding node would handle a request, and why. The evaluation does not affect counters or limits.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ExplainReport {
-    /// The index of the configuration that this node carries out.
+    /// The configuration index that this node has applied.
     pub index: u64,
-    /// The host as rules compare it.
+    /// The normalized host that rules are matched against.
     pub host: String,
-    /// The path as rules compare it.
+    /// The normalized path that rules are matched against.
     pub path: String,
-    /// Rules in order, up to the one that decides. Many that host or path alone rule out are left
-    /// out and counted in `untold_count`.
+    /// The rules in evaluation order, up to the deciding one. Many rules that cannot match because of the host or path
+    /// alone are omitted and counted in `untold_count`.
     pub steps: Vec<ExplainStep>,
-    /// Rules that are not among the steps.
+    /// Number of rules omitted from `steps`.
     pub untold_count: usize,
-    /// What finally becomes of the request, in words.
+    /// A human-readable description of the outcome.
     pub verdict: String,
-    /// The status that the node itself would answer with: of a rule, or 401, 403, 429 or 503 where the request
-    /// does not get through. None where a member answers.
+    /// The status that the node itself would return: one set by a rule, or 401, 403, 429 or 503 if the request is
+    /// rejected. Absent if a member would respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
-    /// Why it would fail: the code that the access log would have, such as `rate_limited`.
+    /// The failure reason as it would appear in the access log, such as `rate_limited`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The rule that refuses it, or else the last one that matches, as `policy/rule`.
+    /// The rule that rejects the request, or else the last matching rule, as `policy/rule`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
-    /// The pool that it would come to; none where no member would be asked. Of a split that is drawn
-    /// anew for each request, one that could be drawn.
+    /// The selected pool. Absent if the request would not be forwarded. For a traffic split that is random per request,
+    /// this is one possible result.
     pub pool: Option<String>,
-    /// The member that would serve it, by name; where the algorithm draws or takes turns, one that
-    /// could be next.
+    /// The name of the selected member. For random and round-robin algorithms, this is one possible result.
     pub member: Option<String>,
-    /// Why that member, or why none.
+    /// Why this member was selected, or why none was.
     pub why: String,
-    /// The pool's members as this node sees them now.
+    /// The current status of the pool's members on this node.
     pub members: Vec<MemberStatus>,
 }
 
-/// What became of one rule.
+/// The result of evaluating one rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ExplainStep {
-    /// The policy that has it.
+    /// The policy that contains the rule.
     pub policy: String,
     /// The rule.
     pub rule: String,
-    /// Its position in the policy, from 0.
+    /// The rule's zero-based position in the policy.
     pub position: usize,
-    /// Whether it matches.
+    /// Whether the rule matches.
     pub matched: bool,
     /// The condition that failed, as a JSON pointer into the rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<String>,
-    /// What it failed on.
+    /// Why the condition did not match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
-    /// What it does, where it matches.
+    /// The rule's actions, if it matches.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub does: Vec<String>,
 }

@@ -79,90 +79,90 @@ impl Fitness<'_> {
     }
 }
 
-/// What a node says of high availability.
+/// The high availability status of a node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HaStatus {
-    /// What the configuration says.
+    /// The node's configured availability.
     pub availability: Availability,
-    /// Why the node owns nothing yet after its start; absent once it may.
+    /// Why the node cannot own traffic groups yet after startup. Absent once it can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_down: Option<String>,
     /// Whether the VRRP thread runs with real-time priority.
     pub realtime: bool,
-    /// Whether its memory is kept from being paged out.
+    /// Whether the node's memory is locked to prevent paging.
     pub memory_locked: bool,
-    /// Its part in each traffic group.
+    /// The node's status in each traffic group.
     pub groups: Vec<GroupStatus>,
-    /// The second path to each other traffic node.
+    /// The heartbeat status of each other traffic node.
     pub heartbeats: Vec<HeartbeatStatus>,
-    /// What does not work, in sentences.
+    /// Human-readable descriptions of all current problems.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
-    /// The same for programs, in the same order.
+    /// The same problems in machine-readable form, in the same order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// A node's part in a traffic group.
+/// A node's status in a traffic group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GroupStatus {
-    /// The group.
+    /// The traffic group.
     pub group: String,
-    /// Its part.
+    /// The node's state in the group.
     pub state: GroupState,
-    /// Since when, in ms since the Unix epoch.
+    /// When the node entered this state, in ms since the Unix epoch.
     pub since_ms: u64,
-    /// Why it has that part, in a sentence.
+    /// A human-readable reason for the state.
     pub reason: String,
-    /// Its VRRP priority, 1 to 254; 0 while it takes no part.
+    /// The node's VRRP priority, 1 to 254, or 0 while it is not participating.
     pub priority: u8,
-    /// Whether it owns the group because it was told to.
+    /// Whether the node owns the group because of a planned failover.
     pub manual: bool,
-    /// Why it can't own the group at all, in a sentence.
+    /// Why the node cannot own the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unable: Option<String>,
-    /// Tracked things that failed, in sentences.
+    /// Human-readable descriptions of the tracked objects that have failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub degraded: Vec<String>,
-    /// What `unable`, `degraded`, `clash` and `wait` say, for programs.
+    /// `unable`, `degraded`, `clash` and `wait` in machine-readable form.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnostics: Vec<Diagnostic>,
-    /// Everything that the group tracks, as this node finds it.
+    /// The status of all the group's tracked objects on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tracked: Vec<TrackedStatus>,
-    /// The router outside the group that uses its VRID, in a sentence.
+    /// Describes a router outside the group that uses the same VRID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clash: Option<String>,
-    /// The interface that carries the advertisements.
+    /// The interface used for VRRP advertisements.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
     /// Every interface that the group uses on this node, `device` first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interfaces: Vec<GroupInterface>,
-    /// Addresses of the group that are on this node now.
+    /// The group's floating addresses that are currently assigned to this node.
     pub addresses: Vec<String>,
-    /// The node or router that it hears owning the group.
+    /// The node or router that is advertising as the group's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heard: Option<String>,
-    /// Priority of that one.
+    /// The priority advertised by `heard`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heard_priority: Option<u8>,
-    /// A node that reports over the second path to own the group, and has long not been heard on the
-    /// segment: it is silent between the two.
+    /// A node whose heartbeat says that it owns the group, but whose advertisements have been missing for a long time.
+    /// The segment is not passing advertisements between the two nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unheard_owner: Option<String>,
-    /// What a backup waits for besides the owner's end; absent where that is all.
+    /// What delays a takeover by this standby. Absent if it is only waiting for the owner to fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<TakeoverWait>,
-    /// Times that it became or ceased to be the owner since it started.
+    /// Number of times the node has gained or lost ownership since it started.
     pub transitions_total: u64,
     /// Advertisements sent.
     pub adverts_sent_total: u64,
-    /// Advertisements received and understood.
+    /// Valid advertisements received.
     pub adverts_received_total: u64,
-    /// Gratuitous ARPs and unsolicited neighbour advertisements sent.
+    /// Gratuitous ARPs and unsolicited neighbor advertisements sent.
     pub announcements_total: u64,
     /// Advertisements dropped, by reason.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
@@ -174,11 +174,11 @@ pub struct GroupStatus {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct GroupInterface {
-    /// Its name, such as `eth1.20`.
+    /// The interface name, such as `eth1.20`.
     pub device: String,
-    /// Whether it is up and has a link.
+    /// Whether the interface is up and has a link.
     pub link_up: bool,
-    /// The floating addresses that go on it while the node owns the group.
+    /// The floating addresses assigned to the interface while the node owns the group.
     pub addresses: Vec<String>,
 }
 
@@ -189,31 +189,32 @@ impl GroupInterface {
     }
 }
 
-/// What keeps a backup from taking a group over.
+/// What delays a standby's takeover of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct TakeoverWait {
-    /// What it is.
+    /// The kind of delay.
     pub kind: WaitKind,
-    /// The same in a sentence.
+    /// A human-readable description.
     pub message: String,
-    /// In how many ms it ends; absent where that is not known.
+    /// Time until the delay ends, in ms. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends_in_ms: Option<u64>,
 }
 
-/// What can keep a backup from taking a group over.
+/// The reason that a standby's takeover is delayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum WaitKind {
-    /// It is preferred, or fitter than the owner, but too many groups came back to it lately.
+    /// Flap damping: the node is preferred or healthier than the owner, but too many groups have recently moved back to
+    /// it.
     Brake,
-    /// It is preferred, and has not been fit for the failback delay.
+    /// The node is preferred, but has not yet been healthy for the full failback delay.
     Failback,
-    /// It has just begun to listen.
+    /// The node has only just started listening for advertisements.
     Listening,
-    /// The owner is not heard, but reports over the second path that it serves.
+    /// The owner's advertisements are missing, but its heartbeat says that it is still serving.
     Veto,
 }
 
@@ -224,35 +225,35 @@ impl WaitKind {
     }
 }
 
-/// Something that a traffic group tracks, as a node finds it.
+/// The status of one of a traffic group's tracked objects on a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct TrackedStatus {
-    /// What it is.
+    /// The kind of object.
     pub kind: TrackedKind,
     /// The gateway's address, or the name of the pool or network.
     pub name: String,
-    /// How it is found.
+    /// The state of the object.
     pub state: TrackedState,
-    /// Since when as far as this node knows, in ms since the Unix epoch.
+    /// When the node first observed this state, in ms since the Unix epoch.
     pub since_ms: u64,
-    /// What its loss takes from the priority, 1 to 100.
+    /// The amount by which a failure lowers the node's priority, 1 to 100.
     pub weight: u8,
-    /// What is wrong with it, in a sentence; absent while nothing is.
+    /// A human-readable reason for the failure. Absent if nothing is wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 
-/// What can be tracked.
+/// The kind of a tracked object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum TrackedKind {
-    /// A gateway that must answer.
+    /// A gateway that must respond.
     Gateway,
-    /// A network whose device must have a link.
+    /// A network whose interface must have a link.
     Network,
-    /// A pool of which enough members must be up.
+    /// A pool that must have enough members up.
     Pool,
 }
 
@@ -267,16 +268,16 @@ impl TrackedKind {
     }
 }
 
-/// How something that is tracked is found.
+/// The state of a tracked object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum TrackedState {
-    /// As it should not be: the node is less fit.
+    /// The check failed, which lowers the node's priority.
     Failed,
-    /// Not known yet, or it can't be looked at; that takes nothing from the node.
+    /// The object has not been checked yet, or cannot be checked. This does not affect the priority.
     Unknown,
-    /// As it should be.
+    /// The check passed.
     Well,
 }
 
@@ -287,11 +288,11 @@ pub enum TrackedState {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum GroupState {
-    /// It owns the addresses.
+    /// The node owns the floating addresses.
     Active,
-    /// It is ready to take over.
+    /// The node is a standby, ready to take over.
     Backup,
-    /// It takes no part.
+    /// The node is not participating.
     #[default]
     Initialize,
 }
@@ -313,178 +314,178 @@ impl fmt::Display for GroupState {
     }
 }
 
-/// The second path to another node: the cluster's own connection.
+/// The status of the heartbeat from another node. It uses the cluster connection, as a second path besides VRRP.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HeartbeatStatus {
-    /// The node.
+    /// The other node.
     pub node: String,
-    /// Whether it was heard within three intervals.
+    /// Whether a heartbeat arrived within the last three intervals.
     pub alive: bool,
-    /// How long ago it was heard, in ms; absent if never.
+    /// Time since the last heartbeat, in ms. Absent if none has arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heard_before_ms: Option<u64>,
 }
 
-/// A change of a node's part in a traffic group, with everything that led to it; or something worth
-/// telling that changed nothing: then `from` is `to`.
+/// A change of a node's state in a traffic group, with its causes. For a notable event that did not change the state,
+/// `from` equals `to`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HaTransition {
-    /// When, in ms since the Unix epoch.
+    /// Time of the transition, in ms since the Unix epoch.
     pub at_ms: u64,
     /// The node.
     pub node: String,
-    /// The group.
+    /// The traffic group.
     pub group: String,
-    /// Its part before.
+    /// The previous state.
     pub from: GroupState,
-    /// Its part now.
+    /// The new state.
     pub to: GroupState,
-    /// Stable code of the reason, such as `active_down`.
+    /// A stable reason code, such as `active_down`.
     pub reason: String,
-    /// The change and its reason in a sentence.
+    /// A human-readable description of the transition and its reason.
     pub message: String,
-    /// The reason for programs; its message is the reason alone.
+    /// The reason in machine-readable form. Its message contains only the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diagnostic: Option<Box<Diagnostic>>,
-    /// Its own priority then.
+    /// The node's own priority at the time.
     pub priority: u8,
-    /// Whom it heard owning the group last.
+    /// The last owner from which the node received an advertisement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heard: Option<String>,
-    /// Priority of that one.
+    /// The priority advertised by `heard`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heard_priority: Option<u8>,
-    /// How long nothing had been heard of that one, in µs: the gap as seen from here.
+    /// Time since the last advertisement from `heard`, in µs. This is the gap as observed by this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silence_us: Option<u64>,
-    /// What the second path said then, in a sentence.
+    /// A human-readable description of the heartbeat status at the time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat: Option<String>,
-    /// How late the thread was when it decided, in µs.
+    /// The scheduling delay of the VRRP thread when it made the decision, in µs.
     pub late_us: u64,
-    /// What was done, and how long after the decision.
+    /// The actions taken, with their timing.
     pub steps: Vec<HaStep>,
 }
 
-/// A step of taking over or letting go.
+/// One action in taking over or releasing a traffic group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HaStep {
-    /// What was done, such as `addresses added`.
+    /// The action, such as `addresses added`.
     pub step: String,
-    /// How long after the decision it was done, in µs.
+    /// Time from the decision to this action, in µs.
     pub after_us: u64,
-    /// Why it failed, where it did.
+    /// The error, if the action failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// Every traffic group and who has it: `GET /ha`.
+/// All traffic groups and their owners: `GET /ha`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HaOverview {
-    /// The groups, by name.
+    /// The traffic groups, sorted by name.
     pub groups: Vec<GroupOverview>,
-    /// The traffic nodes, by name.
+    /// The traffic nodes, sorted by name.
     pub nodes: Vec<HaNode>,
-    /// Everything that is not as it should be, in sentences.
+    /// Human-readable descriptions of all current problems.
     pub problems: Vec<String>,
-    /// The same for programs, in the same order.
+    /// The same problems in machine-readable form, in the same order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// A traffic group and who has it.
+/// A traffic group and its owner.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GroupOverview {
-    /// The group.
+    /// The traffic group.
     pub group: String,
-    /// Its floating addresses.
+    /// The group's floating IP addresses (VIPs).
     pub addresses: Vec<String>,
-    /// The nodes that own it: one, unless something is wrong.
+    /// The nodes that own the group. Normally there is exactly one.
     pub owners: Vec<String>,
-    /// The node that takes over next, if one is able.
+    /// The node that would take over next, if any can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// The part of each node that answered.
+    /// The status on each node that responded.
     pub parts: Vec<GroupPart>,
 }
 
-/// One node's part in a group.
+/// One node's status in a traffic group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GroupPart {
     /// The node.
     pub node: String,
-    /// What it says.
+    /// The status reported by the node.
     #[serde(flatten)]
     pub status: GroupStatus,
 }
 
-/// A traffic node as far as high availability goes.
+/// The high availability summary of a traffic node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HaNode {
-    /// Its name.
+    /// The node's name.
     pub node: String,
-    /// What the configuration says.
+    /// The node's configured availability.
     pub availability: Availability,
-    /// Whether it answered.
+    /// Whether the node responded.
     pub answers: bool,
-    /// Why it owns nothing yet after its start.
+    /// Why the node cannot own traffic groups yet after startup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_down: Option<String>,
-    /// The second path to the others.
+    /// The heartbeat status of the other nodes.
     pub heartbeats: Vec<HeartbeatStatus>,
 }
 
-/// What became of traffic groups on all nodes: `GET /ha/events`.
+/// Traffic group transitions on all nodes: `GET /ha/events`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HaTimeline {
-    /// The changes, the newest first.
+    /// The transitions, newest first.
     pub items: Vec<HaTransition>,
-    /// Nodes that did not answer: what they did is missing.
+    /// Nodes that did not respond. Their transitions are not included.
     pub missing: Vec<String>,
 }
 
-/// Asks for a group to be moved: `POST /traffic-groups/{name}/failover`.
+/// A request for a planned failover: `POST /traffic-groups/{name}/failover`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct FailoverRequest {
-    /// The node that is to own it. Absent: the one that would take over by itself.
+    /// The node to fail over to. Defaults to the node that would take over automatically.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }
 
-/// What moving groups did.
+/// The result of a planned failover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FailoverReport {
-    /// Each group that was to be moved.
+    /// The result for each traffic group.
     pub moves: Vec<MoveReport>,
 }
 
-/// What moving one group did.
+/// The result of failing over one traffic group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MoveReport {
-    /// The group.
+    /// The traffic group.
     pub group: String,
-    /// The node that had it.
+    /// The previous owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The node that has it now.
+    /// The new owner.
     pub to: String,
-    /// How long clients' idle connections were given to end, in ms.
+    /// Time allowed for idle client connections to close, in ms.
     pub quiesced_ms: u64,
-    /// From telling the new owner until the old one had let go, in ms.
+    /// Time from notifying the new owner until the previous owner released the group, in ms.
     pub moved_ms: u64,
-    /// Why it was not moved; the old owner has it still.
+    /// Why the failover failed. The previous owner still owns the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }

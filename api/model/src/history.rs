@@ -16,162 +16,163 @@ const MOVES_TOLD_MAX_COUNT: usize = 8;
 /// The action of a record that holds [`Access`]es. Each of them is an audit entry with an action of its own.
 pub const ACCESSED: &str = "accessed";
 
-/// One change of the configuration, or of the cluster.
+/// One change to the configuration or the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HistoryEntry {
-    /// Its Raft index; `rollback` takes it.
+    /// The Raft index of the change, as accepted by `rollback`.
     pub index: u64,
-    /// When it was made, in ms since the Unix epoch.
+    /// When the change was made, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// Who asked, and from where.
+    /// Who requested the change, and from where.
     pub origin: Origin,
-    /// Why, in the words of who asked.
+    /// The note given with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// What was done, such as `edit`, `create_join_token` or `remove_node`.
+    /// The action, such as `edit`, `create_join_token` or `remove_node`.
     pub action: String,
-    /// What it was done with, where that is no resource.
+    /// The target of the action, if it is not a resource.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub subject: String,
-    /// The resources that it created, changed or deleted; of very many only the first.
+    /// The resources that were created, updated or deleted. Long lists are truncated.
     pub changed: Vec<ResourceRef>,
-    /// How many there are.
+    /// Total number of changed resources.
     pub changed_count: usize,
-    /// Whether the configuration can be brought back to what it was after this change.
+    /// Whether the configuration can be rolled back to its state after this change.
     pub is_restorable: bool,
 }
 
-/// One change with all that it did: `GET /history/{index}`.
+/// The details of one change: `GET /history/{index}`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HistoryDetail {
     /// The change.
     pub entry: HistoryEntry,
-    /// What became of each resource, without secrets.
+    /// The changes to each resource, without secrets.
     pub items: Vec<PlanItem>,
 }
 
-/// What differs between the configurations after two changes: `GET /diff`.
+/// The differences between the configuration at two points in the history: `GET /diff`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ConfigDiff {
-    /// The index of the earlier one.
+    /// The index of the earlier configuration.
     pub from: u64,
-    /// The index of the later one.
+    /// The index of the later configuration.
     pub to: u64,
-    /// What became of each resource in between, without secrets.
+    /// The changes to each resource, without secrets.
     pub items: Vec<PlanItem>,
 }
 
-/// Where to go back to: `POST /rollback`.
+/// A request to roll back the configuration: `POST /rollback`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RollbackRequest {
-    /// The index after which the configuration was as it is to be again.
+    /// The index to roll back to. The configuration is restored to its state after this change.
     pub to: u64,
-    /// Only these resources. Absent or empty: all that can be declared.
+    /// The resources to roll back. If absent or empty, all resources that configuration files can contain.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resources: Vec<ResourceRef>,
-    /// Why.
+    /// The reason for the rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
 
-/// One line of the audit trail: a change, a sign-in or download, or a request that was refused.
+/// An audit trail entry: a change, a sign-in, a download or a refused request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditEntry {
-    /// The Raft index by which it entered the trail.
+    /// The Raft index at which the entry was recorded.
     pub index: u64,
-    /// When, in ms since the Unix epoch; of repeated tries the first.
+    /// Time of the event, in ms since the Unix epoch. For repeated attempts, the time of the first.
     pub at_ms: u64,
-    /// Who asked, and from where.
+    /// Who made the request, and from where.
     pub origin: Origin,
-    /// Why, in the words of who asked.
+    /// The note given with the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// What was done, or `refused`.
+    /// The action, or `refused`.
     pub action: String,
-    /// What it was done with, where that is no resource.
+    /// The target of the action, if it is not a resource.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub subject: String,
-    /// The resources that it created, changed or deleted; of very many only the first.
+    /// The resources that were created, updated or deleted. Long lists are truncated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<AuditedResource>,
-    /// How many there are.
+    /// Total number of changed resources.
     #[serde(default)]
     pub changed_count: usize,
-    /// What was refused, where something was.
+    /// Details, if the entry is a refused request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<Refusal>,
-    /// The sign-in or download, if it is one.
+    /// Details, if the entry is a sign-in or download.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
-    /// SHA-256 in hexadecimal over this entry and the one before it in its chain.
+    /// The SHA-256 hash of this entry and the previous one in its chain, in hexadecimal.
     pub sha256: String,
 }
 
-/// A resource that a change touched.
+/// A resource affected by a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditedResource {
     /// The resource.
     pub resource: ResourceRef,
-    /// SHA-256 of its document before; absent where there was none, or only the states of members changed.
+    /// The SHA-256 hash of the resource before the change. Absent if it did not exist, or if only member states
+    /// changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before_sha256: Option<String>,
-    /// SHA-256 of its document after; absent where there is none, or only the states of members changed.
+    /// The SHA-256 hash of the resource after the change. Absent if it was deleted, or if only member states changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_sha256: Option<String>,
-    /// `create`, `update` or `delete`; absent where only the states of members changed.
+    /// `create`, `update` or `delete`. Absent if only member states changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<String>,
 }
 
-/// A successful sign-in or download. Repetitions that are recorded together are one entry with a count.
+/// A successful sign-in or download. Repeats that are recorded together form one entry with a count.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct Access {
     /// `sign_in`, `download_backup` or `download_support_bundle`.
     pub action: String,
-    /// The node that served it.
+    /// The node that served the request.
     pub node: String,
     /// The user or token, and the client's address.
     pub origin: Origin,
-    /// The role that the account had.
+    /// The account's role at the time.
     pub role: Role,
-    /// How often.
+    /// Number of occurrences.
     pub count: u64,
-    /// The first time, in ms since the Unix epoch.
+    /// Time of the first occurrence, in ms since the Unix epoch.
     pub first_at_ms: u64,
-    /// The last time, in ms since the Unix epoch.
+    /// Time of the last occurrence, in ms since the Unix epoch.
     pub last_at_ms: u64,
 }
 
-/// Tries that were refused, the same as one.
+/// A refused request. Identical attempts form one entry with a count.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Refusal {
-    /// The node that refused them.
+    /// The node that refused the request.
     pub node: String,
-    /// Who tried: the user or token; for a sign-in the name that was given, if there is such a user.
+    /// The user or token. For a sign-in, the submitted username, if that user exists.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub actor: String,
     /// The client's address.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub source: String,
-    /// What was asked for, as method and path.
+    /// The request method and path.
     pub request: String,
-    /// Why it was refused: the code of the problem.
+    /// The error code.
     pub code: String,
-    /// How often.
+    /// Number of attempts.
     pub count: u64,
-    /// When it was tried first, in ms since the Unix epoch.
+    /// Time of the first attempt, in ms since the Unix epoch.
     pub first_at_ms: u64,
-    /// When it was tried last, in ms since the Unix epoch.
+    /// Time of the last attempt, in ms since the Unix epoch.
     pub last_at_ms: u64,
 }
 
@@ -187,59 +188,59 @@ pub struct GroupMove {
     pub to: String,
 }
 
-/// Whether the audit trail is whole, and the same on every node: `GET /audit/verify`.
+/// The result of verifying the audit trail on all nodes: `GET /audit/verify`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditReport {
-    /// Whether every node that answered has a whole trail, and the same one.
+    /// Whether the audit trail is intact and identical on every node that responded.
     pub is_intact: bool,
-    /// What each node says.
+    /// The result from each node.
     pub nodes: Vec<AuditNode>,
-    /// What is wrong, in sentences.
+    /// Human-readable descriptions of all current problems.
     pub faults: Vec<String>,
 }
 
-/// What one node says of its audit trail.
+/// The result of verifying one node's audit trail.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditNode {
     /// The node.
     pub node: String,
-    /// The ends of its chains; absent where it did not answer.
+    /// The heads of the node's hash chains. Absent if the node did not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heads: Option<AuditHeads>,
-    /// The first entry that does not fit, and why.
+    /// The first entry that failed verification, and why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<AuditFault>,
-    /// Why it did not answer.
+    /// Why the node did not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable: Option<String>,
 }
 
-/// The ends of the chains. A copy that is kept elsewhere proves later that nothing before them was rewritten.
+/// The heads of the hash chains. Store a copy elsewhere to prove later that no earlier entry was rewritten.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditHeads {
-    /// The index of the newest change.
+    /// The index of the latest change.
     pub index: u64,
-    /// Its SHA-256.
+    /// The SHA-256 hash of the latest change.
     pub sha256: String,
-    /// The index of the newest refusals; 0 where there are none.
+    /// The index of the latest refused requests, or 0 if there are none.
     pub refusals_index: u64,
-    /// Their SHA-256.
+    /// The SHA-256 hash of the latest refused requests.
     pub refusals_sha256: String,
-    /// The SHA-256 of the newest sign-ins and downloads; absent where there are none.
+    /// The SHA-256 hash of the latest sign-ins and downloads. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accesses_sha256: Option<String>,
 }
 
-/// An entry of the audit trail that does not fit.
+/// An audit trail entry that failed verification.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditFault {
-    /// Its index.
+    /// The index of the entry.
     pub index: u64,
-    /// What does not fit, in a sentence.
+    /// Why verification failed.
     pub why: String,
 }
 

@@ -88,33 +88,33 @@ impl Challenge {
     }
 }
 
-/// What went wrong with a certificate.
+/// A failure to obtain a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Failure {
-    /// How often in turn.
+    /// Number of consecutive failures.
     pub count: u32,
-    /// The first time, in ms since the Unix epoch.
+    /// Time of the first failure, in ms since the Unix epoch.
     pub first_at_ms: u64,
-    /// The last time, in ms since the Unix epoch.
+    /// Time of the last failure, in ms since the Unix epoch.
     pub last_at_ms: u64,
-    /// Why, in the authority's words where they are its.
+    /// The error message. Errors from the CA are quoted as received.
     pub message: String,
-    /// When it is tried again, in ms since the Unix epoch.
+    /// Time of the next attempt, in ms since the Unix epoch.
     pub next_try_at_ms: u64,
 }
 
-/// When an authority wants a certificate renewed (RFC 9773 §4.2).
+/// The renewal window suggested by the CA (ACME Renewal Information, RFC 9773 §4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Renewal {
-    /// The moment that was chosen within the window, in ms since the Unix epoch.
+    /// The renewal time chosen within the window, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// The beginning of the window, in ms since the Unix epoch.
+    /// Start of the window, in ms since the Unix epoch.
     pub window_start_ms: u64,
-    /// Its end, in ms since the Unix epoch.
+    /// End of the window, in ms since the Unix epoch.
     pub window_end_ms: u64,
-    /// A page that says why, where the authority gives one.
+    /// The URL of a page that explains the window, if the CA provides one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation_url: Option<String>,
 }

@@ -15,18 +15,18 @@ use crate::config::Kind;
 use crate::spec::certificate::Sealed;
 use crate::state::State;
 
-/// How far a node is.
+/// A node's progress in a key rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KeyStep {
-    /// The cluster has a public key of it, for which the new keys can be sealed.
+    /// The node has published a public key to which the new keys can be encrypted.
     Announce,
-    /// It accepts the new keys beside the old ones.
+    /// The node accepts both the new and the old keys.
     Know,
-    /// It uses the new keys and still accepts the old ones.
+    /// The node uses the new keys and still accepts the old ones.
     Use,
-    /// It accepts the new keys only.
+    /// The node accepts only the new keys.
     Forget,
 }
 

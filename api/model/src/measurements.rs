@@ -38,149 +38,149 @@ pub fn plain_step_ms(length_ms: u64, point_count: u64, is_old: bool) -> u64 {
     steps_ms.find(fits).unwrap_or(24 * 60 * 60 * 1_000)
 }
 
-/// A virtual server, pool or member over time, on one node or all together.
+/// The metrics history of a virtual server, pool or member, for one node or all nodes combined.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Measurements {
-    /// When the first step begins, in ms since the Unix epoch.
+    /// Start of the first step, in ms since the Unix epoch.
     pub since_ms: u64,
-    /// When the last step ends, in ms since the Unix epoch.
+    /// End of the last step, in ms since the Unix epoch.
     pub until_ms: u64,
-    /// How long each step is, in ms.
+    /// The length of each step, in ms.
     pub step_ms: u64,
-    /// A point for each step, the oldest first. Steps without one are gaps: nobody has measured then.
+    /// One data point per step, oldest first. Steps in which no node recorded data are omitted.
     pub points: Vec<MeasuredPoint>,
-    /// All steps together. Its quantiles are those of the whole time, which do not follow from those of its steps.
-    /// Absent where nobody has measured.
+    /// The aggregate of all steps. Its quantiles cover the whole period and cannot be derived from those of the steps.
+    /// Absent if there is no data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<MeasuredPoint>,
-    /// What may explain what the points show, the oldest first.
+    /// Events that may explain the data, oldest first.
     pub marks: Vec<Mark>,
-    /// Nodes of which something is missing in all this.
+    /// Nodes whose data is missing or incomplete.
     pub missing: Vec<MissingPart>,
 }
 
-/// What happened within one step.
+/// The metrics for one step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MeasuredPoint {
-    /// When the step begins, in ms since the Unix epoch.
+    /// Start of the step, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// For how much of the step was measured, in ms. The rate of something is its number divided by this.
+    /// How much of the step has data, in ms. Divide a count by this value to get a rate.
     pub known_ms: u64,
-    /// How many nodes have measured.
+    /// Number of nodes that recorded data.
     pub node_count: u64,
-    /// Requests; for TCP and UDP connections and sessions that ended.
+    /// Number of requests. For TCP and UDP, the number of connections and sessions that ended.
     pub requests: u64,
-    /// Requests by class of their status (`2xx`); `none` for those without a response. Absent for members of pools
-    /// without `member_metrics`.
+    /// Requests by status class, such as `2xx`, or `none` if there was no response. Absent for members of pools without
+    /// `member_metrics`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub responses: BTreeMap<String, u64>,
-    /// Requests and connections that failed.
+    /// Failed requests and connections.
     pub failed: u64,
-    /// The same by reason. Absent for members of pools without `member_metrics`.
+    /// Failures by reason. Absent for members of pools without `member_metrics`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failures: BTreeMap<String, u64>,
-    /// Client connections that were open, on average; of pools and members requests and connections in flight.
+    /// Average number of open client connections. For pools and members, requests and connections in flight.
     pub connections: f64,
-    /// Client connections that were accepted.
+    /// Client connections accepted.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub connections_opened: u64,
-    /// Bytes from clients.
+    /// Bytes received from clients.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub received_bytes: u64,
-    /// Bytes to clients.
+    /// Bytes sent to clients.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub sent_bytes: u64,
-    /// How long requests took, from the first byte to the last of the response. Virtual servers only.
+    /// Request latency, from the first byte of the request to the last byte of the response. Virtual servers only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency: Option<MeasuredTimes>,
-    /// How long connecting to members took. Pools, and members of those with `member_metrics`.
+    /// Time to connect to members. Only for pools, and for members of pools with `member_metrics`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connect: Option<MeasuredTimes>,
-    /// How long requests waited for a free slot at a member. Pools only.
+    /// Time that requests spent queued for a free slot on a member. Pools only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<MeasuredTimes>,
-    /// The health of members: of the pool, of all pools of the virtual server, or of the member alone.
+    /// Member health for the pool, for all pools of the virtual server, or for the single member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<MembersHealth>,
 }
 
-/// How long something took within a step.
+/// The distribution of a duration within one step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MeasuredTimes {
-    /// On average, in µs.
+    /// The mean, in µs.
     pub mean_us: u64,
-    /// What half of them took at most, in µs. As the other quantiles it is estimated from buckets, of which each reaches
-    /// to twice the one before; above 67 s it stays at that.
+    /// The median, in µs. Like the other quantiles, it is estimated from histogram buckets whose bounds double each
+    /// time, and is capped at 67 s.
     pub p50_us: u64,
-    /// What 95 % took at most, in µs.
+    /// The 95th percentile, in µs.
     pub p95_us: u64,
-    /// What 99 % took at most, in µs.
+    /// The 99th percentile, in µs.
     pub p99_us: u64,
 }
 
-/// The health of members within a step, on average over time and nodes.
+/// Member health within one step, averaged over time and nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MembersHealth {
-    /// Members that there were.
+    /// Number of members.
     pub count: f64,
-    /// Those of them that monitors let take requests.
+    /// Number of members that monitors allowed to receive requests.
     pub up: f64,
-    /// How often a node found one to have gone down.
+    /// Number of times a node marked a member down.
     pub went_down: u64,
 }
 
-/// A node of which something is missing.
+/// A node whose data is missing or incomplete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MissingPart {
     /// The node.
     pub node: String,
-    /// What is missing and why, in a sentence.
+    /// What is missing, and why.
     pub why: String,
 }
 
-/// Something that may explain what a chart shows.
+/// A chart annotation: an event that may explain the data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Mark {
-    /// When, in ms since the Unix epoch.
+    /// Time of the event, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// What.
+    /// The event type and details.
     #[serde(flatten)]
     pub body: MarkBody,
 }
 
-/// What a mark stands for.
+/// The event that a chart annotation represents.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum MarkBody {
     /// The configuration changed.
     Config {
-        /// The Raft index, by which `GET /history/{index}` tells more.
+        /// The Raft index. Use `GET /history/{index}` for details.
         index: u64,
-        /// Who changed it.
+        /// Who made the change.
         actor: String,
-        /// Why, in the words of who did.
+        /// The note given with the change.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         note: Option<String>,
-        /// What changed, of that which belongs to the chart.
+        /// The changed resources that are relevant to the chart.
         changed: Vec<ResourceRef>,
     },
-    /// A node took the addresses of a traffic group over.
+    /// A node took over a traffic group's floating addresses.
     Ha {
         /// The node.
         node: String,
         /// The traffic group.
         group: String,
-        /// Why, in a sentence.
+        /// A human-readable reason.
         reason: String,
     },
-    /// A node found a member to be down, or to be up again.
+    /// A node marked a member down, or up again.
     Health {
         /// The node.
         node: String,
@@ -188,9 +188,9 @@ pub enum MarkBody {
         pool: String,
         /// The member.
         member: String,
-        /// What the monitors found.
+        /// The new health state.
         health: Health,
-        /// Why, in a sentence.
+        /// A human-readable reason.
         reason: String,
     },
 }

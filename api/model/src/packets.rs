@@ -11,7 +11,7 @@ use crate::spec::virtual_server::Transport;
 
 pub mod connections;
 
-/// What tells one flow from all others: protocol, addresses and ports of a packet.
+/// The 5-tuple that identifies a flow: protocol, addresses and ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FiveTuple {
@@ -25,45 +25,44 @@ pub struct FiveTuple {
     pub destination: SocketAddr,
 }
 
-/// A described packet: the first one of a client, or one of a connection that it has.
+/// A hypothetical packet to evaluate: a client's first packet, or one from an existing connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PacketQuestion {
-    /// The virtual server that it would come to.
+    /// The virtual server that receives the packet.
     pub virtual_server: String,
     /// The client's address.
     #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::IpAddress))]
     pub source: IpAddr,
-    /// The client's port. Default 49152.
+    /// The client's port. Defaults to 49152.
     #[serde(default = "default_source_port")]
     #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::Port))]
     pub source_port: u16,
-    /// The virtual server's address. Absent: its first one of the client's family.
+    /// The destination address. Defaults to the virtual server's first address in the client's address family.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub address: Option<IpAddr>,
-    /// The virtual server's port. Absent: its first one.
+    /// The destination port. Defaults to the virtual server's first port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
 }
 
-/// What would become of a described packet on the node that answers, and why. Nothing is counted or remembered by
-/// asking.
+/// How the responding node would handle a packet, and why. The evaluation does not affect counters or create state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PacketReport {
     /// The node.
     pub node: String,
-    /// The index of the configuration that it has.
+    /// The configuration index that the node has applied.
     pub index: u64,
     /// The packet.
     pub packet: FiveTuple,
-    /// What its kernel does with it.
+    /// What the node's kernel would do with the packet.
     pub verdict: PacketVerdict,
-    /// The same in a sentence.
+    /// A human-readable explanation.
     pub why: String,
-    /// Members of the virtual server that complete no TCP handshakes, as seen by any node.
+    /// Members of the virtual server that are failing TCP handshakes, as seen by any node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnostics: Vec<Diagnostic>,
 }
@@ -72,33 +71,33 @@ pub struct PacketReport {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PacketVerdict {
-    /// What becomes of it.
+    /// The outcome.
     pub fate: PacketFate,
-    /// The virtual server that it belongs to.
+    /// The matching virtual server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub virtual_server: Option<String>,
-    /// The region by which the pool was chosen.
+    /// The region that selected the pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     /// The pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<String>,
-    /// The member that gets it, by name.
+    /// The name of the member that receives the packet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
-    /// Whether the member was chosen before: the flow is known.
+    /// Whether the packet belongs to an existing flow, whose member is already selected.
     #[serde(default)]
     pub is_known_flow: bool,
     /// Whether the source persistence table has an entry for the client.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_persistent: bool,
-    /// The slot of the pool's lookup table that the member stands in.
+    /// The member's slot in the pool's lookup table.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slot: Option<u32>,
-    /// For `nat`: from where to where the member sees it come.
+    /// In `nat` mode, the translated addresses and ports that the member sees.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub becomes: Option<FiveTuple>,
-    /// Why it is dropped: a name of [`DropReason`].
+    /// Why the packet is dropped: the name of a [`DropReason`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drop: Option<String>,
     /// For `no_member`: whether the virtual server, or every available member of the pool, is at its `connection_limit`.
@@ -106,18 +105,18 @@ pub struct PacketVerdict {
     pub at_connection_limit: bool,
 }
 
-/// What becomes of a packet.
+/// The outcome for a packet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PacketFate {
-    /// The kernel answers it with a cookie; a member hears of the client once that has come back.
+    /// The kernel replies with a SYN cookie. The client reaches a member only after it returns the cookie.
     Answered,
-    /// It is dropped.
+    /// The packet is dropped.
     Dropped,
-    /// A member gets it.
+    /// The packet is forwarded to a member.
     Forwarded,
-    /// It is left to the rest of the machine: its workers, or whoever else listens there.
+    /// The packet is passed to the host's network stack, for the node's workers or any other listener.
     #[default]
     Passed,
 }

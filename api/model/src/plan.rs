@@ -33,18 +33,17 @@ pub use warning::Warning;
 /// The code of the warning that a restore changes the 2FA requirement, which is not a resource and so has no item.
 pub const ACCOUNT_RULES_RESTORED: &str = "account_rules_restored";
 
-/// A configuration as its author declares it; what `GET /export` answers and `POST /apply` takes.
+/// A declarative configuration, as returned by `GET /export` and accepted by `POST /apply`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Declaration {
-    /// Authorities that issue certificates by themselves. Where there is none, it is not written down: older clients do
-    /// not know it.
+    /// ACME accounts. Omitted when empty, for compatibility with older clients.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub acme_accounts: Vec<Draft<AcmeAccountSpec>>,
     /// Certificates.
     pub certificates: Vec<Draft<CertificateSpec>>,
-    /// Issuers of tokens.
+    /// JWT providers.
     pub jwt_providers: Vec<Draft<JwtProviderSpec>>,
     /// Monitors.
     pub monitors: Vec<Draft<MonitorSpec>>,
@@ -70,46 +69,46 @@ pub struct PlanOptions {
     pub label: Option<(String, String)>,
 }
 
-/// What making a declaration would change.
+/// The changes that applying a configuration would make.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Plan {
-    /// The index of the configuration it was compared with.
+    /// The index of the configuration that the plan was computed against.
     pub index: u64,
-    /// Each resource.
+    /// The planned action for each resource.
     pub items: Vec<PlanItem>,
-    /// What the author may not have meant, in sentences.
+    /// Human-readable warnings about likely mistakes.
     pub warnings: Vec<String>,
-    /// The same warnings, each with a code and the resources that it is about.
+    /// The same warnings, each with a code and the affected resources.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// What would become of one resource.
+/// The planned change to one resource.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PlanItem {
-    /// What would be done.
+    /// The planned action.
     pub action: PlanAction,
     /// The resource.
     pub resource: ResourceRef,
-    /// For updates: each field that differs.
+    /// For updates, the changed fields.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<FieldDiff>,
 }
 
-/// What would be done with a resource.
+/// The action planned for a resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PlanAction {
-    /// It is new.
+    /// The resource is new.
     Create,
-    /// It is there and not declared.
+    /// The resource exists but is not in the submitted configuration.
     Delete,
-    /// It is as declared.
+    /// The resource already matches the submitted configuration.
     Unchanged,
-    /// It differs.
+    /// The resource differs from the submitted configuration.
     Update,
 }
 

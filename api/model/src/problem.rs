@@ -9,29 +9,29 @@ use crate::validate::FieldError;
 /// Media type of a problem.
 pub const CONTENT_TYPE: &str = "application/problem+json";
 
-/// An error as the API answers it.
+/// An API error response (RFC 9457 problem details).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, thiserror::Error)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[error("{title}: {detail}")]
 pub struct Problem {
-    /// A URI reference for this kind of problem; `about:blank#<code>`.
+    /// A URI reference that identifies the error type: `about:blank#<code>`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The kind of problem, for people.
+    /// A human-readable summary of the error type.
     pub title: String,
     /// The HTTP status code.
     pub status: u16,
-    /// The kind of problem, for programs. Stable.
+    /// A stable, machine-readable error code.
     pub code: String,
-    /// What happened this time, and what to do.
+    /// What went wrong in this request, and how to fix it.
     pub detail: String,
-    /// Each field at fault.
+    /// Validation errors for individual fields.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<FieldError>,
-    /// Resources that stand in the way.
+    /// The resources that block the operation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub referrers: Vec<ResourceRef>,
-    /// The request, as in the logs.
+    /// The request ID, as it appears in the logs.
     #[serde(default)]
     pub request_id: String,
 }

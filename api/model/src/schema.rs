@@ -33,7 +33,7 @@ impl PartialSchema for Port {
             .schema_type(Type::Integer)
             .minimum(Some(1))
             .maximum(Some(u16::MAX))
-            .description(Some("A port of TCP or UDP."))
+            .description(Some("A TCP or UDP port."))
             .into()
     }
 }

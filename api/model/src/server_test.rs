@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A request to try a virtual server out with: `POST /virtual-servers/{name}/test`.
+/// A test request to send to a virtual server: `POST /virtual-servers/{name}/test`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ServerTestRequest {
-    /// `GET`, `HEAD` or `OPTIONS`: a test changes nothing.
+    /// `GET`, `HEAD` or `OPTIONS`. Only safe methods are allowed.
     pub method: String,
-    /// The host that it asks for, with or without a port. Empty: the address that it is sent to.
+    /// The request host, with or without a port. If empty, the destination address is used.
     pub host: String,
-    /// Path and query.
+    /// The path and query string.
     pub path: String,
-    /// Other header fields.
+    /// Additional request headers.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
 }
@@ -31,48 +31,48 @@ impl Default for ServerTestRequest {
     }
 }
 
-/// What came back.
+/// The result of a test request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ServerTestReport {
-    /// The node that sent it.
+    /// The node that sent the request.
     pub node: String,
-    /// Where it was sent, as `address:port`.
+    /// The destination, as `address:port`.
     pub address: String,
-    /// The status of the answer. Absent: there was none.
+    /// The response status. Absent if there was no response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
-    /// Why there was none, or not all of it, in a sentence.
+    /// Why the response is missing or incomplete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<String>,
-    /// From the attempt to connect to the end of the answer's header, in µs.
+    /// Time from the start of the connection attempt to the end of the response headers, in µs.
     pub took_us: u64,
-    /// The fields of the answer's header, each with its values.
+    /// The response headers, each with its values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, Vec<String>>,
-    /// The beginning of its body, up to 16 KiB, as text.
+    /// The first 16 KiB of the response body, as text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub body: String,
-    /// Whether the body went on.
+    /// Whether the body was truncated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut: bool,
-    /// With `https`: why browsers would warn of the certificate. Absent: they would not, as far as the authorities
-    /// tell that the node's system trusts.
+    /// For `https`, why browsers would show a certificate warning. Absent if the certificate is valid according to the
+    /// node's system trust store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_fault: Option<ShownCertificateFault>,
 }
 
-/// What is wrong with a certificate that clients are shown.
+/// A problem with the certificate presented to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ShownCertificateFault {
-    /// It has expired, or is not valid yet.
+    /// The certificate has expired or is not yet valid.
     Expired,
-    /// It is for other names.
+    /// The certificate does not match the host name.
     NameMismatch,
-    /// No authority vouches for it that is trusted; or one between them is missing in the chain.
+    /// The certificate was not issued by a trusted CA, or the chain is missing an intermediate certificate.
     UnknownCa,
-    /// It is of no use for another reason.
+    /// The certificate is invalid for another reason.
     Unusable,
 }

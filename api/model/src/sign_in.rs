@@ -6,35 +6,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::spec::user::Role;
 
-/// With whom one can sign in, besides a local user's name and password: `GET /sign-in`.
+/// The single sign-on (SSO) options available in addition to local accounts: `GET /sign-in`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SignInOptions {
-    /// Providers that are enabled, by name.
+    /// The enabled identity providers, sorted by name.
     pub providers: Vec<SignInProvider>,
 }
 
-/// Somebody to sign in with.
+/// An identity provider that users can sign in with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SignInProvider {
-    /// Its name.
+    /// The provider name.
     pub name: String,
-    /// What people call it.
+    /// The display name.
     pub title: String,
-    /// Where a browser begins to sign in. Absent: name and password are sent to `POST /sessions`.
+    /// The URL at which a browser starts signing in. If absent, send the username and password to `POST /sessions`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
 }
 
-/// Opens the session that a browser has signed in for: `POST /sessions/ticket`.
+/// A request to exchange the ticket from a browser sign-in for a session: `POST /sessions/ticket`.
 #[derive(Clone, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TicketRequest {
-    /// What the browser brought.
+    /// The ticket delivered by the browser.
     pub ticket: String,
-    /// What the challenge was made of, which only the asker knows.
+    /// The secret from which the challenge was derived. Only the client that started the sign-in knows it.
     pub verifier: String,
 }
 
@@ -44,15 +44,15 @@ impl fmt::Debug for TicketRequest {
     }
 }
 
-/// Tries an identity provider out: `POST /identity-providers/{name}/test`.
+/// A request to test an identity provider: `POST /identity-providers/{name}/test`.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ProviderTestRequest {
-    /// Who is looked up in a directory.
+    /// The user to look up in the LDAP directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub username: Option<String>,
-    /// The password to check. Absent: none is.
+    /// The password to verify. If absent, no password is verified.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
 }
@@ -65,33 +65,33 @@ impl fmt::Debug for ProviderTestRequest {
     }
 }
 
-/// What became of it.
+/// The result of an identity provider test.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ProviderTestReport {
-    /// Whether all that was tried worked, and the user, if one was named, would have a role.
+    /// Whether every step succeeded and the user, if one was given, would have a role.
     pub ok: bool,
-    /// What was tried, in its order.
+    /// The steps, in the order in which they ran.
     pub steps: Vec<ProviderTestStep>,
-    /// Who the user would be here, such as `ann@corp`.
+    /// The username in Ballast, such as `ann@corp`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// What the user could do. Absent: nothing.
+    /// The role that the user would have. Absent if the user would have no access.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
 }
 
-/// One thing that was tried.
+/// One step of an identity provider test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ProviderTestStep {
-    /// Such as `connected`, `tls`, `account`, `found`, `password`, `groups` or `role`.
+    /// The step name, such as `connected`, `tls`, `account`, `found`, `password`, `groups` or `role`.
     pub step: String,
-    /// Whether it worked.
+    /// Whether the step succeeded.
     pub ok: bool,
-    /// What was seen.
+    /// Details of the result.
     pub detail: String,
-    /// True: the test can't check this, and `detail` says what to verify. `ok` is then true as well.
+    /// True if the test cannot check this step. In that case `ok` is also true, and `detail` says what to verify.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skipped: bool,
 }

@@ -18,212 +18,212 @@ pub use kernel::{
 pub use old_process::OldProcess;
 pub use store::{DiskStatus, PendingMember};
 
-/// What all nodes report, gathered by the node that was asked.
+/// The status of all nodes, collected by the responding node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterStatus {
     /// The cluster's name.
     pub cluster_name: String,
-    /// The index up to which the answering node has applied the log.
+    /// The last log index that the responding node has applied.
     pub index: u64,
-    /// The leader's name, as the answering node knows it.
+    /// The name of the leader, as known to the responding node.
     pub leader: Option<String>,
-    /// Whether the configuration can be changed now; if not, `problems` says why.
+    /// Whether the configuration can currently be changed. If not, `problems` gives the reason.
     pub writable: bool,
-    /// Everything that is not as it should be, in sentences.
+    /// Human-readable descriptions of all current problems.
     pub problems: Vec<String>,
-    /// The same for programs, in the same order. Absent from nodes of older versions.
+    /// The same problems in machine-readable form, in the same order. Not sent by older versions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnostics: Vec<Diagnostic>,
-    /// Every node of the cluster.
+    /// All nodes in the cluster.
     pub nodes: Vec<NodeReport>,
 }
 
-/// What is known of one node.
+/// The status of one node, or the reason that it is unavailable.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeReport {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// What it does.
+    /// The node's role.
     pub role: NodeRole,
-    /// What it said of itself; none where it did not answer.
+    /// The status reported by the node. Absent if it did not respond.
     pub status: Option<NodeStatus>,
-    /// Why it did not answer.
+    /// Why the node did not respond.
     pub error: Option<String>,
 }
 
-/// What a node says of itself.
+/// The status that a node reports.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeStatus {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Its number.
+    /// The node ID.
     pub node_id: u64,
-    /// What it does.
+    /// The node's role.
     pub role: NodeRole,
-    /// The version of its software.
+    /// The software version.
     pub version: String,
     /// When the process started, in ms since the Unix epoch.
     pub started_at_ms: u64,
-    /// Processes that an upgrade or reload has replaced and that still have connections, the most recent first.
+    /// Processes replaced by an upgrade or reload that still have open connections, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_processes: Vec<OldProcess>,
-    /// Its part in the replication.
+    /// The node's Raft replication status.
     pub raft: RaftStatus,
-    /// What each plane has applied.
+    /// The configuration applied by each plane.
     pub planes: Vec<PlaneStatus>,
-    /// Addresses that it listens on for virtual servers.
+    /// The listeners of the virtual servers.
     pub listeners: Vec<ListenerStatus>,
-    /// Members as this node sees them.
+    /// The status of pool members, as seen by this node.
     pub members: Vec<MemberStatus>,
-    /// Pools that have no member for new clients.
+    /// Pools that have no member available for new clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pool_outages: Vec<PoolOutage>,
-    /// Traffic of each virtual server through this node since it started.
+    /// Traffic counters for each virtual server since this node started.
     pub virtual_servers: Vec<VirtualServerStatus>,
-    /// The keys of JWT providers as this node has them.
+    /// The status of each JWT provider's keys on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jwt_providers: Vec<JwtProviderStatus>,
-    /// The certificates that virtual servers and pools of this node use.
+    /// The certificates used by virtual servers and pools on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<CertificateStatus>,
-    /// Members' host names as this node has resolved them.
+    /// The DNS resolution status of member host names on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dns: Vec<DnsStatus>,
-    /// Pools that remember clients on this node.
+    /// The persistence tables of pools on this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub persistence_tables: Vec<PersistenceTableStatus>,
-    /// How this node tells the other traffic nodes of clients and rate limits.
+    /// The status of persistence and rate limit synchronization to the other traffic nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub share_peers: Vec<SharePeerStatus>,
-    /// Virtual servers whose packets the kernel forwards; absent where there are none.
+    /// The status of virtual servers in the kernel modes. Absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel: Option<KernelStatus>,
-    /// High availability; absent on a witness.
+    /// The high availability status. Absent on a witness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ha: Option<HaStatus>,
 }
 
-/// A pool that has no member for new clients, as one node sees it.
+/// A pool that has no member available for new clients, as seen by one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PoolOutage {
     /// The pool.
     pub pool: String,
-    /// Why.
+    /// The cause of the outage.
     pub cause: OutageCause,
 }
 
-/// Why a pool has no member for new clients.
+/// Why a pool has no member available for new clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OutageCause {
-    /// All are disabled, draining, forced offline or of weight 0.
+    /// All members are disabled, draining or forced offline, or have a weight of 0.
     AllDisabled,
-    /// Those that are enabled are down.
+    /// All enabled members are down.
     AllDown,
-    /// It has none.
+    /// The pool has no members.
     NoMembers,
 }
 
-/// What a pool remembers of its clients on one node.
+/// The status of a pool's persistence table on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PersistenceTableStatus {
     /// The pool.
     pub pool: String,
-    /// Clients that are remembered.
+    /// Number of clients in the table.
     pub entry_count: u64,
-    /// Most that may be.
+    /// Maximum number of clients in the table.
     pub entry_max_count: u64,
-    /// Clients that were forgotten because others came, since the node started.
+    /// Entries evicted to make room for new clients since the node started.
     pub evicted_total: u64,
 }
 
-/// How one node tells another of clients and rate limits.
+/// The status of persistence and rate limit synchronization to another node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SharePeerStatus {
     /// The other node.
     pub node: String,
-    /// Whether it answered the last message.
+    /// Whether the other node responded to the last message.
     pub reachable: bool,
-    /// How long it has not known of something that the node knows, in ms; 0 where it knows all.
+    /// The synchronization lag, in ms, or 0 if the other node is up to date.
     pub lag_ms: u64,
-    /// Entries and keys that wait to be told.
+    /// Entries and keys waiting to be sent.
     pub pending_count: u64,
-    /// Those that were dropped because too many waited, or for too long, since the node started.
+    /// Entries and keys dropped since the node started, because the queue was full or they waited too long.
     pub dropped_total: u64,
-    /// Times that it was sent all that is remembered, since the node started.
+    /// Number of full state transfers to the other node since this node started.
     pub full_transfers_total: u64,
 }
 
-/// The keys of a JWT provider as one node has them.
+/// The status of a JWT provider's keys on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct JwtProviderStatus {
     /// The provider.
     pub name: String,
-    /// Keys that tokens are checked with; an RSA key that names no algorithm counts for each.
+    /// Number of keys used to verify tokens. An RSA key that specifies no algorithm counts once per algorithm.
     pub key_count: usize,
-    /// Keys that were skipped because they are not understood.
+    /// Number of unsupported keys that were skipped.
     pub skipped_count: usize,
-    /// When the keys were last fetched, in ms since the Unix epoch; none for those in the resource.
+    /// When the keys were last fetched, in ms since the Unix epoch. Absent for keys defined in the resource.
     pub fetched_at_ms: Option<u64>,
-    /// Why they could not be had the last time; those that were there are still used.
+    /// Why the last fetch failed. The previous keys remain in use.
     pub error: Option<String>,
-    /// Tokens that named a key that was not known, since the node started.
+    /// Number of tokens with an unknown key ID since the node started.
     pub unknown_key_count: u64,
 }
 
-/// A certificate as one node uses it.
+/// The status of a certificate on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CertificateStatus {
     /// The certificate.
     pub name: String,
-    /// From when it is good, in ms since the Unix epoch.
+    /// Start of validity, in ms since the Unix epoch.
     pub not_before_ms: u64,
-    /// Until when it is good, in ms since the Unix epoch.
+    /// End of validity, in ms since the Unix epoch.
     pub not_after_ms: u64,
-    /// What that means now.
+    /// The current validity state.
     pub state: CertificateState,
-    /// Whether it says that clients should refuse it without a staple (RFC 7633).
+    /// Whether the certificate has the OCSP Must-Staple extension (RFC 7633), which tells clients to require a staple.
     pub must_staple: bool,
-    /// What is stapled to handshakes.
+    /// The stapled OCSP response.
     pub staple: Option<StapleStatus>,
-    /// What is not as it should be, in parts of sentences.
+    /// Human-readable descriptions of current problems, as sentence fragments.
     pub problems: Vec<String>,
-    /// The same for programs.
+    /// The same problems in machine-readable form.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// An answer of OCSP that is stapled to handshakes; it says that the certificate is good.
+/// An OCSP response that is stapled to TLS handshakes and reports the certificate as good.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct StapleStatus {
-    /// Since when that was known, in ms since the Unix epoch.
+    /// When the status was known to be correct, in ms since the Unix epoch.
     pub this_update_ms: u64,
-    /// Until when it is stapled, in ms since the Unix epoch.
+    /// When the response expires and stapling of it stops, in ms since the Unix epoch.
     pub next_update_ms: u64,
 }
 
-/// How long a certificate is still good.
+/// The validity state of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CertificateState {
-    /// Clients refuse it.
+    /// The certificate has expired, and clients reject it.
     Expired,
-    /// Its end is nearer than its `expiry_warning_days`, or its renewal by ACME is overdue.
+    /// The certificate expires within `expiry_warning_days`, or its ACME renewal is overdue.
     Expiring,
-    /// Its time has not begun.
+    /// The certificate is not yet valid.
     NotYetValid,
-    /// It is good for a while.
+    /// The certificate is valid and not close to expiry.
     Valid,
 }
 
@@ -239,115 +239,114 @@ impl CertificateState {
     }
 }
 
-/// A member's host name as one node has resolved it.
+/// The DNS resolution status of a member's host name on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DnsStatus {
     /// The pool.
     pub pool: String,
-    /// The name.
+    /// The host name.
     pub host: String,
-    /// The port that was declared; none for SRV records.
+    /// The configured port. Absent for SRV records.
     pub port: Option<u16>,
-    /// The addresses that are members, as `address:port`.
+    /// The resolved addresses in use as members, as `address:port`.
     pub addresses: Vec<String>,
-    /// Those that are no longer in the answer and are being drained.
+    /// Addresses that have disappeared from the DNS response and are being drained.
     pub leaving: Vec<String>,
-    /// Addresses of the answer that are not members: more than `address_max_count`.
+    /// Number of resolved addresses ignored because they exceed `address_max_count`.
     pub left_out_count: u32,
-    /// How long the last good answer was to be held for, in s, within `ttl_min_s` and `ttl_max_s`.
+    /// The TTL of the last successful response, in seconds, clamped to `ttl_min_s` and `ttl_max_s`.
     pub ttl_s: u32,
-    /// When the last good answer came, in ms since the Unix epoch; none where none has come yet.
+    /// Time of the last successful lookup, in ms since the Unix epoch. Absent if none has succeeded yet.
     pub resolved_at_ms: Option<u64>,
-    /// When it is asked for again, in ms since the Unix epoch.
+    /// Time of the next lookup, in ms since the Unix epoch.
     pub next_at_ms: u64,
-    /// Why it could not be resolved the last time; the last good answer stays in use.
+    /// Why the last lookup failed. The last successful result remains in use.
     pub error: Option<String>,
-    /// Good answers since the node started.
+    /// Successful lookups since the node started.
     pub answers_total: u64,
-    /// Questions without a good answer since the node started.
+    /// Failed lookups since the node started.
     pub failures_total: u64,
 }
 
-/// A node's part in the replication.
+/// A node's Raft replication status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RaftStatus {
     /// `leader`, `follower`, `candidate` or `learner`.
     pub state: String,
-    /// The leader's number, as this node knows it.
+    /// The ID of the leader, as known to this node.
     pub leader_id: Option<u64>,
-    /// The term.
+    /// The current Raft term.
     pub term: u64,
-    /// The last entry in its log.
+    /// The index of the last entry in the node's log.
     pub last_log_index: u64,
-    /// The last entry that it applied.
+    /// The index of the last applied entry.
     pub applied_index: u64,
-    /// Numbers of the voters; while the membership is being changed, of those that vote before and
-    /// after it.
+    /// The IDs of the voters. During a membership change, this includes both the old and the new voters.
     pub voters: Vec<u64>,
-    /// Whether a quorum has been heard lately, so that writes can succeed.
+    /// Whether a quorum was reachable recently, so that writes can succeed.
     pub has_quorum: bool,
-    /// Processes that ran under the identity of a node beside it, and were refused in the last minutes.
+    /// Duplicate processes that used the identity of a running node and were refused in the last few minutes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<NodeCopy>,
-    /// Numbers of the voters that have lacked entries of the log for seconds, as the leader sees it.
+    /// The IDs of voters that have been missing log entries for several seconds, as seen by the leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lagging: Vec<u64>,
-    /// A committed entry that this node has lacked for some seconds; absent while it is up to date.
+    /// The index of a committed entry that this node has been missing for several seconds. Absent if it is up to date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_index: Option<u64>,
-    /// Member state changes that were made on this node without a quorum and are not in the log yet.
+    /// Member state changes that were made on this node without a quorum and are not yet in the log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pending_members: Vec<PendingMember>,
-    /// The file system of the state directory; absent where it is not known.
+    /// The file system that holds the state directory. Absent if unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskStatus>,
 }
 
-/// A process that runs on a copy of a node's state directory, beside that node.
+/// A duplicate process that runs on a copy of a running node's state directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeCopy {
-    /// The node's number.
+    /// The node ID.
     pub node_id: u64,
-    /// From where the copy was heard.
+    /// The address that the duplicate connected from.
     pub address: String,
-    /// How long ago it was heard last, in s.
+    /// Time since the duplicate was last seen, in seconds.
     pub heard_before_s: u64,
 }
 
-/// What a plane has applied.
+/// The configuration applied by one plane.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PlaneStatus {
     /// `proxy`, `health` or `ha`.
     pub plane: String,
-    /// The index of the configuration that it carries out.
+    /// The configuration index that the plane has applied.
     pub applied_index: u64,
-    /// Why part of that could not be carried out.
+    /// Why part of the configuration could not be applied.
     pub error: Option<String>,
 }
 
-/// An address that a node listens on.
+/// The status of a listener on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ListenerStatus {
     /// The virtual server.
     pub virtual_server: String,
-    /// `address:port` as the virtual server declares it. Empty from nodes of older versions.
+    /// The `address:port` configured in the virtual server. Empty in reports from older versions.
     #[serde(default)]
     pub declared: String,
-    /// `address:port` that this means on the node: another where `data_plane.any_ipv4` or `any_ipv6`
-    /// says so.
+    /// The effective `address:port` on this node. It differs from `declared` if `data_plane.any_ipv4` or `any_ipv6`
+    /// overrides it.
     pub address: String,
-    /// Whether it is listening.
+    /// Whether the node is listening on the address.
     pub listening: bool,
-    /// Why not.
+    /// Why the node is not listening.
     pub error: Option<String>,
 }
 
-/// A member as one node sees it.
+/// The status of a member, as seen by one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberStatus {
@@ -355,35 +354,35 @@ pub struct MemberStatus {
     pub pool: String,
     /// The member's name.
     pub member: String,
-    /// `address:port`.
+    /// The member's `address:port`.
     pub address: String,
-    /// What the operator wants of it.
+    /// The administrative state set by the operator.
     pub admin_state: AdminState,
-    /// What the monitors found.
+    /// The health state determined by the monitors.
     pub health: Health,
-    /// Why, in a sentence with the last probe's facts.
+    /// A human-readable reason, with details of the last health check.
     pub reason: String,
-    /// The same for programs, with the code and the facts of what failed; absent while nothing does.
+    /// The reason in machine-readable form, with the code and details of the failure. Absent if nothing is failing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diagnostic: Option<Box<Diagnostic>>,
-    /// Since when, in ms since the Unix epoch.
+    /// When the member entered this health state, in ms since the Unix epoch.
     pub since_ms: u64,
-    /// How long the last probe took, in µs.
+    /// The duration of the last health check, in µs.
     pub last_probe_us: Option<u64>,
     /// Requests or connections in flight through this node.
     pub in_flight: u64,
-    /// Requests or connections sent to it by this node.
+    /// Requests or connections that this node has sent to the member.
     pub requests_total: u64,
-    /// Those that failed on its side.
+    /// Requests or connections that failed because of the member.
     pub failures_total: u64,
-    /// How many failed one after the other until now.
+    /// The current number of consecutive failures.
     #[serde(default)]
     pub failures_in_row: u64,
-    /// Why a connection or request of traffic to it failed last, where the reason alone does not say it, such
-    /// as in a TLS handshake, or for a rule that its response broke.
+    /// Details of the last failed connection or request, if the reason code alone does not explain it: for example, a
+    /// TLS handshake error or a protocol violation in the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<MemberError>,
-    /// What its agent has changed of it, in a sentence, as `the agent says 50 % of the weight`.
+    /// A description of any change made by the member's agent, such as `the agent says 50 % of the weight`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<String>,
 }
@@ -392,40 +391,40 @@ pub struct MemberStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberError {
-    /// In a sentence.
+    /// The error message.
     pub text: String,
-    /// When, in ms since the Unix epoch.
+    /// Time of the error, in ms since the Unix epoch.
     pub at_ms: u64,
 }
 
-/// What the monitors found.
+/// A member's health state, as determined by its monitors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Health {
-    /// Not known yet: the first probes are under way. It gets traffic if it began together with its pool, and from
-    /// clients that belong to it; otherwise only while no member is up.
+    /// The first health checks are in progress. The member receives traffic if it was created together with its pool,
+    /// and from clients that persist to it. Otherwise it receives traffic only while no member is up.
     #[default]
     Checking,
-    /// It does not answer as it should.
+    /// The member is failing its health checks.
     Down,
-    /// It has no monitor; it is taken to be up.
+    /// The member has no monitor and is assumed to be up.
     Unmonitored,
-    /// It answers as it should.
+    /// The member is passing its health checks.
     Up,
 }
 
-/// Traffic of a virtual server through one node.
+/// Traffic counters for a virtual server on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct VirtualServerStatus {
     /// The virtual server.
     pub name: String,
-    /// Client connections open now.
+    /// Currently open client connections.
     pub connections: u64,
     /// Client connections accepted.
     pub connections_total: u64,
-    /// Requests answered (connections, for `tcp`).
+    /// Requests served, or connections for `tcp`.
     pub requests_total: u64,
     /// Requests that failed, for any reason.
     pub failures_total: u64,
@@ -433,10 +432,10 @@ pub struct VirtualServerStatus {
     pub received_bytes_total: u64,
     /// Bytes sent to clients.
     pub sent_bytes_total: u64,
-    /// HTTP responses of the last 10 to 60 s, depending on the traffic, except 503s for lack of a member.
+    /// HTTP responses in the last 10 to 60 s, depending on traffic. Excludes 503s sent because no member was available.
     #[serde(default)]
     pub recent_response_count: u64,
-    /// Those of them with a 5xx status.
+    /// Number of those recent responses that had a 5xx status.
     #[serde(default)]
     pub recent_5xx_count: u64,
 }

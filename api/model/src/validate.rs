@@ -12,17 +12,17 @@ use crate::limits::{
 };
 use crate::resource::ResourceRef;
 
-/// One fault of an input.
+/// A validation error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FieldError {
     /// JSON pointer (RFC 6901) into the resource's document, such as `/spec/members/3/port`.
     pub pointer: String,
-    /// Stable machine-readable code, such as `out_of_range`.
+    /// A stable, machine-readable error code, such as `out_of_range`.
     pub code: String,
-    /// What is wrong and what would be right, in a sentence.
+    /// A human-readable description of the error and of what is expected.
     pub message: String,
-    /// The resource at fault, where the input held several.
+    /// The invalid resource, if the input contained several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<ResourceRef>,
 }

@@ -56,38 +56,38 @@ fn own_routes() -> Vec<Route> {
     let totp = "/api/v1/account/totp";
     vec![
         Route::new(Method::GET, "/api/v1/account", OWN, async |call| show(&call))
-            .described("read_own_account", "What the caller may do, and how the account is guarded")
+            .described("read_own_account", "Returns the caller's permissions and 2FA status")
             .answers("200", "The account", schema("AccountInfo")),
         Route::new(Method::PUT, "/api/v1/account/password", OWN, async |call| {
             change_password(&call).await
         })
         .described(
             "change_own_password",
-            "Gives the caller another password; all other sessions of the caller end",
+            "Changes the caller's password and ends the caller's other sessions",
         )
         .takes(schema("PasswordChange"))
-        .answers("200", "A new session; its cookie is set", schema("SessionInfo")),
+        .answers("200", "A new session; the session cookie is set", schema("SessionInfo")),
         Route::new(Method::DELETE, "/api/v1/account/sessions", OWN, async |call| {
             end_own_sessions(&call).await
         })
-        .described("end_own_sessions", "Ends all sessions of the caller, this one too")
-        .answers_with("204", "Done", None),
+        .described("end_own_sessions", "Ends all of the caller's sessions, including this one")
+        .answers_with("204", "Success", None),
         Route::new(Method::POST, totp, OWN, async |call| offer_factor(&call).await)
-            .described("begin_second_factor", "Makes the secret of a second factor; stores nothing")
+            .described("begin_second_factor", "Generates a TOTP secret for 2FA setup; nothing is stored yet")
             .takes(schema("SecondFactorRequest"))
-            .answers("200", "The secret, this once", schema("SecondFactorOffer")),
+            .answers("200", "The secret, shown only once", schema("SecondFactorOffer")),
         Route::new(Method::POST, &format!("{totp}/confirm"), OWN, async |call| {
             confirm_factor(&call).await
         })
-        .described("confirm_second_factor", "Adds the second factor, by its first code")
+        .described("confirm_second_factor", "Enables 2FA by verifying the first code")
         .takes(schema("SecondFactorConfirmation"))
-        .answers("200", "Recovery codes, this once", schema("RecoveryCodes")),
+        .answers("200", "The recovery codes, shown only once", schema("RecoveryCodes")),
         Route::new(Method::POST, &format!("{totp}/disable"), OWN, async |call| {
             disable_factor(&call).await
         })
-        .described("disable_second_factor", "Takes the caller's second factor away")
+        .described("disable_second_factor", "Disables 2FA for the caller")
         .takes(schema("SecondFactorRequest"))
-        .answers_with("204", "Done", None),
+        .answers_with("204", "Success", None),
     ]
 }
 
@@ -98,11 +98,11 @@ fn common_routes() -> Vec<Route> {
     vec![
         Route::new(Method::GET, rules, OWN, async |call| show_rules(&call))
             .unless_limited(OF_CLUSTER)
-            .described("read_account_rules", "What accounts have to keep to")
+            .described("read_account_rules", "Returns the requirements for all accounts")
             .answers("200", "The rules", schema("AccountRules")),
         Route::new(Method::PUT, rules, admin, async |call| set_rules(&call).await)
             .unless_limited(OF_CLUSTER)
-            .described("put_account_rules", "Says what accounts have to keep to")
+            .described("put_account_rules", "Sets the requirements for all accounts")
             .with_parameters(NOTE)
             .reads(PUBLIC_BODY_MAX_BYTES)
             .takes(schema("AccountRules"))
@@ -111,10 +111,10 @@ fn common_routes() -> Vec<Route> {
             .unless_limited(OF_CLUSTER)
             .described(
                 "end_sessions",
-                "Ends all sessions of a user, also of an identity provider's, called name@provider",
+                "Ends all sessions of a local user, or of an SSO user given as name@provider",
             )
             .with_parameters(NOTE)
-            .answers_with("204", "Done", None),
+            .answers_with("204", "Success", None),
     ]
 }
 

@@ -45,7 +45,8 @@ pub(crate) fn route() -> Route {
     Route::new(Method::POST, path, access, async |call| confirm(&call).await)
         .described(
             "continue_alone",
-            "Drops all other nodes, so that this one has a quorum on its own; refused while another node is up",
+            "Drops all other nodes so that this node has a quorum on its own; fails if another \
+             node is up",
         )
         .unless_limited(OF_CLUSTER)
         .with_parameters(NOTE)

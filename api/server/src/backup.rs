@@ -51,13 +51,13 @@ pub(crate) fn routes() -> Vec<Route> {
             .in_turns(|app| &app.applies)
             .described(
                 "back_up",
-                "Everything that it takes to make the cluster again, private keys included, as a file \
-                 encrypted with age (age-encryption.org)",
+                "Creates a full backup of the cluster, including private keys, encrypted with age \
+                 (age-encryption.org)",
             )
             .reads(LOCK_MAX_BYTES)
             .takes(json!({
                 "type": "object",
-                "description": "Who can open it: a passphrase, or public keys of age",
+                "description": "How to encrypt the backup: with a passphrase, or to age public keys",
                 "properties": {
                     "passphrase": { "type": "string" },
                     "recipients": { "type": "array", "items": { "type": "string" } },
@@ -65,19 +65,19 @@ pub(crate) fn routes() -> Vec<Route> {
             }))
             .answers_with(
                 "200",
-                "The file",
+                "The encrypted backup file",
                 Some(("application/octet-stream", json!({ "type": "string" }))),
             ),
         Route::new(Method::GET, "/api/v1/backups", viewer, async |call| kept(&call).await)
-            .described("list_backups", "The backups that each node makes by itself")
+            .described("list_backups", "Lists the automatic backups of each node")
             .unless_limited(OF_CLUSTER)
-            .answers("200", "What the nodes say", schema("BackupReport")),
+            .answers("200", "The report from each node", schema("BackupReport")),
         Route::new(Method::POST, "/api/v1/restore", admin, async |call| restore(&call).await)
             .in_turns(|app| &app.applies)
             .described(
                 "restore",
-                "Restores what a backup holds, in one step; the body is the backup once it is decrypted, or \
-                 its file as text, with the passphrase that opens it",
+                "Restores a backup atomically; the body is either the decrypted backup, or the \
+                 backup file as text with its passphrase",
             )
             .with_own_parameters(parameter)
             .with_parameters(&[
@@ -102,7 +102,7 @@ pub(crate) fn routes() -> Vec<Route> {
                     "passphrase": { "type": "string" },
                 },
             }))
-            .answers("200", "What was done", schema("ApplyReport")),
+            .answers("200", "The result and the list of changes", schema("ApplyReport")),
     ]
 }
 
@@ -111,12 +111,17 @@ fn parameter(name: &str) -> Option<ParameterText> {
     match name {
         "only" => Some((
             json!({ "type": "array", "items": { "type": "string" } }),
-            "kind/name, such as pool/web: restore this alone; can be given several times",
+            "Restore only this resource, given as kind/name, such as pool/web; can be repeated",
         )),
-        "prune" => Some((boolean(), "Delete what can be declared and is not in the backup")),
+        "prune" => Some((
+            boolean(),
+            "Delete resources that are not in the backup. Affects only the kinds that \
+             configuration files can contain",
+        )),
         "with_accounts" => Some((
             boolean(),
-            "Also restore users, tokens, identity providers and the 2FA requirement. The caller's own account stays as it is",
+            "Also restore users, tokens, identity providers and the 2FA requirement. The caller's \
+             own account is not changed",
         )),
         _ => None,
     }

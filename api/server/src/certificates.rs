@@ -19,21 +19,21 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::new(Method::GET, &path("issuance"), viewer, async |call| read(&call).await)
             .described(
                 "read_issuance",
-                "How far the cluster is with a certificate that it gets by itself: when it was renewed, when it \
-                 will be, and what went wrong",
+                "Returns the issuance status of an ACME certificate: last renewal, next renewal \
+                 and errors",
             )
             .for_limited()
             .with_parameters(&["fresh"])
-            .answers("200", "How far it is", schema("IssuanceReport")),
+            .answers("200", "The issuance status", schema("IssuanceReport")),
         Route::new(Method::POST, &path("renew"), operator, async |call| renew(&call).await)
             .described(
                 "renew_certificate",
-                "Orders a certificate now that the cluster gets by itself, whatever time it has left; the answer does \
-                 not wait for it",
+                "Starts renewing an ACME certificate regardless of when it expires; does not wait \
+                 for issuance",
             )
             .for_limited()
             .with_parameters(&["dry_run", "note"])
-            .answers("202", "How far it is", schema("IssuanceReport")),
+            .answers("202", "The issuance status", schema("IssuanceReport")),
     ]
 }
 

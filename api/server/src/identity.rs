@@ -127,30 +127,30 @@ impl Identities {
 
 /// What there is for people of identity providers.
 pub(crate) fn routes() -> Vec<Route> {
-    let begun = "The session; its cookie is set";
+    let begun = "The new session; the session cookie is set";
     vec![
         Route::new(Method::GET, "/api/v1/sign-in", Access::Public, async |call| options(&call))
-            .described("read_sign_in_options", "With whom one can sign in")
+            .described("read_sign_in_options", "Lists the identity providers available for single sign-on (SSO)")
             .answers("200", "The identity providers", schema("SignInOptions")),
         Route::new(Method::GET, "/api/v1/sign-in/{name}", Access::Public, async |call| {
             oidc::begin(&call).await
         })
-        .described("begin_sign_in", "Sends a browser to an identity provider")
+        .described("begin_sign_in", "Starts an OIDC sign-in by redirecting the browser to the identity provider")
         .with_own_parameters(oidc::parameter)
         .with_parameters(&["challenge", "port"])
-        .answers_with("303", "The way to the provider", None),
+        .answers_with("303", "A redirect to the identity provider", None),
         Route::new(Method::GET, "/api/v1/sign-in/{name}/callback", Access::Public, async |call| {
             oidc::come_back(&call).await
         })
-        .described("end_sign_in", "Takes a browser back from an identity provider, signed in")
+        .described("end_sign_in", "Completes an OIDC sign-in when the identity provider redirects the browser back")
         .with_own_parameters(oidc::parameter)
         .with_parameters(oidc::CALLBACK_PARAMETERS)
         .ignoring_others()
-        .answers_with("303", "The way to the console; the session's cookie is set", None),
+        .answers_with("303", "A redirect to the console; the session cookie is set", None),
         Route::new(Method::POST, "/api/v1/sessions/ticket", Access::Public, async |call| {
             redeem(&call).await
         })
-        .described("redeem_ticket", "Opens the session that a browser has signed in for")
+        .described("redeem_ticket", "Exchanges the ticket from a browser sign-in for a session")
         .reads(PUBLIC_BODY_MAX_BYTES)
         .takes(schema("TicketRequest"))
         .answers("201", begun, schema("SessionInfo")),
@@ -161,11 +161,11 @@ pub(crate) fn routes() -> Vec<Route> {
             async |call| test(&call).await,
         )
         .unless_limited("identity providers concern everybody")
-        .described("test_identity_provider", "Tries an identity provider out, step by step")
+        .described("test_identity_provider", "Tests an identity provider step by step")
         .without_effect()
         .reads(PUBLIC_BODY_MAX_BYTES)
         .may_take(schema("ProviderTestRequest"))
-        .answers("200", "What worked and what did not", schema("ProviderTestReport")),
+        .answers("200", "The result of each step", schema("ProviderTestReport")),
     ]
 }
 

@@ -51,8 +51,8 @@ pub(crate) fn route() -> Route {
         .with_own_parameters(parameter)
         .described(
             "read_measurements",
-            "What nodes have measured over time: of a virtual server, a pool, a member, or all \
-             virtual servers together",
+            "Returns the metrics history of a virtual server, a pool, a member, or all virtual \
+             servers combined",
         )
         .for_limited()
         .with_parameters(&[
@@ -64,7 +64,7 @@ pub(crate) fn route() -> Route {
             "until_ms",
             "virtual_server",
         ])
-        .answers("200", "Points, and what may explain them", schema("Measurements"))
+        .answers("200", "The data points and chart annotations", schema("Measurements"))
 }
 
 fn parameter(name: &str) -> Option<ParameterText> {
@@ -72,17 +72,18 @@ fn parameter(name: &str) -> Option<ParameterText> {
     let time = || json!({ "type": "integer", "minimum": 0 });
     let step = json!({ "type": "integer", "minimum": STEP_MIN_MS, "multipleOf": STEP_MIN_MS });
     Some(match name {
-        "member" => (string(), "This member of the pool"),
-        "node" => (string(), "As this node alone has measured; absent: all traffic nodes together"),
-        "pool" => (string(), "This pool"),
-        "since_ms" => (time(), "From then on, in ms since the Unix epoch; absent: for an hour"),
+        "member" => (string(), "The member to query, within the given pool"),
+        "node" => (string(), "Return the metrics of this node only. Default: all traffic nodes combined"),
+        "pool" => (string(), "The pool to query"),
+        "since_ms" => (time(), "Start time, in ms since the Unix epoch. Default: one hour before the end time"),
         "step_ms" => (
             step,
-            "Time between two points, in ms: a multiple of 10,000, of 300,000 where some is older than a day. \
-             Absent: so that there are up to 300. There can't be more than 2,000",
+            "Interval between data points, in ms: a multiple of 10,000, or of 300,000 if any of \
+             the data is older than a day. The default gives up to 300 points; the maximum is \
+             2,000 points",
         ),
-        "until_ms" => (time(), "Until then, in ms since the Unix epoch; absent: until now"),
-        "virtual_server" => (string(), "This virtual server"),
+        "until_ms" => (time(), "End time, in ms since the Unix epoch. Default: now"),
+        "virtual_server" => (string(), "The virtual server to query"),
         _ => return None,
     })
 }

@@ -34,7 +34,8 @@ pub(crate) fn routes() -> Vec<Route> {
         })
         .described(
             "create_replacement_token",
-            "Leave for one node to join in the place of a dead one, for 15 minutes; shown once",
+            "Creates a single-use join token for replacing a failed node, valid for 15 minutes \
+             and shown only once",
         )
         .unless_limited(OF_CLUSTER)
         .with_parameters(NOTE)
@@ -44,16 +45,17 @@ pub(crate) fn routes() -> Vec<Route> {
         })
         .described(
             "change_cluster_keys",
-            "Replaces the cluster's key and its authority, as after the theft of a node; goes on by itself",
+            "Starts rotating the cluster's key and CA, for example after a node is stolen; the \
+             rotation continues in the background",
         )
         .unless_limited(OF_CLUSTER)
         .with_parameters(NOTE)
-        .answers("200", "The cluster, with what is under way", schema("ClusterInfo")),
-        role(NodeRole::Traffic, "promote_node", "Has a witness carry traffic, too"),
+        .answers("200", "The cluster, including the steps in progress", schema("ClusterInfo")),
+        role(NodeRole::Traffic, "promote_node", "Promotes a witness to a traffic node"),
         role(
             NodeRole::Witness,
             "demote_node",
-            "Moves the traffic groups of a node to others, and has it only vote from then on",
+            "Demotes a node to a witness, after moving its traffic groups to other nodes",
         ),
     ]
 }

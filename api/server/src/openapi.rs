@@ -178,13 +178,13 @@ pub(crate) fn document() -> Value {
         "bearer": {
             "type": "http",
             "scheme": "bearer",
-            "description": "An API token (blst_…), or a session's value",
+            "description": "An API token (blst_…) or a session token",
         },
         "session": {
             "type": "apiKey",
             "in": "cookie",
             "name": crate::auth::session::COOKIE,
-            "description": "A session; changes also need its csrf_token as X-CSRF-Token",
+            "description": "The session cookie. Changes also require the session's csrf_token in X-CSRF-Token",
         },
     });
     let mut paths = Map::new();
@@ -198,9 +198,9 @@ pub(crate) fn document() -> Value {
             "title": "Ballast",
             "version": env!("CARGO_PKG_VERSION"),
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
-            "description": "Every node answers, and takes every write. Every answer has \
-                X-Ballast-Index (the index up to which the node has applied the log) and \
-                X-Request-Id. Every error is an RFC 9457 problem with a stable code.",
+            "description": "Any node accepts any request, including writes. Every response \
+                includes X-Ballast-Index (the last log index that the node has applied) and \
+                X-Request-Id. Errors are RFC 9457 problem details with a stable code.",
         },
         "paths": paths,
         "components": components,
@@ -254,7 +254,8 @@ fn parameters(route: &Route) -> Vec<Value> {
     if route.parameters.contains(&"dry_run") {
         all.push(header(
             "Idempotency-Key",
-            "Names the write; the same again is not done twice, 24 h",
+            "A unique key for this write. A retry with the same key within 24 hours is not \
+             applied again",
         ));
     }
     all.extend(route.headers.iter().map(|(name, meaning)| header(name, meaning)));
@@ -264,28 +265,28 @@ fn parameters(route: &Route) -> Vec<Value> {
 /// The query parameters of the timeline of traffic groups that mean something else elsewhere.
 pub(crate) fn timeline_parameter(name: &str) -> Option<ParameterText> {
     let limit = json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 });
-    (name == "limit").then_some((limit, "Most changes in the answer"))
+    (name == "limit").then_some((limit, "Maximum number of transitions to return"))
 }
 
 /// The query parameters of the live tail.
 pub(crate) fn tail_parameter(name: &str) -> ParameterText {
     let string = || json!({ "type": "string", "maxLength": 1024 });
     match name {
-        "client" => (string(), "Only clients of this network, such as 192.0.2.0/24"),
-        "member" => (string(), "Only this member"),
+        "client" => (string(), "Filter by client network, such as 192.0.2.0/24"),
+        "member" => (string(), "Filter by member"),
         "min_duration_ms" => {
-            (json!({ "type": "integer", "minimum": 0 }), "Only what took at least so long")
+            (json!({ "type": "integer", "minimum": 0 }), "Minimum request duration, in ms")
         }
-        "node" => (string(), "Only this node; absent: all traffic nodes"),
-        "path_prefix" => (string(), "Only targets that begin so"),
-        "pool" => (string(), "Only this pool"),
+        "node" => (string(), "Filter by node. Default: all traffic nodes"),
+        "path_prefix" => (string(), "Filter by prefix of the request target"),
+        "pool" => (string(), "Filter by pool"),
         "rate_max_per_s" => (
             json!({ "type": "integer", "minimum": 1, "maximum": 1000, "default": 100 }),
-            "Most records of each node in a second; of further ones only the number is told",
+            "Maximum records per node per second; the rest are only counted",
         ),
-        "reason" => (string(), "Only what failed for this reason; any: whatever failed"),
-        "status" => (string(), "Only such statuses: 503, 5xx, 400-499 or none"),
-        _ => (string(), "Only this virtual server"),
+        "reason" => (string(), "Filter by failure reason; `any` matches all failures"),
+        "status" => (string(), "Filter by response status, such as 503, 5xx, 400-499 or none"),
+        _ => (string(), "Filter by virtual server"),
     }
 }
 
@@ -295,7 +296,8 @@ fn query_parameter(name: &str) -> ParameterText {
     match name {
         "allow_empty" => (
             boolean(),
-            "With prune: take a declaration without any resource, and delete all of the kinds that it names",
+            "With prune: accept a configuration that contains no resources, and delete all \
+             resources of the kinds it lists",
         ),
         "confirm_within_ms" => (
             json!({
@@ -303,69 +305,72 @@ fn query_parameter(name: &str) -> ParameterText {
                 "minimum": CONFIRM_WITHIN_MIN_MS,
                 "maximum": CONFIRM_WITHIN_MAX_MS,
             }),
-            "Undo the change by itself unless somebody confirms it within this time",
+            "Roll back the change automatically unless it is confirmed within this time, in ms",
         ),
-        "cursor" => (string(), "The next_cursor of the page before"),
+        "cursor" => (string(), "The next_cursor value from the previous page"),
         "defaults" => (
             json!({ "type": "boolean", "default": true }),
-            "Also fields that have their default. Applied again it is the same without them",
+            "Include fields that have their default value. Applying the export has the same \
+             effect either way",
         ),
         "delete_max_percent" => (
             json!({ "type": "integer", "minimum": 0, "maximum": 100 }),
-            "With prune: refuse to delete more of what is there, within the label; up to two deletions are \
-             always allowed. Absent: no limit",
+            "With prune: maximum percentage of existing resources to delete, counting only those \
+             with the label if one is given. Up to two deletions are always allowed. Default: no \
+             limit",
         ),
-        "down" => (string(), "Names of nodes to imagine dead, separated by commas"),
-        "dry_run" => (boolean(), "Check everything, write nothing"),
+        "down" => (string(), "Comma-separated names of nodes to treat as failed"),
+        "dry_run" => (boolean(), "Validate the request without applying it"),
         "fresh" => (
             boolean(),
-            "Ask the other nodes first whether there is something newer; 503 without a quorum. Absent: what \
-             the answering node has, which may be a moment behind",
+            "Check with the other nodes for newer data first; fails with 503 without a quorum. By \
+             default, the node returns its local data, which may be slightly stale",
         ),
-        "group" => (string(), "Only changes of this traffic group"),
+        "group" => (string(), "Filter by traffic group"),
         "if_index" => (
             json!({ "type": "integer", "minimum": 0 }),
-            "Only if nothing that can be declared has changed since this index, such as that of a plan; \
-             otherwise 412, with what has",
+            "Proceed only if the declarative configuration has not changed since this index, such \
+             as a plan's index. Otherwise fail with 412 and list what changed",
         ),
-        "kinds" => (string(), "config, ha, health, leader, separated by commas; absent: all"),
+        "kinds" => (string(), "Comma-separated event kinds: config, ha, health, leader. Default: all"),
         "label" => (
             json!({ "type": "array", "items": { "type": "string" } }),
-            "key=value; only resources that carry the label",
+            "Limit to resources with this label, given as key=value",
         ),
-        "last_event_id" => (string(), "As Last-Event-ID, for clients that can't send headers"),
+        "last_event_id" => (string(), "Same as Last-Event-ID, for clients that cannot set headers"),
         "limit" => (
             json!({ "type": "integer", "minimum": 1, "maximum": 500, "default": 100 }),
-            "Most resources on the page",
+            "Maximum number of items per page",
         ),
         "member_states" => (
             boolean(),
-            "Also what operators want of members: admin_state and drain_until_ms. Applied again they end or \
-             repeat a drain",
+            "Include member states (admin_state and drain_until_ms). Applying such an export can \
+             end or repeat a drain",
         ),
-        "node" => (string(), "Only changes on this node"),
-        "note" => {
-            (json!({ "type": "string", "maxLength": NOTE_MAX_BYTES }), "Why, for the history")
-        }
+        "node" => (string(), "Filter by node"),
+        "note" => (
+            json!({ "type": "string", "maxLength": NOTE_MAX_BYTES }),
+            "The reason for the change, recorded in the history",
+        ),
         "prune" => (
             boolean(),
-            "Delete what is there but not declared, of the kinds that the declaration names (with label: \
-                 only what carries it)",
+            "Delete resources that are not in the submitted configuration. Affects only the kinds \
+             it lists and, if label is set, only resources with that label",
         ),
-        "q" => (string(), "Text that name, description or a label holds"),
+        "q" => (string(), "Filter by text in the name, description or labels"),
         "sort" => (
             json!({ "type": "string", "default": "name" }),
-            "name, revision or updated_at_ms; with - before it the other way round",
+            "Sort by name, revision or updated_at_ms; prefix with - for descending order",
         ),
-        "status" => (boolean(), "Also what each node observes, as status"),
+        "status" => (boolean(), "Include each node's runtime status in the status field"),
         "wait" => (
             json!({ "type": "string", "enum": ["applied"] }),
-            "Answer when every live node carries the change out; others are named in \
-             X-Ballast-Not-Applied",
+            "Respond once every live node has applied the change. Nodes that have not are listed \
+             in X-Ballast-Not-Applied",
         ),
         "wait_timeout_ms" => (
             json!({ "type": "integer", "minimum": 0, "maximum": 60000, "default": 10000 }),
-            "How long to wait at most",
+            "Maximum time to wait, in ms",
         ),
         _ => (string(), ""),
     }
@@ -414,7 +419,7 @@ fn responses(route: &Route) -> Value {
     responses.insert(
         "default".to_owned(),
         json!({
-            "description": "A problem (RFC 9457)",
+            "description": "An error (RFC 9457 problem details)",
             "content": { ballast_model::problem::CONTENT_TYPE: { "schema": schema("Problem") } },
         }),
     );

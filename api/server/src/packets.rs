@@ -70,23 +70,24 @@ pub(crate) fn routes() -> Vec<Route> {
         })
         .described(
             "explain_packet",
-            "Which member a packet would get to on this node, and why; nothing is counted or remembered",
+            "Explains which member a packet would reach on this node, without affecting counters \
+             or creating state",
         )
         .for_limited()
         .without_effect()
         .reads(BODY_MAX_BYTES)
         .takes(schema("PacketQuestion"))
-        .answers("200", "Who gets it, and why", schema("PacketReport")),
+        .answers("200", "The verdict and its explanation", schema("PacketReport")),
         Route::new(Method::GET, path, watcher, async |call| capture(&call).await)
             .with_own_parameters(parameter)
             .described(
                 "capture_packets",
-                "Copies packets to a virtual server as they come to all traffic nodes, without what clients and members \
-                 say to each other",
+                "Captures packets sent to a virtual server on all traffic nodes; payloads are \
+                 omitted by default",
             )
             .for_limited()
             .with_parameters(&["content", "count", "node", "one_of", "wait_ms"])
-            .answers_with("200", "A file for Wireshark or tcpdump", pcap),
+            .answers_with("200", "A pcap file for Wireshark or tcpdump", pcap),
         connections::route(),
     ]
 }
@@ -96,14 +97,14 @@ fn parameter(name: &str) -> Option<ParameterText> {
     Some(match name {
         "content" => (
             json!({ "type": "boolean", "default": false }),
-            "Also what follows the headers, up to 256 bytes of a packet; for administrators",
+            "Include the payload, up to 256 bytes per packet; requires the admin role",
         ),
-        "count" => (number(SAMPLE_MAX_COUNT, SAMPLE_DEFAULT_COUNT), "Most packets"),
-        "node" => (json!({ "type": "string" }), "Only this node; absent: all traffic nodes"),
-        "one_of" => (number(ONE_OF_MAX, 1), "Of how many packets one is copied"),
+        "count" => (number(SAMPLE_MAX_COUNT, SAMPLE_DEFAULT_COUNT), "Maximum number of packets to capture"),
+        "node" => (json!({ "type": "string" }), "Capture on this node only. Default: all traffic nodes"),
+        "one_of" => (number(ONE_OF_MAX, 1), "Sample one in this many packets"),
         "wait_ms" => (
             number(WAIT_MAX_MS, WAIT_DEFAULT_MS),
-            "How long packets are waited for, if there are not enough sooner",
+            "Maximum capture duration, in ms; the capture ends earlier if count is reached",
         ),
         _ => return None,
     })

@@ -82,43 +82,43 @@ fn observation() -> Vec<Route> {
     let tail_access = Access::AtLeast(TAIL_ROLE);
     vec![
         Route::new(Method::GET, "/healthz", Access::Public, async |_| Ok("ok\n".into_response()))
-            .described("healthz", "Whether the process is alive")
-            .answers_with("200", "Yes", text("text/plain")),
+            .described("healthz", "Checks whether the process is alive (liveness probe)")
+            .answers_with("200", "The check passed", text("text/plain")),
         Route::new(Method::GET, "/readyz", Access::Public, async |call| status::ready(&call))
-            .described("readyz", "Whether this node carries the configuration out")
-            .answers_with("200", "Yes", text("text/plain")),
+            .described("readyz", "Checks whether this node has applied the configuration (readiness probe)")
+            .answers_with("200", "The check passed", text("text/plain")),
         Route::new(Method::GET, "/metrics", VIEWER, async |call| Ok(status::metrics(&call)))
-            .described("metrics", "Prometheus metrics of this node")
+            .described("metrics", "Returns this node's Prometheus metrics")
             .for_limited()
             .answers_with("200", "Prometheus text format 0.0.4", text("text/plain")),
         Route::new(Method::GET, "/api/v1/openapi.json", Access::Public, async |call| {
             Ok(openapi::serve(&call))
         })
-        .described("openapi", "This description of the API")
-        .answers("200", "The document", json!({ "type": "object" })),
+        .described("openapi", "Returns this OpenAPI document")
+        .answers("200", "The OpenAPI document", json!({ "type": "object" })),
         Route::new(Method::GET, "/api/v1/status", VIEWER, async |call| {
             status::cluster(&call).await
         })
         .described(
             "read_status",
-            "What all nodes report, and everything that is not as it should be",
+            "Returns the status of all nodes and any problems",
         )
         .for_limited()
         .answers("200", "The cluster", schema("ClusterStatus")),
         Route::new(Method::GET, "/api/v1/status/local", VIEWER, async |call| status::local(&call))
-            .described("read_local_status", "What the answering node reports of itself")
+            .described("read_local_status", "Returns the status of the responding node")
             .for_limited()
             .answers("200", "The node", schema("NodeStatus")),
         Route::new(Method::GET, "/api/v1/events", VIEWER, async |call| events::stream(&call))
             .described(
                 "stream_events",
-                "Server-sent events: changes of the configuration anywhere, and what the \
-                 answering node sees of members' health and of the leader; resumes after \
+                "Streams server-sent events: configuration changes from any node, and member \
+                 health and leader changes as seen by the responding node; resumes after \
                  Last-Event-ID",
             )
             .for_limited()
             .with_parameters(&["kinds", "last_event_id"])
-            .with_header("Last-Event-ID", "Events after this one come first")
+            .with_header("Last-Event-ID", "Resume the stream after the event with this ID")
             .answers_with(
                 "200",
                 "A stream of Event documents",
@@ -129,9 +129,8 @@ fn observation() -> Vec<Route> {
             .for_limited()
             .described(
                 "tail",
-                "Server-sent events: requests as they are served on all traffic nodes, by \
-                 a filter; secrets are left out, and so is what is more than was asked \
-                 for, which is counted",
+                "Streams matching requests from all traffic nodes as server-sent events; secrets \
+                 are omitted, and requests above the rate limit are only counted",
             )
             .with_parameters(&[
                 "client",
@@ -147,7 +146,7 @@ fn observation() -> Vec<Route> {
             ])
             .answers_with(
                 "200",
-                "Events record (as in the access log, with the node), left_out (node, \
+                "A stream of events: record (an access log record plus the node), left_out (node, \
                  left_out_count) and unreachable (node, why)",
                 text("text/event-stream"),
             ),
@@ -156,13 +155,13 @@ fn observation() -> Vec<Route> {
         })
         .described(
             "explain",
-            "Why a described request would get what it gets on this node; nothing is counted",
+            "Explains how this node would handle a request, without affecting counters",
         )
         .for_limited()
         .without_effect()
         .reads(BODY_MAX_BYTES)
         .takes(schema("ExplainRequest"))
-        .answers("200", "Why", schema("ExplainReport")),
+        .answers("200", "The explanation", schema("ExplainReport")),
     ]
 }
 
@@ -171,21 +170,21 @@ fn declarations() -> Vec<Route> {
         Route::new(Method::GET, "/api/v1/resources", VIEWER, async |call| {
             resources::index(&call).await
         })
-        .described("list_resources", "Every resource with those that it names, without its spec")
+        .described("list_resources", "Lists all resources and their references, without specs")
         .for_limited()
         .answers("200", "The resources", schema("ResourceIndex")),
         Route::new(Method::GET, "/api/v1/export", VIEWER, async |call| {
             declaration::export(&call).await
         })
-        .described("export", "The configuration as a declaration")
+        .described("export", "Exports the configuration in declarative form")
         .for_limited()
         .with_parameters(&["defaults", "label", "member_states"])
-        .answers("200", "The declaration", schema("Declaration")),
+        .answers("200", "The configuration", schema("Declaration")),
         Route::new(Method::POST, "/api/v1/plan", VIEWER, async |call| {
             declaration::plan(&call).await
         })
         .in_turns(|app| &app.plans)
-        .described("plan", "What making a declaration would change")
+        .described("plan", "Previews the changes that applying a configuration would make")
         .for_limited()
         .without_effect()
         .with_parameters(&["allow_empty", "delete_max_percent", "if_index", "label", "prune"])
@@ -196,7 +195,7 @@ fn declarations() -> Vec<Route> {
             declaration::apply(&call).await
         })
         .in_turns(|app| &app.applies)
-        .described("apply", "Makes a declaration, all of it or nothing")
+        .described("apply", "Applies a declarative configuration atomically")
         .for_limited()
         .with_parameters(&[
             "allow_empty",
@@ -212,14 +211,14 @@ fn declarations() -> Vec<Route> {
         ])
         .reads(DECLARATION_MAX_BYTES)
         .takes(schema("Declaration"))
-        .answers("200", "What was done", schema("ApplyReport")),
+        .answers("200", "The result and the list of changes", schema("ApplyReport")),
     ]
 }
 
 fn of_cluster() -> Vec<Route> {
     vec![
         Route::new(Method::GET, "/api/v1/cluster", VIEWER, async |call| cluster::show(&call))
-            .described("read_cluster", "What the cluster knows of itself")
+            .described("read_cluster", "Returns information about the cluster and its nodes")
             .unless_limited(OF_CLUSTER)
             .answers("200", "The cluster", schema("ClusterInfo")),
         Route::new(Method::POST, "/api/v1/cluster/join-tokens", ADMIN, async |call| {
@@ -227,7 +226,7 @@ fn of_cluster() -> Vec<Route> {
         })
         .described(
             "create_join_token",
-            "Leave for one more node to join, for 15 minutes; shown once",
+            "Creates a single-use join token, valid for 15 minutes and shown only once",
         )
         .unless_limited(OF_CLUSTER)
         .with_parameters(NOTE)
@@ -238,40 +237,40 @@ fn of_cluster() -> Vec<Route> {
 }
 
 fn of_sessions() -> Vec<Route> {
-    let begun = "The session; its cookie is set";
+    let begun = "The new session; the session cookie is set";
     vec![
         Route::new(Method::GET, "/api/v1/setup", Access::Public, async |call| {
             sessions::setup_state(&call)
         })
-        .described("read_setup_state", "Whether the cluster waits for its first administrator")
-        .answers("200", "Whether it waits", schema("SetupState")),
+        .described("read_setup_state", "Checks whether the first administrator has yet to be created")
+        .answers("200", "The setup state", schema("SetupState")),
         Route::new(Method::POST, "/api/v1/setup", Access::Public, async |call| {
             sessions::set_up(&call).await
         })
-        .described("set_up", "Makes the first administrator with the one-time code, and signs in")
+        .described("set_up", "Creates the first administrator with the one-time setup code, and signs in")
         .reads(PUBLIC_BODY_MAX_BYTES)
         .takes(schema("SetupRequest"))
         .answers("201", begun, schema("SessionInfo")),
         Route::new(Method::POST, "/api/v1/sessions", Access::Public, async |call| {
             sessions::log_in(&call).await
         })
-        .described("log_in", "Signs in")
+        .described("log_in", "Signs in with a username and password")
         .reads(PUBLIC_BODY_MAX_BYTES)
         .takes(schema("Credentials"))
         .answers("201", begun, schema("SessionInfo")),
         Route::new(Method::GET, "/api/v1/sessions/current", VIEWER, async |call| {
             sessions::current(&call)
         })
-        .described("read_session", "Who is signed in")
+        .described("read_session", "Returns the current session")
         .of_account()
-        .answers("200", "Who it is", schema("SessionInfo")),
+        .answers("200", "The current session", schema("SessionInfo")),
         Route::new(Method::DELETE, "/api/v1/sessions/current", VIEWER, async |call| {
             sessions::log_out(&call).await
         })
         .described("log_out", "Signs out")
         .of_account()
         .with_parameters(NOTE)
-        .answers_with("204", "Done", None),
+        .answers_with("204", "Success", None),
     ]
 }
 
@@ -300,13 +299,13 @@ fn of_kind(kind: Kind) -> Vec<Route> {
     };
     let parameters = if kind.is_declarable() { PROVISIONAL_WRITE } else { WRITE };
     let delete = match kind {
-        Kind::Node => "Takes a node out of the cluster for good".to_owned(),
-        _ => format!("Deletes a {one} that nothing names"),
+        Kind::Node => "Permanently removes a node from the cluster".to_owned(),
+        _ => format!("Deletes one {one}, unless other resources refer to it"),
     };
     let create = Route::new(Method::POST, &collection, write, move |call| async move {
         resources::create(&call, kind).await
     })
-    .described(id("create"), format!("Creates a {one}"))
+    .described(id("create"), format!("Creates a new {one}"))
     .with_parameters(parameters)
     .reads(body_max_bytes)
     .takes(draft());
@@ -316,27 +315,27 @@ fn of_kind(kind: Kind) -> Vec<Route> {
         })
         .described(format!("list_{}", kind.field()), format!("Lists {many}"))
         .with_parameters(&["cursor", "fresh", "label", "limit", "q", "sort", "status"])
-        .answers("200", "A page", schema_of("Page_Resource", kind)),
+        .answers("200", "One page of results", schema_of("Page_Resource", kind)),
         match kind {
             Kind::Token => {
-                create.answers("201", "The token and, this once, its secret", schema("NewToken"))
+                create.answers("201", "The token and its secret, which is shown only once", schema("NewToken"))
             }
             _ => {
-                create.answers("200", "A dry run", resource()).answers("201", "Created", resource())
+                create.answers("200", "The result of a dry run", resource()).answers("201", "Created", resource())
             }
         },
         Route::new(Method::GET, &item, VIEWER, move |call| async move {
             resources::get(&call, kind).await
         })
-        .described(id("read"), format!("Reads a {one}"))
+        .described(id("read"), format!("Returns one {one}"))
         .with_parameters(&["fresh", "status"])
         .answers("200", "The resource", resource())
-        .answers_with("304", "It still has the ETag in If-None-Match", None),
+        .answers_with("304", "Not modified: the ETag matches If-None-Match", None),
         if_match(Route::new(Method::PUT, &item, write, move |call| async move {
             resources::put(&call, kind).await
         }))
-        .with_header("If-None-Match", "* means: only if there is none yet")
-        .described(id("put"), format!("Creates or replaces a {one}; idempotent"))
+        .with_header("If-None-Match", "Set to * to create the resource only if it does not exist")
+        .described(id("put"), format!("Creates or replaces one {one} (idempotent)"))
         .with_parameters(parameters)
         .reads(body_max_bytes)
         .takes(draft())
@@ -345,7 +344,7 @@ fn of_kind(kind: Kind) -> Vec<Route> {
         if_match(Route::new(Method::PATCH, &item, write, move |call| async move {
             resources::patch(&call, kind).await
         }))
-        .described(id("patch"), format!("Changes part of a {one}: JSON merge patch (RFC 7396)"))
+        .described(id("patch"), format!("Updates one {one} with a JSON merge patch (RFC 7396)"))
         .with_parameters(parameters)
         .reads(body_max_bytes)
         .takes_patch()
@@ -355,7 +354,7 @@ fn of_kind(kind: Kind) -> Vec<Route> {
         }))
         .described(id("delete"), delete)
         .with_parameters(parameters)
-        .answers_with("204", "Done", None),
+        .answers_with("204", "Success", None),
     ]
 }
 
@@ -369,13 +368,13 @@ fn of_members() -> Vec<Route> {
             .reads(BODY_MAX_BYTES)
             .takes(schema("MemberSpec")),
         Route::new(Method::PATCH, member, EDITOR, async |call| members::patch(&call).await)
-            .described("patch_member", "Changes part of a member: JSON merge patch (RFC 7396)")
+            .described("patch_member", "Updates a member with a JSON merge patch (RFC 7396)")
             .with_parameters(members::parameters::CHANGE)
             .with_own_parameters(members::parameters::of_change)
             .reads(BODY_MAX_BYTES)
             .takes_patch(),
         Route::new(Method::DELETE, member, EDITOR, async |call| members::delete(&call).await)
-            .described("delete_member", "Takes a member out of its pool")
+            .described("delete_member", "Removes a member from its pool")
             .with_parameters(members::parameters::CHANGE)
             .with_own_parameters(members::parameters::of_change),
         Route::new(Method::POST, "/api/v1/pools/{name}/forget-clients", OPERATOR, async |call| {
@@ -383,28 +382,30 @@ fn of_members() -> Vec<Route> {
         })
         .described(
             "forget_clients",
-            "Has a pool forget which clients belong to which member; cookies of ours stay good",
+            "Clears a pool's persistence table; persistence cookies issued by Ballast remain \
+             valid",
         ),
     ];
     for (action, id, state, summary) in [
-        ("enable", "enable_member", AdminState::Enabled, "Lets a member take all requests"),
+        ("enable", "enable_member", AdminState::Enabled, "Enables a member"),
         (
             "disable",
             "disable_member",
             AdminState::Disabled,
-            "Leaves a member its persistent sessions only",
+            "Disables a member, so that it serves only existing persistent sessions",
         ),
         (
             "drain",
             "drain_member",
             AdminState::Draining,
-            "Leaves a member its persistent sessions until a deadline, if one is given",
+            "Drains a member, so that it serves only existing persistent sessions until an \
+             optional deadline",
         ),
         (
             "force-offline",
             "force_member_offline",
             AdminState::ForcedOffline,
-            "Takes a member out of service at once",
+            "Forces a member offline immediately",
         ),
     ] {
         let path = format!("{member}/{action}");
@@ -434,12 +435,12 @@ fn of_members() -> Vec<Route> {
 }
 
 fn high_availability() -> Vec<Route> {
-    let moved = "What was moved, and what was not";
+    let moved = "The result for each traffic group";
     let mut routes = vec![
         Route::new(Method::GET, "/api/v1/ha", VIEWER, async |call| ha::overview(&call).await)
             .described(
                 "read_ha",
-                "Every traffic group: who owns it, who is next, and what is wrong",
+                "Lists all traffic groups with their owners, next owners and problems",
             )
             .for_limited()
             .answers("200", "The traffic groups", schema("HaOverview")),
@@ -447,21 +448,21 @@ fn high_availability() -> Vec<Route> {
             .with_own_parameters(timeline_parameter)
             .described(
                 "list_ha_events",
-                "What became of traffic groups on all nodes, the newest first",
+                "Lists traffic group transitions on all nodes, newest first",
             )
             .for_limited()
             .with_parameters(&["group", "limit", "node"])
-            .answers("200", "The changes", schema("HaTimeline")),
+            .answers("200", "The transitions", schema("HaTimeline")),
         Route::new(Method::GET, "/api/v1/ha/preview", VIEWER, async |call| {
             ha::preview(&call).await
         })
         .described(
             "preview_ha",
-            "Who would take what, and what each would then carry, if nodes died",
+            "Previews where traffic groups would move, and the resulting load, if nodes failed",
         )
         .unless_limited(OF_CLUSTER)
         .with_parameters(&["down"])
-        .answers("200", "What would happen", schema("Preview")),
+        .answers("200", "The predicted failovers and load", schema("Preview")),
         Route::new(
             Method::POST,
             "/api/v1/traffic-groups/{name}/failover",
@@ -470,7 +471,7 @@ fn high_availability() -> Vec<Route> {
         )
         .described(
             "fail_over_traffic_group",
-            "Moves a traffic group to another node; needs no quorum",
+            "Fails over a traffic group to another node; works without a quorum",
         )
         .for_limited()
         .with_parameters(NOTE)
@@ -482,20 +483,21 @@ fn high_availability() -> Vec<Route> {
         })
         .described(
             "put_node_on_standby",
-            "Moves every traffic group that a node owns to others; needs no quorum",
+            "Fails over all of a node's traffic groups to other nodes; works without a quorum",
         )
         .unless_limited(OF_CLUSTER)
         .with_parameters(NOTE)
         .answers("200", moved, schema("FailoverReport")),
     ];
     for (availability, id, summary) in [
-        (Availability::Available, "make_node_available", "Lets a node own traffic groups"),
+        (Availability::Available, "make_node_available", "Makes a node available to own traffic groups"),
         (
             Availability::Maintenance,
             "put_node_in_maintenance",
-            "Lets a node own traffic groups only where nobody else can",
+            "Puts a node in maintenance, so that it owns a traffic group only if no other node \
+             can",
         ),
-        (Availability::Offline, "take_node_offline", "Lets a node own no traffic group"),
+        (Availability::Offline, "take_node_offline", "Takes a node offline, so that it owns no traffic groups"),
     ] {
         let path = format!("/api/v1/nodes/{{name}}/availability/{}", availability.as_str());
         let route = Route::new(Method::POST, &path, OPERATOR, move |call| async move {
@@ -510,5 +512,5 @@ fn high_availability() -> Vec<Route> {
 
 /// Changes a resource only as the client has seen it, if it says so.
 fn if_match(route: Route) -> Route {
-    route.with_header("If-Match", "Only if the resource still has this ETag")
+    route.with_header("If-Match", "Apply the change only if the resource still has this ETag")
 }

@@ -51,13 +51,13 @@ pub(crate) fn route() -> Route {
     Route::new(Method::POST, path, Access::AtLeast(Role::Editor), async |call| test(&call).await)
         .described(
             "test_virtual_server",
-            "Sends a request to a virtual server as a client of this node would, and tells what comes back",
+            "Sends a test request from this node to a virtual server and returns the response",
         )
         .for_limited()
         .without_effect()
         .reads(BODY_MAX_BYTES)
         .may_take(schema("ServerTestRequest"))
-        .answers("200", "What came back", schema("ServerTestReport"))
+        .answers("200", "The test result", schema("ServerTestReport"))
 }
 
 async fn test(call: &Call) -> Answer {

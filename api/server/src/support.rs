@@ -41,10 +41,10 @@ pub(crate) fn route() -> Route {
         .in_turns(|app| &app.plans)
         .described(
             "read_support_bundle",
-            "Status, metrics, events and machines of all nodes, and the configuration without secrets, as a \
-             compressed archive for whoever is asked for help",
+            "Downloads a support bundle: the status, metrics, events and host details of all \
+             nodes, and the configuration without secrets",
         )
-        .answers_with("200", "A .tar.gz", Some(("application/gzip", json!({ "type": "string" }))))
+        .answers_with("200", "A .tar.gz archive", Some(("application/gzip", json!({ "type": "string" }))))
 }
 
 /// What was gathered, before secrets are taken out.

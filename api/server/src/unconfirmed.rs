@@ -33,7 +33,7 @@ pub(crate) fn routes(write_parameters: &'static [&'static str]) -> Vec<Route> {
     let path = |rest: &str| format!("/api/v1/unconfirmed{rest}");
     let routes = vec![
         Route::new(Method::GET, &path(""), Access::AtLeast(Role::Viewer), async |call| list(&call))
-            .described("list_unconfirmed", "Changes that wait to be confirmed, the oldest first")
+            .described("list_unconfirmed", "Lists changes awaiting confirmation, oldest first")
             .answers(
                 "200",
                 "The changes",
@@ -42,13 +42,13 @@ pub(crate) fn routes(write_parameters: &'static [&'static str]) -> Vec<Route> {
         Route::new(Method::POST, &path("/{index}/confirm"), EDITOR, async |call| {
             confirm(&call).await
         })
-        .described("confirm_change", "Lets a change stay that waits to be confirmed")
+        .described("confirm_change", "Confirms a change, so that it is not rolled back")
         .with_parameters(write_parameters)
-        .answers_with("204", "Done", None),
+        .answers_with("204", "Success", None),
         Route::new(Method::POST, &path("/{index}/undo"), EDITOR, async |call| undo(&call).await)
-            .described("undo_change", "Undoes a change that waits to be confirmed, at once")
+            .described("undo_change", "Rolls back an unconfirmed change immediately")
             .with_parameters(write_parameters)
-            .answers("200", "What was undone, and what was not", schema("UndoneChange")),
+            .answers("200", "What was rolled back and what was kept", schema("UndoneChange")),
     ];
     routes.into_iter().map(Route::for_limited).collect()
 }

@@ -7,16 +7,16 @@ use clap::Subcommand;
 
 use crate::config::{EXAMPLE, NodeConfig};
 
-/// What to do with a node's file.
+/// Commands for the node configuration file.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Says everything that is wrong with a node's file
+    /// Validate a node configuration file and report all errors
     Check {
-        /// The node's file
+        /// Path to the node configuration file
         #[arg(long, default_value = "/etc/ballast/node.toml")]
         config: PathBuf,
     },
-    /// Prints a file with every key, its meaning and its default
+    /// Print an example node configuration file with every key, its description and its default
     Example,
 }
 

@@ -24,25 +24,25 @@ const MEASUREMENTS_MAX_BYTES: u64 = 64 * 1024 * 1024;
 /// Where the console is looked for first.
 const USUAL_API_PORT: u16 = 7443;
 
-/// How to run a node to try things out.
+/// Options of `ballastd dev`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Keeps the configuration in this directory. Default: one that goes when the node stops
+    /// Directory to store the configuration in [default: a temporary directory, deleted on exit]
     #[arg(long)]
     state: Option<PathBuf>,
-    /// Where the API and the console are served. Default: 127.0.0.1:7443, or any free port
+    /// Listen address for the API and the console [default: 127.0.0.1:7443, or any free port]
     #[arg(long)]
     api: Option<SocketAddr>,
-    /// Worker threads; 0 is one for each CPU
+    /// Number of worker threads; 0 means one per CPU
     #[arg(long, default_value_t = 0)]
     workers: usize,
-    /// The address that "0.0.0.0" in a virtual server means
+    /// Address to listen on when a virtual server specifies "0.0.0.0"
     #[arg(long, default_value = "127.0.0.1")]
     any_ipv4: Ipv4Addr,
-    /// File for the access log; "-" is standard error
+    /// Access log file; "-" for standard error, empty for no access log
     #[arg(long, default_value = "")]
     access_log: String,
-    /// What is logged
+    /// Log level, such as warn, info or debug
     #[arg(long, default_value = "warn")]
     log_level: String,
 }

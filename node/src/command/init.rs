@@ -9,16 +9,16 @@ use clap::Args;
 use crate::account;
 use crate::config::NodeConfig;
 
-/// How to make a cluster.
+/// Options of `ballastd init`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The node's file
+    /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// The new cluster's name
+    /// Name of the new cluster
     #[arg(long)]
     cluster_name: String,
-    /// Prints one JSON object instead of sentences
+    /// Print the result as a JSON object
     #[arg(long)]
     json: bool,
 }

@@ -9,16 +9,16 @@ use clap::Args;
 use crate::account;
 use crate::config::NodeConfig;
 
-/// How to join a cluster.
+/// Options of `ballastd join`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The node's file
+    /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// The token, from `ballastctl cluster join-token`; not needed where the node's store was damaged and set aside
+    /// Join token from `ballastctl cluster join-token`; not required if the node's store was damaged and moved aside
     #[arg(long, env = "BALLAST_JOIN_TOKEN", hide_env_values = true)]
     token: Option<String>,
-    /// host:port of the cluster address of any node of the cluster
+    /// Cluster address (host:port) of any existing node
     #[arg(long)]
     peer: String,
 }

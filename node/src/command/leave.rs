@@ -16,13 +16,13 @@ use crate::config::NodeConfig;
 const NOTICE_TIMEOUT: Duration = Duration::from_secs(10);
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How to leave.
+/// Options of `ballastd leave`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The node's file
+    /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
 }

@@ -6,10 +6,10 @@ use anyhow::Result;
 use clap::{Args, Command, ValueEnum};
 use clap_complete::Shell;
 
-/// Where to write them.
+/// Options of `ballastd manual`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The folder
+    /// Output directory
     folder: PathBuf,
 }
 

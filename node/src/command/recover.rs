@@ -26,16 +26,16 @@ const SPLIT_BRAIN_WARNING: &str = "Do this on one node only, and only if all oth
                                    node that still runs keeps serving its old configuration and may hold the same \
                                    addresses.";
 
-/// How to go on.
+/// Options of `ballastd recover`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The node's file
+    /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// Drops all other nodes, so that this one has a quorum on its own; of a damaged store, keeps what is readable
+    /// Drop all other nodes so that this node has a quorum on its own; if its store is damaged, keep what is readable
     #[arg(long)]
     sole_survivor: bool,
-    /// The cluster's name, so that nobody is asked to type it
+    /// Confirm by giving the cluster name, instead of at a prompt
     #[arg(long)]
     cluster_name: Option<String>,
 }

@@ -9,13 +9,13 @@ use clap::Args;
 use crate::account;
 use crate::config::NodeConfig;
 
-/// Where to let an administrator in.
+/// Options of `ballastd recover-admin`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The node's file
+    /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// Prints one JSON object instead of sentences
+    /// Print the result as a JSON object
     #[arg(long)]
     json: bool,
 }

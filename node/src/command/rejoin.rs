@@ -10,13 +10,13 @@ use clap::Args;
 use crate::account;
 use crate::config::NodeConfig;
 
-/// How to rejoin.
+/// Options of `ballastd rejoin`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The node configuration file
+    /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// host:port of the cluster address of a running node [default: the nodes that this one knew]
+    /// Cluster address (host:port) of a running node [default: this node's last known peers]
     #[arg(long)]
     peer: Option<String>,
 }

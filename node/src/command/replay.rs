@@ -6,10 +6,10 @@ use anyhow::{Context, Result};
 use ballast_ha::recordings;
 use clap::Args;
 
-/// What to play.
+/// Options of `ballastd replay`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// A file of `ha-recordings` in a node's state directory
+    /// Recording file from `ha-recordings` in a node's state directory
     file: PathBuf,
 }
 

@@ -15,41 +15,41 @@ use crate::prompt;
 use crate::settings::{Credential, Settings};
 use crate::text::safe;
 
-/// Give yourself another password; your other sessions end
+/// Change your password and end your other sessions
 #[derive(Debug, Args)]
 pub(crate) struct Password {
-    /// File with the present password (- is standard input), instead of being asked for it
+    /// Read the current password from a file (- for standard input) instead of prompting
     #[arg(long, value_name = "FILE")]
     old_password_file: Option<PathBuf>,
-    /// File with the new password, instead of being asked for it
+    /// Read the new password from a file instead of prompting
     #[arg(long, value_name = "FILE")]
     new_password_file: Option<PathBuf>,
 }
 
-/// Codes of an app as a second factor of your account (TOTP)
+/// Manage two-factor authentication (2FA) with an authenticator app (TOTP)
 #[derive(Debug, Subcommand)]
 pub(crate) enum Totp {
-    /// Add it: scan or type a secret, and enter the first code
+    /// Enable 2FA for your account: scan or type the secret, then enter the first code
     Enable(Enable),
-    /// Take it away
+    /// Disable 2FA for your account
     Disable(Enable),
-    /// Require 2FA of local users with a role or a higher one; LDAP and OpenID Connect users are not covered
+    /// Require 2FA for local users with a given role or higher; does not apply to LDAP and OIDC users
     Require(Require),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Require {
-    /// The least role that needs it
+    /// Lowest role that requires 2FA
     #[arg(long, value_enum, required_unless_present = "nobody", conflicts_with = "nobody")]
     role: Option<RoleName>,
-    /// Only those users who are told so one by one
+    /// Require 2FA for no role; per-user requirements still apply
     #[arg(long)]
     nobody: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Enable {
-    /// File with your password (- is standard input), instead of being asked for it
+    /// Read your password from a file (- for standard input) instead of prompting
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }

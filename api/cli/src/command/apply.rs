@@ -18,40 +18,39 @@ use crate::plan;
 use crate::prompt;
 use crate::text::safe;
 
-/// Make the configuration what a declaration says: all of it or nothing
+/// Apply configuration files atomically
 #[derive(Debug, Args)]
 pub(crate) struct Apply {
-    /// The declaration, in YAML or JSON, as `export` prints it: files, and folders with all that they hold; - is
-    /// standard input
+    /// YAML or JSON files in the format of `export`, or directories to read recursively; - for standard input
     #[arg(short, long = "file", value_name = "FILE", required = true, num_args = 1..)]
     files: Vec<PathBuf>,
-    /// Only print what would change
+    /// Show the changes without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Delete what is not declared, of the kinds that the declaration names
+    /// Delete resources that are not in the files; affects only the kinds that the files list
     #[arg(long)]
     prune: bool,
-    /// With --prune: stay within this label. New resources get it, and only resources that carry it are deleted
+    /// With --prune: add this label to new resources, and delete only resources that have it
     #[arg(long, value_name = "KEY=VALUE", value_parser = label, requires = "prune")]
     label: Option<(String, String)>,
-    /// With --prune: take a declaration without any resource, and delete all of the kinds that it names
+    /// With --prune: accept files that contain no resources, and delete all resources of the kinds they list
     #[arg(long, requires = "prune")]
     allow_empty: bool,
-    /// With --prune: the most that may be deleted of what is there, in percent; beyond it you are asked, or it is
-    /// refused where there is no terminal. Up to two deletions are always allowed
+    /// With --prune: maximum percentage of existing resources to delete. Above it, prompt for confirmation, or fail if
+    /// there is no terminal. Up to two deletions are always allowed
     #[arg(long, value_name = "N", default_value_t = 50, requires = "prune")]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
     delete_max_percent: u8,
-    /// Only if nothing has changed since this index, which a dry run prints
+    /// Apply only if nothing has changed since this index, as printed by a dry run
     #[arg(long, value_name = "INDEX")]
     if_index: Option<u64>,
-    /// Undo it by itself unless somebody runs `ballastctl confirm` within this time, such as 90s, 5m or 1h
+    /// Roll back automatically unless `ballastctl confirm` is run within this duration, such as 90s, 5m or 1h
     #[arg(long, value_name = "TIME", value_parser = duration_ms, conflicts_with = "dry_run")]
     confirm_within: Option<u64>,
-    /// With --dry-run: exit with 0 where nothing would change, 2 where something would, and 1 after any error
+    /// With --dry-run: exit with 0 if there are no changes, 2 if there are changes, and 1 on any error
     #[arg(long)]
     detailed_exitcode: bool,
-    /// Wait until every live node carries it out
+    /// Wait until every live node has applied the change
     #[arg(long)]
     wait: bool,
 }

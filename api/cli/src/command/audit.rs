@@ -15,29 +15,29 @@ use crate::times;
 /// Most lines that are asked for at once.
 const PAGE_MAX_COUNT: u32 = 500;
 
-/// Print changes, sign-ins, downloads and refused requests, the newest first
+/// Show the audit trail of changes, sign-ins, downloads and refused requests, newest first
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Audit {
     #[command(subcommand)]
     command: Option<AuditCommand>,
-    /// Only since then: yesterday, 2h, 3d, 2026-12-01, 2026-12-01T10:00:00Z (UTC)
+    /// Show entries since this time: yesterday, 2h, 3d, 2026-12-01 or 2026-12-01T10:00:00Z (UTC)
     #[arg(long, value_name = "TIME", value_parser = times::past)]
     since: Option<u64>,
-    /// Only until then
+    /// Show entries up to this time, in the same format as --since
     #[arg(long, value_name = "TIME", value_parser = times::past)]
     until: Option<u64>,
-    /// Only what this user, token/NAME or node/NAME did or tried
+    /// Filter by actor: a username, token/NAME or node/NAME
     #[arg(long, value_name = "NAME")]
     actor: Option<String>,
-    /// Only changes of this resource
+    /// Show only changes to this resource
     #[arg(long, value_name = "KIND/NAME", value_parser = resource)]
     resource: Option<ResourceRef>,
 }
 
 #[derive(Debug, Subcommand)]
 enum AuditCommand {
-    /// Check that no entry was changed or taken out, and that all nodes have the same
+    /// Verify that no entry was modified or removed, and that all nodes have the same audit trail
     Verify,
 }
 

@@ -18,30 +18,30 @@ use crate::text::safe;
 /// Largest backup that is read, in bytes.
 const FILE_MAX_BYTES: u64 = 512 * 1024 * 1024;
 
-/// Save the whole cluster in one encrypted file, private keys included (see also: restore)
+/// Back up the whole cluster, including private keys, to an encrypted file (see also: restore)
 #[derive(Debug, Subcommand)]
 pub(crate) enum Backup {
-    /// Make a backup
+    /// Create a backup
     Create(Create),
-    /// List what a backup holds; asks no node
+    /// List the contents of a backup without contacting a node
     Show(Show),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    /// Where to write it; a file that is there is replaced once the new one is whole
+    /// Output file; an existing file is replaced only after the new one is complete
     file: PathBuf,
-    /// Public key of age (age1…) of somebody who can open it; can be given several times
+    /// Encrypt to this age public key (age1…); can be repeated
     #[arg(long = "recipient", value_name = "KEY")]
     recipients: Vec<String>,
-    /// File with the passphrase (- is standard input), instead of being asked for it
+    /// Read the passphrase from a file (- for standard input) instead of prompting
     #[arg(long, value_name = "FILE", conflicts_with = "recipients")]
     passphrase_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Show {
-    /// The backup
+    /// Backup file
     file: PathBuf,
     #[command(flatten)]
     opening: Opening,
@@ -50,10 +50,10 @@ pub(crate) struct Show {
 // What opens a backup. No comment for the help, where it would stand instead of the command's own.
 #[derive(Debug, Args)]
 pub(super) struct Opening {
-    /// File with the passphrase (- is standard input), instead of being asked for it
+    /// Read the passphrase from a file (- for standard input) instead of prompting
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
-    /// File with the secret key of a recipient, as age-keygen writes it
+    /// Decrypt with a recipient's private key file, as written by age-keygen
     #[arg(long, value_name = "FILE", conflicts_with = "passphrase_file")]
     identity: Option<PathBuf>,
 }

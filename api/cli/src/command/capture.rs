@@ -11,24 +11,24 @@ use crate::output::note;
 /// Length of a file that holds no packet, in bytes.
 const EMPTY_BYTES: usize = 24;
 
-/// Copy packets to a virtual server that the kernel forwards: ballastctl capture dns > dns.pcap
+/// Capture packets sent to a virtual server in a kernel mode: ballastctl capture dns > dns.pcap
 #[derive(Debug, Args)]
 pub(crate) struct Capture {
-    /// The virtual server, in mode nat, dr or tunnel
+    /// Name of a virtual server in nat, dr or tunnel mode
     virtual_server: String,
-    /// Most packets, up to 10000
+    /// Maximum number of packets to capture, up to 10000
     #[arg(long, value_name = "N", default_value_t = 100)]
     count: u64,
-    /// Copy one of so many packets
+    /// Sample one in every N packets
     #[arg(long, value_name = "N", default_value_t = 1)]
     one_of: u64,
-    /// How long to wait for packets, up to 30s
+    /// Maximum capture duration, up to 30s
     #[arg(long = "for", value_name = "TIME", default_value = "10s", value_parser = duration_ms)]
     wait_ms: u64,
-    /// Only packets that come to this node
+    /// Capture on this node only [default: all traffic nodes]
     #[arg(long)]
     node: Option<String>,
-    /// Also what follows the headers, up to 256 bytes of a packet; needs the role admin
+    /// Include the payload, up to 256 bytes per packet; requires the admin role
     #[arg(long)]
     content: bool,
 }

@@ -20,27 +20,27 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// Looks until it is given up: ten minutes.
 const LOOK_MAX_COUNT: usize = 300;
 
-/// See and renew the certificates that the cluster gets by itself (ACME)
+/// Inspect and renew automatic (ACME) certificates
 #[derive(Debug, Subcommand)]
 pub(crate) enum Certificate {
     Renew(Renew),
     Status(Status),
 }
 
-/// Order a certificate now, whatever time it has left
+/// Renew a certificate now, regardless of when it expires
 #[derive(Debug, Args)]
 pub(crate) struct Renew {
-    /// The certificate
+    /// Certificate name
     name: String,
-    /// Wait until it is there, for ten minutes at most
+    /// Wait up to 10 minutes for the certificate to be issued
     #[arg(long)]
     wait: bool,
 }
 
-/// Print when certificates were renewed, when they will be, and what went wrong
+/// Show the last renewal, next renewal and errors of ACME certificates
 #[derive(Debug, Args)]
 pub(crate) struct Status {
-    /// Only this certificate, with the order that is under way
+    /// Show only this certificate, including any order in progress
     name: Option<String>,
 }
 

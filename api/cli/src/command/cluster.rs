@@ -18,40 +18,40 @@ mod alone;
 const AUTHORITY_LOOK_INTERVAL: Duration = Duration::from_millis(250);
 const AUTHORITY_LOOK_MAX_COUNT: u32 = 60;
 
-/// The cluster itself, and which nodes belong to it
+/// Manage the cluster and its membership
 #[derive(Debug, Subcommand)]
 pub(crate) enum Cluster {
-    /// Print what the cluster knows of itself
+    /// Show information about the cluster and its nodes
     Status,
-    /// Make a token with which one more node can join
+    /// Create a single-use token for a new node to join the cluster
     JoinToken(JoinToken),
-    /// Drop all other nodes after they have failed, so that this one can make changes again
+    /// Drop all other nodes after they have failed, so that this node can accept changes again
     ContinueAlone(alone::ContinueAlone),
-    /// Take a node out for good
+    /// Permanently remove a node from the cluster
     RemoveNode(RemoveNode),
-    /// Replace the cluster's keys and its authority, as after the theft of a node
+    /// Rotate the cluster's keys and certificate authority (CA), for example after a node is stolen
     RotateKeys(RotateKeys),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RotateKeys {
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct JoinToken {
-    /// What the node will do
+    /// Role of the new node
     #[arg(long, value_enum)]
     role: NodeRoleName,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RemoveNode {
-    /// Its name
+    /// Node name
     name: String,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
 }
@@ -60,7 +60,7 @@ pub(crate) struct RemoveNode {
 enum NodeRoleName {
     /// Forwards traffic and votes
     Traffic,
-    /// Votes only
+    /// Votes but forwards no traffic
     Witness,
 }
 

@@ -6,10 +6,10 @@ use clap_complete::Shell;
 use super::{Cli, Context};
 use crate::failure::Failure;
 
-/// Print a script that completes ballastctl's command line
+/// Print a shell completion script for ballastctl
 #[derive(Debug, Args)]
 pub(crate) struct Completion {
-    /// The shell
+    /// Shell to generate the script for
     shell: Shell,
 }
 

@@ -10,27 +10,27 @@ use crate::failure::Failure;
 use crate::output::{Table, note};
 use crate::text::safe;
 
-/// List the connections of virtual servers in mode nat, dr or tunnel, on all nodes
+/// List the connections of virtual servers in nat, dr or tunnel mode, across all nodes
 #[derive(Debug, Args)]
 pub(crate) struct Connections {
-    /// Only this virtual server
+    /// Filter by virtual server
     virtual_server: Option<String>,
-    /// Only clients with this address, or in this network
+    /// Filter by client IP address or network
     #[arg(long, value_name = "CIDR")]
     client: Option<Cidr>,
-    /// Only members with this name, IP address, or address and port
+    /// Filter by member: name, IP address, or address and port
     #[arg(long)]
     member: Option<String>,
-    /// Only this state: opening, established, closing or closed
+    /// Filter by state: opening, established, closing or closed
     #[arg(long)]
     state: Option<ConnectionState>,
-    /// Only this node
+    /// Filter by node
     #[arg(long)]
     node: Option<String>,
-    /// Also list the copies that nodes keep of each other's connections for failover
+    /// Include connections synced from other nodes for failover
     #[arg(long)]
     synced: bool,
-    /// The maximum number of connections to list, up to 10000
+    /// Maximum number of connections to list, up to 10000
     #[arg(long, value_name = "N", default_value_t = DEFAULT_COUNT)]
     limit: u64,
 }

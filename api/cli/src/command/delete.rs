@@ -8,21 +8,21 @@ use super::unconfirmed::{duration_ms, reminder};
 use super::{Context, kind, print_written, write_options};
 use crate::failure::Failure;
 
-/// Delete a resource; refused while others use it
+/// Delete a resource; fails if other resources refer to it
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
-    /// Such as pool, virtual-server (vs), monitor, certificate, token, user
+    /// Resource kind, such as pool, virtual-server (vs), monitor, certificate, token or user
     #[arg(value_parser = kind)]
     kind: Kind,
-    /// Its name
+    /// Resource name
     name: String,
-    /// Only if it was not changed since this revision
+    /// Delete only if the resource has not changed since this revision
     #[arg(long, value_name = "N")]
     if_revision: Option<u64>,
-    /// Bring it back by itself unless somebody runs `ballastctl confirm` within this time, such as 5m
+    /// Roll back automatically unless `ballastctl confirm` is run within this duration, such as 5m
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     confirm_within: Option<u64>,
-    /// Wait until every live node carries it out
+    /// Wait until every live node has applied the change
     #[arg(long)]
     wait: bool,
 }

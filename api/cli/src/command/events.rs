@@ -18,23 +18,23 @@ const RECONNECT_MIN: Duration = Duration::from_millis(500);
 /// Longest wait.
 const RECONNECT_MAX: Duration = Duration::from_secs(10);
 
-/// Print what happens, as it happens, until Ctrl-C
+/// Stream events until interrupted with Ctrl-C
 #[derive(Debug, Args)]
 pub(crate) struct Events {
-    /// Only these kinds
+    /// Event kinds to show, separated by commas [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
     kinds: Vec<EventKind>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum EventKind {
-    /// Changes of the configuration
+    /// Configuration changes
     Config,
-    /// A node's part in a traffic group changes
+    /// Changes of a node's state in a traffic group
     Ha,
-    /// A member is found up or down
+    /// Members going up or down
     Health,
-    /// Another node leads
+    /// Leader changes
     Leader,
 }
 

@@ -18,39 +18,39 @@ use crate::text::safe;
 
 mod packet;
 
-/// Print which rules a request would meet and what it would get; of packets, which member
+/// Show which rules a request would match and the result, or which member a packet would reach
 #[derive(Debug, Args)]
 pub(crate) struct Explain {
-    /// The virtual server
+    /// Virtual server name
     virtual_server: String,
-    /// Path and query
+    /// Request path and query string
     #[arg(default_value = "/")]
     path: String,
-    /// The host that it asks for
+    /// Request host
     #[arg(long, default_value = "")]
     host: String,
-    /// The method
+    /// Request method
     #[arg(short = 'X', long, default_value = "GET")]
     method: String,
-    /// A header field; may be repeated
+    /// Request header; can be repeated
     #[arg(short = 'H', long, value_name = "NAME: VALUE", value_parser = header)]
     header: Vec<(String, String)>,
-    /// A cookie; may be repeated
+    /// Request cookie; can be repeated
     #[arg(short = 'b', long, value_name = "NAME=VALUE", value_parser = cookie)]
     cookie: Vec<(String, String)>,
-    /// The client's address; 127.0.0.1 where it is left out
+    /// Client IP address [default: 127.0.0.1]
     #[arg(long)]
     source: Option<IpAddr>,
-    /// For packets: the client's port
+    /// For packets: client port
     #[arg(long, value_name = "PORT")]
     source_port: Option<u16>,
-    /// For packets: the virtual server's address, if it has several
+    /// For packets: destination address, if the virtual server has several
     #[arg(long)]
     address: Option<IpAddr>,
-    /// For packets: the virtual server's port, if it has several
+    /// For packets: destination port, if the virtual server has several
     #[arg(long)]
     port: Option<u16>,
-    /// Also have the node send the request, and print what comes back; needs the role editor
+    /// Also send the request from the node and print the response; requires the editor role
     #[arg(long)]
     send: bool,
 }

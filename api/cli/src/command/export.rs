@@ -19,19 +19,19 @@ use crate::yaml;
 
 const KINDS_COMMENT: &str = "# Names the exported kinds, so that `ballastctl apply --prune` also deletes the last resource of a kind.\n";
 
-/// Print the configuration as it can be applied again, without secrets: JSON, or YAML with -o yaml
+/// Export the configuration, without secrets, in a form that `apply` accepts: JSON, or YAML with -o yaml
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Also print which members are disabled, draining or offline: applied again, it makes them so
+    /// Include member states (disabled, draining, offline); applying the export then sets those states
     #[arg(long)]
     member_states: bool,
-    /// Only resources that carry this label; can be given several times
+    /// Export only resources with this label; can be repeated
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
-    /// Leave out fields that have their default
+    /// Omit fields that have their default value
     #[arg(long)]
     without_defaults: bool,
-    /// Write a file for each resource into this folder, in YAML or with -o json in JSON: good for Git
+    /// Write one file per resource to this directory, for use with Git: YAML, or JSON with -o json
     #[arg(long, value_name = "FOLDER")]
     split: Option<PathBuf>,
 }

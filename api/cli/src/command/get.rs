@@ -27,19 +27,19 @@ mod packets;
 /// Most host names of a certificate that are shown.
 const SHOWN_NAME_MAX_COUNT: usize = 3;
 
-/// Print the resources of a kind, or one of them
+/// List the resources of a kind, or show one resource
 #[derive(Debug, Args)]
 pub(crate) struct Get {
-    /// Such as pools, virtual-servers (vs), policies, regions, monitors, certificates, nodes, users
+    /// Resource kind, such as pools, virtual-servers (vs), policies, regions, monitors, certificates, nodes or users
     #[arg(value_parser = kind)]
     kind: Kind,
-    /// Only the one of this name
+    /// Resource name [default: all resources of the kind]
     #[arg(conflicts_with_all = ["label", "query"])]
     name: Option<String>,
-    /// Only those with this label; may be repeated
+    /// Filter by label; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
     label: Vec<(String, String)>,
-    /// Only those whose name, description or labels hold this text
+    /// Filter by text in the name, description or labels
     #[arg(short, long, value_name = "TEXT")]
     query: Option<String>,
 }

@@ -18,25 +18,25 @@ use crate::times;
 /// Columns of a chart: with what stands beside it, it fits into 80.
 const CHART_WIDTH: u64 = 50;
 
-/// Print what was measured of a virtual server, a pool or a member, as small charts
+/// Chart the metrics history of a virtual server, pool or member
 #[derive(Debug, Args)]
 pub(crate) struct Graph {
-    /// virtual-server, pool or member; all virtual servers together where it is left out
+    /// virtual-server, pool or member [default: all virtual servers combined]
     #[arg(value_name = "KIND", value_parser = subject)]
     of: Option<Subject>,
-    /// Its name; of a member the pool's name, then its own
+    /// Resource name; for a member, the pool name followed by the member name
     #[arg(value_name = "NAME", num_args = 1..=2)]
     names: Vec<String>,
-    /// From then on: 15m, 2h, 7d, yesterday, 2026-12-01, 2026-12-01T10:00:00Z (UTC); up to 30 days ago
+    /// Start time, up to 30 days ago: 15m, 2h, 7d, yesterday, 2026-12-01 or 2026-12-01T10:00:00Z (UTC)
     #[arg(long, value_name = "TIME", value_parser = times::past, default_value = "1h")]
     since: u64,
-    /// Until then; until now where it is left out
+    /// End time, in the same format as --since [default: now]
     #[arg(long, value_name = "TIME", value_parser = times::past)]
     until: Option<u64>,
-    /// Time between two points, such as 1m: a multiple of 10s, or of 5m for what is older than a day
+    /// Interval between data points, such as 1m: a multiple of 10s, or of 5m for data older than a day
     #[arg(long, value_name = "TIME", value_parser = duration_ms)]
     step: Option<u64>,
-    /// As this node alone has measured; all together where it is left out
+    /// Show the metrics of this node only [default: all nodes combined]
     #[arg(long)]
     node: Option<String>,
 }

@@ -11,68 +11,68 @@ use clap::{Args, Subcommand};
 use super::{Context, print_written, write_options};
 use crate::failure::Failure;
 
-/// See who owns virtual addresses, and move them
+/// Manage high availability: inspect and fail over floating IP addresses (VIPs)
 #[derive(Debug, Subcommand)]
 pub(crate) enum Ha {
-    /// Print what is wrong, then each traffic group on each node
+    /// Show problems and the state of each traffic group on each node
     Status,
-    /// Print what became of traffic groups on all nodes, the newest first
+    /// Show traffic group state changes on all nodes, newest first
     Events(Events),
-    /// Print who would take what, and carry what, if nodes died
+    /// Preview where traffic groups would move, and the resulting load, if nodes failed
     Preview(Preview),
-    /// Move a traffic group to another node; needs no quorum
+    /// Fail over a traffic group to another node; works without a quorum
     Failover(Failover),
-    /// Move every traffic group of a node to others; needs no quorum
+    /// Fail over all of a node's traffic groups to other nodes; works without a quorum
     Standby(Standby),
-    /// Let a node own traffic groups only where nobody else can
+    /// Put a node in maintenance: it owns a traffic group only if no other node can
     Maintenance(Target),
-    /// Let a node own no traffic group
+    /// Take a node offline: it owns no traffic groups
     Offline(Target),
-    /// Let a node own traffic groups again
+    /// Make a node available to own traffic groups again
     Available(Target),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Events {
-    /// Most changes
+    /// Maximum number of events to show, up to 1000
     #[arg(long, value_name = "N", default_value_t = 50,
           value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
-    /// Only this traffic group
+    /// Filter by traffic group
     #[arg(long)]
     group: Option<String>,
-    /// Only this node
+    /// Filter by node
     #[arg(long)]
     node: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Preview {
-    /// A node to imagine dead; more than one separated by commas
+    /// Nodes to treat as failed, separated by commas
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     down: Vec<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Failover {
-    /// The traffic group
+    /// Traffic group name
     group: String,
-    /// The node that is to own it; the one that would take over by itself where it is left out
+    /// Node to fail over to [default: the node that would take over automatically]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Standby {
-    /// The node
+    /// Node name
     node: String,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Target {
-    /// The node
+    /// Node name
     node: String,
-    /// Wait until every live node carries it out
+    /// Wait until every live node has applied the change
     #[arg(long)]
     wait: bool,
 }

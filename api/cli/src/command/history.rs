@@ -17,55 +17,55 @@ use crate::{plan, prompt, times};
 /// Most resources of a change that are shown.
 const SHOWN_MAX_COUNT: usize = 3;
 
-/// Print what was changed, by whom and why, the newest first
+/// Show the change history with authors and notes, newest first
 #[derive(Debug, Args)]
 pub(crate) struct History {
-    /// Print all that this one change did
+    /// Show the details of the change with this index
     #[arg(conflicts_with_all = ["resource", "since", "actor"])]
     index: Option<u64>,
-    /// Only changes of this resource
+    /// Show only changes to this resource
     #[arg(long, value_name = "KIND/NAME", value_parser = resource)]
     resource: Option<ResourceRef>,
-    /// Only since then: yesterday, 2h, 3d, 2026-12-01, 2026-12-01T10:00:00Z (UTC)
+    /// Show changes since this time: yesterday, 2h, 3d, 2026-12-01 or 2026-12-01T10:00:00Z (UTC)
     #[arg(long, value_name = "TIME", value_parser = times::past)]
     since: Option<u64>,
-    /// Only changes by this user, token/NAME or node/NAME
+    /// Filter by actor: a username, token/NAME or node/NAME
     #[arg(long, value_name = "NAME")]
     actor: Option<String>,
-    /// How many at most
+    /// Maximum number of changes to show, up to 500
     #[arg(long, value_name = "N", default_value_t = 50)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=500))]
     limit: u32,
 }
 
-/// Print what differs between the configurations after two changes
+/// Compare the configuration at two points in the history
 #[derive(Debug, Args)]
 pub(crate) struct Diff {
-    /// The index of the earlier one
+    /// Index of the earlier change
     from: u64,
-    /// The index of the later one; the present configuration where it is left out
+    /// Index of the later change [default: the current configuration]
     to: Option<u64>,
 }
 
-/// Bring the configuration back to what it was after a change; that is a new change
+/// Roll back to the configuration as it was after an earlier change; recorded as a new change
 #[derive(Debug, Args)]
 pub(crate) struct Rollback {
-    /// The index of that change, as `history` prints it
+    /// Index of the change to roll back to, as shown by `history`
     #[arg(long, value_name = "INDEX")]
     to: u64,
-    /// Only this resource; may be repeated
+    /// Roll back only this resource; can be repeated
     #[arg(long, value_name = "KIND/NAME", value_parser = resource)]
     resource: Vec<ResourceRef>,
-    /// Only print what would change
+    /// Show the changes without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Undo it by itself unless somebody runs `ballastctl confirm` within this time, such as 5m
+    /// Roll back automatically unless `ballastctl confirm` is run within this duration, such as 5m
     #[arg(long, value_name = "TIME", value_parser = duration_ms, conflicts_with = "dry_run")]
     confirm_within: Option<u64>,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
-    /// Wait until every live node carries it out
+    /// Wait until every live node has applied the change
     #[arg(long)]
     wait: bool,
 }

@@ -11,24 +11,24 @@ use crate::output::{Field, Table, Tone};
 use crate::prompt;
 use crate::text::safe;
 
-/// Services and directories whose people may sign in
+/// Test identity providers for single sign-on (SSO) with LDAP or OIDC
 #[derive(Debug, Subcommand)]
 pub(crate) enum IdentityProvider {
     Test(Test),
 }
 
-/// Try a provider out, and print what worked step by step
+/// Test an identity provider and show the result of each step
 #[derive(Debug, Args)]
 pub(crate) struct Test {
-    /// The provider
+    /// Identity provider name
     name: String,
-    /// Whom to look up in a directory
+    /// User to look up in the LDAP directory
     #[arg(short, long, value_name = "USER")]
     user: Option<String>,
-    /// Ask for the user's password, and check it too
+    /// Prompt for the user's password and verify it too
     #[arg(long, requires = "user")]
     password: bool,
-    /// File with the user's password (- is standard input), which is then checked too
+    /// Read the user's password from a file (- for standard input) and verify it too
     #[arg(long, value_name = "FILE", requires = "user", conflicts_with = "password")]
     password_file: Option<PathBuf>,
 }

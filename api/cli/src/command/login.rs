@@ -18,41 +18,41 @@ use crate::text::safe;
 
 mod browser;
 
-/// Sign in, and stay so for the commands that follow
+/// Sign in and save the session for later commands
 #[derive(Debug, Args)]
 pub(crate) struct Login {
-    /// A node's API, such as https://10.0.0.1:7443; several, separated by commas
+    /// API URL of a node, such as https://10.0.0.1:7443; separate several with commas
     url: String,
-    /// Who signs in; asked for where it is left out
+    /// Username; prompted for if omitted
     #[arg(short, long, value_name = "USER")]
     username: Option<String>,
-    /// File with the password (- is standard input), instead of being asked for it
+    /// Read the password from a file (- for standard input) instead of prompting
     #[arg(long, value_name = "FILE", conflicts_with = "token_file")]
     password_file: Option<PathBuf>,
-    /// A code of your second factor, instead of being asked for it
+    /// Use this 2FA code instead of prompting
     #[arg(long, value_name = "CODE", conflicts_with = "token_file")]
     code: Option<String>,
-    /// File with an API token (- is standard input), instead of user and password
+    /// Sign in with an API token from a file (- for standard input) instead of a username and password
     #[arg(long, value_name = "FILE", conflicts_with = "username")]
     token_file: Option<PathBuf>,
-    /// Sign in with this identity provider: in a browser, or with the directory's user and password
+    /// Sign in through this identity provider: in a browser (OIDC), or with a username and password (LDAP)
     #[arg(long, value_name = "NAME", conflicts_with = "token_file")]
     provider: Option<String>,
     #[command(flatten)]
     trust: TrustArgs,
 }
 
-/// How the server is recognised.
+/// How the server's certificate is verified.
 #[derive(Debug, Args)]
 #[group(multiple = false)]
 struct TrustArgs {
-    /// Believe the cluster whose authority has this SHA-256, as `ballastd init` prints it
+    /// Trust the cluster CA with this SHA-256 fingerprint, as printed by `ballastd init`
     #[arg(long, value_name = "HEX")]
     ca_fingerprint: Option<String>,
-    /// Believe servers with a certificate of an authority in this file (PEM)
+    /// Trust the CA certificates in this PEM file
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
-    /// Believe anybody: for experiments on one machine
+    /// Skip certificate verification; for local testing only
     #[arg(long)]
     insecure: bool,
 }

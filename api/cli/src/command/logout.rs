@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::output;
 use crate::settings::{Credential, Settings};
 
-/// End the session and forget it
+/// Sign out and delete the saved session
 #[derive(Debug, Args)]
 pub(crate) struct Logout {}
 

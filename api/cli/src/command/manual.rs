@@ -8,10 +8,10 @@ use clap_complete::Shell;
 use super::Cli;
 use crate::failure::Failure;
 
-/// Write man pages, and scripts that complete the command line, into a folder
+/// Write man pages and shell completion scripts to a directory
 #[derive(Debug, Args)]
 pub(crate) struct Manual {
-    /// The folder
+    /// Output directory
     folder: PathBuf,
 }
 

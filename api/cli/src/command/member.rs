@@ -21,24 +21,24 @@ const WAIT_DEFAULT_S: u64 = 300;
 const FINISH_S: u64 = 30;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Enable, disable, drain a pool's member, or force it offline
+/// Enable, disable or drain a pool member, or force it offline
 #[derive(Debug, Subcommand)]
 pub(crate) enum Member {
-    /// Give it requests once new health checks pass
+    /// Enable a member; it receives traffic once new health checks pass
     Enable(Enable),
-    /// Give it requests of persistent sessions only
+    /// Disable a member; it receives requests only from existing persistent (sticky) sessions
     Disable(TakeOut),
-    /// Stop sending it new clients; persistent sessions stay until the deadline
+    /// Drain a member: send it no new clients, and keep persistent sessions until the deadline
     Drain(Drain),
-    /// Give it no requests; cut tunnels and TCP connections
+    /// Force a member offline: send it no requests, and close its tunnels and TCP connections
     ForceOffline(ForceOffline),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Target {
-    /// The pool
+    /// Pool name
     pool: String,
-    /// The member's name, or its address and port
+    /// Member name, or its address and port
     member: String,
 }
 
@@ -46,10 +46,10 @@ pub(crate) struct Target {
 pub(crate) struct Enable {
     #[command(flatten)]
     target: Target,
-    /// Wait until its health checks pass on every live node; fail with their result if they do not
+    /// Wait until the member passes its health checks on every live node; otherwise fail with their result
     #[arg(long)]
     wait: bool,
-    /// How long to wait, in seconds
+    /// Timeout for --wait, in seconds
     #[arg(long, value_name = "N", requires = "wait", default_value_t = WAIT_DEFAULT_S)]
     wait_timeout_s: u64,
 }
@@ -58,7 +58,7 @@ pub(crate) struct Enable {
 pub(crate) struct TakeOut {
     #[command(flatten)]
     target: Target,
-    /// Refuse if fewer healthy members would remain
+    /// Fail if fewer than N healthy members would remain
     #[arg(long, value_name = "N")]
     min_healthy: Option<u32>,
     /// Wait until every live node has applied the change
@@ -70,13 +70,13 @@ pub(crate) struct TakeOut {
 pub(crate) struct ForceOffline {
     #[command(flatten)]
     target: Target,
-    /// Refuse if fewer healthy members would remain
+    /// Fail if fewer than N healthy members would remain
     #[arg(long, value_name = "N")]
     min_healthy: Option<u32>,
-    /// Wait until no request to it is in flight on any live node
+    /// Wait until no live node has a request in flight to the member
     #[arg(long)]
     wait: bool,
-    /// How long to wait, in seconds
+    /// Timeout for --wait, in seconds
     #[arg(long, value_name = "N", requires = "wait", default_value_t = WAIT_DEFAULT_S)]
     wait_timeout_s: u64,
 }
@@ -85,19 +85,19 @@ pub(crate) struct ForceOffline {
 pub(crate) struct Drain {
     #[command(flatten)]
     target: Target,
-    /// Drain it even if it is the last healthy member
+    /// Drain even the last healthy member
     #[arg(long)]
     force: bool,
-    /// Refuse if fewer healthy members would remain [default: 1 if a virtual server uses the pool]
+    /// Fail if fewer than N healthy members would remain [default: 1 if a virtual server uses the pool]
     #[arg(long, value_name = "N", conflicts_with = "force")]
     min_healthy: Option<u32>,
-    /// When the last sessions are cut, in seconds from now. Without it, never: this replaces an earlier deadline
+    /// Close the remaining sessions after N seconds. If omitted, there is no deadline and any earlier one is cleared
     #[arg(long, value_name = "N")]
     deadline_s: Option<u64>,
-    /// Wait until no request or connection to it is in flight on any live node
+    /// Wait until no live node has a request or connection in flight to the member
     #[arg(long)]
     wait: bool,
-    /// How long to wait, in seconds [default: 300, or 30 past the deadline if that is later]
+    /// Timeout for --wait, in seconds [default: 300, or 30 past the deadline if that is later]
     #[arg(long, value_name = "N", requires = "wait")]
     wait_timeout_s: Option<u64>,
 }

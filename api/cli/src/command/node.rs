@@ -7,24 +7,24 @@ use super::{Context, cluster, print_written};
 use crate::failure::Failure;
 use crate::text::safe;
 
-/// Replace a dead node, or change what a node does
+/// List, replace or remove nodes, or change their roles
 #[derive(Debug, Subcommand)]
 pub(crate) enum Node {
-    /// Print the nodes, who votes, and what is under way
+    /// List the nodes, their voting status and any membership changes in progress
     List,
-    /// Make a token with which a new node takes the place of a dead one
+    /// Create a join token for a new node to replace a failed one
     Replace(Target),
-    /// Have a witness carry traffic, too
+    /// Promote a witness to a traffic node
     Promote(Target),
-    /// Have a node cease to carry traffic and only vote; others take its addresses first
+    /// Demote a traffic node to a witness, after moving its floating addresses to other nodes
     Demote(Target),
-    /// Take a node out for good
+    /// Permanently remove a node from the cluster
     Remove(cluster::RemoveNode),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Target {
-    /// Its name
+    /// Node name
     name: String,
 }
 

@@ -14,10 +14,10 @@ use crate::text::utc;
 /// How often a change is tried while others change the region, too.
 const TRY_MAX_COUNT: usize = 20;
 
-/// Add networks to a region or remove them; whatever else is in it stays
+/// Add or remove networks in a region (IP list), leaving its other entries unchanged
 #[derive(Debug, Subcommand)]
 pub(crate) enum Region {
-    /// Add networks, for good or for a while
+    /// Add networks, permanently or for a limited time
     Add(Add),
     /// Remove networks
     Remove(Change),
@@ -27,7 +27,7 @@ pub(crate) enum Region {
 pub(crate) struct Add {
     #[command(flatten)]
     change: Change,
-    /// How long they stay, such as 90s, 5m, 1h or 7d; for good where it is left out
+    /// Remove the networks after this duration, such as 90s, 5m, 1h or 7d [default: never]
     #[arg(long = "for", value_name = "TIME", value_parser = duration_ms)]
     for_ms: Option<u64>,
 }
@@ -35,12 +35,12 @@ pub(crate) struct Add {
 // What is changed. No comment for the help, where it would stand instead of the command's own.
 #[derive(Debug, Args)]
 pub(crate) struct Change {
-    /// The region
+    /// Region name
     region: String,
-    /// Networks such as 203.0.113.0/24, or addresses
+    /// IP addresses, or networks such as 203.0.113.0/24
     #[arg(required = true)]
     networks: Vec<Cidr>,
-    /// Wait until every live node carries it out
+    /// Wait until every live node has applied the change
     #[arg(long)]
     wait: bool,
 }

@@ -17,29 +17,29 @@ use crate::output::note;
 use crate::plan;
 use crate::prompt;
 
-/// Restore a backup, of this cluster or of another, after a preview: all of it or nothing
+/// Preview and atomically restore a backup of this or another cluster
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// The backup
+    /// Backup file
     file: PathBuf,
     #[command(flatten)]
     opening: Opening,
-    /// Restore this alone, such as pool/web, or all of a kind, such as pools; can be given several times
+    /// Restore only this resource (pool/web) or kind (pools); can be repeated
     #[arg(long, value_name = "KIND[/NAME]", value_parser = part)]
     only: Vec<Part>,
-    /// Delete what can be declared and is not in the backup
+    /// Delete resources that are not in the backup; affects only the kinds that `apply` manages
     #[arg(long, conflicts_with = "only")]
     prune: bool,
-    /// Also restore users, tokens, identity providers and the 2FA requirement; your own account stays as it is
+    /// Also restore users, tokens, identity providers and the 2FA requirement; your own account is not changed
     #[arg(long)]
     with_accounts: bool,
-    /// Only print what would change
+    /// Show the changes without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Don't ask
+    /// Skip the confirmation prompt
     #[arg(long, conflicts_with = "dry_run")]
     yes: bool,
-    /// Wait until every live node carries it out
+    /// Wait until every live node has applied the change
     #[arg(long)]
     wait: bool,
 }

@@ -10,7 +10,7 @@ use crate::failure::Failure;
 const OPENAPI: &str = include_str!("../../../server/openapi.json");
 const COMPONENTS: &str = "#/components/schemas/";
 
-/// Print a JSON Schema of configuration files, for completion and checks in editors
+/// Print the JSON Schema for configuration files, for completion and validation in editors
 #[derive(Debug, Args)]
 pub(crate) struct Schema {}
 

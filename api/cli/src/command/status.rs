@@ -15,20 +15,20 @@ use crate::failure::Failure;
 use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
 
-/// Print what is wrong, then the nodes, then members that get no traffic, with the reasons
+/// Show problems, nodes, and members that receive no traffic, with the reasons
 #[derive(Debug, Args)]
 pub(crate) struct Status {
-    /// Exit with 1 if there is a problem of at least this severity
+    /// Exit with 1 if any problem has this severity or higher (warning if no value is given)
     #[arg(long, value_name = "SEVERITY", num_args = 0..=1, default_missing_value = "warning")]
     check: Option<Level>,
 }
 
-/// The least severity that fails a check.
+/// The lowest severity that fails a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Level {
-    /// Something has failed, or will soon
+    /// Something has failed or is about to
     Warning,
-    /// Clients are turned away, or nothing can be changed
+    /// Clients are being rejected, or the configuration cannot be changed
     Critical,
 }
 

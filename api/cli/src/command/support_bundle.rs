@@ -10,10 +10,10 @@ use crate::failure::Failure;
 use crate::output::note;
 use crate::text::safe;
 
-/// Save status, metrics and configuration of all nodes for whoever helps you: a .tar.gz without secrets
+/// Save the status, metrics and configuration of all nodes to a .tar.gz archive, without secrets
 #[derive(Debug, Args)]
 pub(crate) struct SupportBundle {
-    /// Where to write it, such as support.tar.gz
+    /// Output file, such as support.tar.gz
     file: PathBuf,
 }
 

@@ -13,37 +13,37 @@ use crate::failure::Failure;
 use crate::output::{self, Tone};
 use crate::text::safe;
 
-/// Print requests as they are served on all traffic nodes, until Ctrl-C
+/// Stream requests from all traffic nodes until interrupted with Ctrl-C
 #[derive(Debug, Args)]
 pub(crate) struct Tail {
-    /// Only of this virtual server
+    /// Filter by virtual server
     #[arg(long, value_name = "NAME")]
     virtual_server: Option<String>,
-    /// Only of this pool
+    /// Filter by pool
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,
-    /// Only of this member
+    /// Filter by member
     #[arg(long, value_name = "NAME")]
     member: Option<String>,
-    /// Only with such a status: 503, 5xx, 400-499, or none
+    /// Filter by response status, such as 503, 5xx, 400-499 or none
     #[arg(long)]
     status: Option<StatusFilter>,
-    /// Only what failed for this reason; any: whatever failed
+    /// Filter by failure reason; `any` matches all failures
     #[arg(long)]
     reason: Option<String>,
-    /// Only targets that begin so
+    /// Filter by prefix of the request target
     #[arg(long, value_name = "PREFIX")]
     path: Option<String>,
-    /// Only clients of this network, or of this address
+    /// Filter by client IP address or network
     #[arg(long, value_name = "CIDR")]
     client: Option<Cidr>,
-    /// Only what took at least so long
+    /// Show only requests that took at least this many milliseconds
     #[arg(long, value_name = "MS", default_value_t = 0)]
     min_duration_ms: u64,
-    /// Most of each node in a second, 1 to 1000; of further ones only the number is told
+    /// Maximum requests shown per node per second, 1 to 1000; the rest are only counted
     #[arg(long, value_name = "COUNT", default_value_t = RATE_DEFAULT_PER_S)]
     rate: u32,
-    /// Only of this node
+    /// Filter by node
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
 }

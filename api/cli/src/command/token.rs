@@ -12,27 +12,27 @@ use crate::text::{safe, utc};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Credentials of programs (see also: get tokens, delete token)
+/// Manage API tokens (see also: get tokens, delete token)
 #[derive(Debug, Subcommand)]
 pub(crate) enum Token {
-    /// Make one; its secret is printed this once
+    /// Create an API token; its secret is shown only once
     Create(Create),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    /// What it is called
+    /// Token name
     name: String,
-    /// What its bearer may do
+    /// Role that the token grants
     #[arg(long, value_enum)]
     role: RoleName,
-    /// When it stops working; never where it is left out
+    /// Days until the token expires [default: never]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=36_500))]
     expires_in_days: Option<u64>,
-    /// Only resources with this label, and what is shared (repeatable: with one of them)
+    /// Limit the token to resources with this label, plus shared ones; repeat to match any of several labels
     #[arg(long, value_name = "KEY=VALUE")]
     scope: Vec<LabelSelector>,
-    /// Only from this network, such as 192.0.2.0/24 (repeatable)
+    /// Accept the token only from this network, such as 192.0.2.0/24; can be repeated
     #[arg(long, value_name = "NETWORK")]
     allow_from: Vec<Cidr>,
 }

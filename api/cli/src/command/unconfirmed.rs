@@ -8,18 +8,18 @@ use crate::failure::Failure;
 use crate::text::{safe, utc};
 use crate::times;
 
-/// Let a change stay that was made with --confirm-within
+/// Confirm a change made with --confirm-within, so that it is not rolled back
 #[derive(Debug, Args)]
 pub(crate) struct Confirm {
-    /// The change's index; needed where several wait
+    /// Index of the change; required if several changes await confirmation
     #[arg(value_name = "INDEX")]
     change: Option<u64>,
 }
 
-/// Undo a change that was made with --confirm-within and waits to be confirmed
+/// Roll back an unconfirmed change made with --confirm-within
 #[derive(Debug, Args)]
 pub(crate) struct Undo {
-    /// The change's index; needed where several wait
+    /// Index of the change; required if several changes await confirmation
     #[arg(value_name = "INDEX")]
     change: Option<u64>,
 }

@@ -12,48 +12,48 @@ use crate::failure::Failure;
 use crate::prompt;
 use crate::text::safe;
 
-/// People who sign in (see also: get users, delete user)
+/// Manage users (see also: get users, delete user)
 #[derive(Debug, Subcommand)]
 pub(crate) enum User {
-    /// Let one more person sign in
+    /// Create a user
     Add(Add),
-    /// Give a user another password
+    /// Set a user's password
     SetPassword(SetPassword),
-    /// Take a user's second factor away, such as after the telephone was lost
+    /// Reset a user's 2FA, for example after a lost phone
     ResetSecondFactor(Named),
-    /// End all sessions of a user, also of an identity provider's, such as ann@corp
+    /// End all sessions of a local or SSO user, such as ann@corp
     EndSessions(Named),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Named {
-    /// The user
+    /// Username
     name: String,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Add {
-    /// The name to sign in with
+    /// Username
     name: String,
-    /// What the user may do
+    /// Role of the user
     #[arg(long, value_enum)]
     role: RoleName,
-    /// Only resources with this label, and what is shared (repeatable: with one of them)
+    /// Limit the user to resources with this label, plus shared ones; repeat to match any of several labels
     #[arg(long, value_name = "KEY=VALUE")]
     scope: Vec<LabelSelector>,
-    /// Nothing can be done before a second factor is added
+    /// Require the user to set up 2FA before doing anything else
     #[arg(long)]
     require_second_factor: bool,
-    /// File with the password (- is standard input), instead of being asked for it
+    /// Read the password from a file (- for standard input) instead of prompting
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SetPassword {
-    /// The user
+    /// Username
     name: String,
-    /// File with the password (- is standard input), instead of being asked for it
+    /// Read the password from a file (- for standard input) instead of prompting
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }

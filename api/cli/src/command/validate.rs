@@ -12,10 +12,10 @@ use crate::failure::Failure;
 use crate::output::note;
 use crate::text::safe;
 
-/// Check configuration files offline, without a node or a token
+/// Validate configuration files offline, without a node or a token
 #[derive(Debug, Args)]
 pub(crate) struct Validate {
-    /// Files and folders, as for `apply`; - is standard input
+    /// Files or directories, as for `apply`; - for standard input
     #[arg(short, long = "file", value_name = "FILE", required = true, num_args = 1..)]
     files: Vec<PathBuf>,
     /// Treat a missing !file as a warning, like an unset variable

@@ -21,9 +21,9 @@ pub struct ContinueAloneRequest {
 pub struct ContinueAloneReport {
     /// The node that continues alone.
     pub node: String,
-    /// The nodes that were dropped; empty if it was alone already.
+    /// The nodes that were dropped. Empty if this was already the only node.
     pub dropped_nodes: Vec<String>,
-    /// The traffic groups that listed a dropped node. It gets its place in them back when it rejoins.
+    /// The traffic groups that listed a dropped node. The node is added back to them when it rejoins.
     pub traffic_groups: Vec<String>,
 }
 

@@ -6,36 +6,36 @@ use serde::{Deserialize, Serialize};
 
 use crate::key_change::KeyStep;
 
-/// A change of who belongs to the cluster that has begun and not ended.
+/// A membership change or key rotation in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum ClusterStep {
-    /// A token waits with which a new node takes the place of this one.
+    /// A replacement token has been issued for this node and has not been used yet.
     ReplacementAwaited {
         /// The node's name.
         node: String,
         /// When the token expires, in ms since the Unix epoch.
         expires_at_ms: u64,
     },
-    /// It has joined and does not vote yet: it has to start and to copy the configuration.
+    /// The node has joined but does not vote yet. It must first start and replicate the configuration.
     Joining {
         /// The node's name.
         node: String,
     },
-    /// The cluster replaces its keys and its authority.
+    /// The cluster is rotating its keys and CA.
     ChangingKeys {
-        /// What the nodes do now.
+        /// The current step of the rotation.
         key_step: KeyStep,
-        /// The nodes that have yet to do it, by name.
+        /// Names of the nodes that have not completed this step.
         awaits: Vec<String>,
-        /// SHA-256 of the new authority, in hexadecimal, once there is one.
+        /// The SHA-256 fingerprint of the new CA, in hexadecimal. Absent until the CA has been created.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         new_ca_fingerprint_sha256: Option<String>,
     },
-    /// It was removed and still votes: too few others answer to do without it.
+    /// The node was removed but is still a voter, because too few other nodes are reachable.
     Leaving {
-        /// The number that the node had.
+        /// The ID of the removed node.
         node_id: u64,
     },
 }

@@ -20,55 +20,55 @@ pub struct Situation<'a> {
     pub down: &'a [String],
 }
 
-/// What would happen.
+/// The predicted effect of node failures.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Preview {
-    /// The nodes that are imagined dead.
+    /// The nodes assumed to have failed.
     pub down: Vec<String>,
-    /// Groups that would move.
+    /// The traffic groups that would fail over.
     pub moves: Vec<GroupMove>,
-    /// What each traffic node carries now and would carry then.
+    /// The current and predicted load of each traffic node.
     pub nodes: Vec<NodeLoad>,
-    /// What would be wrong then, in sentences.
+    /// Human-readable descriptions of the problems that would result.
     pub warnings: Vec<String>,
 }
 
-/// A group that would move.
+/// A traffic group that would fail over.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GroupMove {
-    /// The group.
+    /// The traffic group.
     pub group: String,
-    /// Who has it now.
+    /// The current owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Who would have it; absent if nobody can.
+    /// The predicted owner. Absent if no node could take over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Why that one, in a sentence.
+    /// Why that node would be chosen.
     pub why: String,
 }
 
-/// What a node carries now and would carry then.
+/// The current and predicted load of a node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeLoad {
     /// The node.
     pub node: String,
-    /// Its capacity, in the unit of the groups' load factors.
+    /// The node's capacity, in the same unit as the groups' load factors.
     pub capacity: u32,
-    /// Groups that it owns now.
+    /// The traffic groups that the node currently owns.
     pub groups: Vec<String>,
-    /// Groups that it would own.
+    /// The traffic groups that the node would own.
     pub groups_then: Vec<String>,
-    /// Sum of their load factors now.
+    /// The current sum of the groups' load factors.
     pub load: u32,
-    /// Sum of their load factors then.
+    /// The predicted sum of the groups' load factors.
     pub load_then: u32,
-    /// Client connections on their addresses now.
+    /// Current client connections to the groups' addresses.
     pub connections: u64,
-    /// Client connections expected then, if every client comes back.
+    /// Predicted client connections, assuming that every client reconnects.
     pub connections_then: u64,
 }
 

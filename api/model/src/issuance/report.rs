@@ -10,63 +10,63 @@ use crate::state::State;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// How far the cluster is with a certificate: `GET /certificates/{name}/issuance`.
+/// The issuance status of an ACME certificate: `GET /certificates/{name}/issuance`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IssuanceReport {
     /// The certificate.
     pub certificate: String,
-    /// The account that orders it.
+    /// The ACME account that orders the certificate.
     pub account: String,
-    /// How far it is.
+    /// The issuance state.
     pub state: IssuanceState,
-    /// When the present one came, in ms since the Unix epoch.
+    /// When the current certificate was obtained, in ms since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obtained_at_ms: Option<u64>,
-    /// Until when the present one is valid, in ms since the Unix epoch.
+    /// When the current certificate expires, in ms since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_after_ms: Option<u64>,
-    /// When the next one is ordered, or the last order is tried again, in ms since the Unix epoch; 0 for at once.
+    /// Time of the next order or retry, in ms since the Unix epoch. 0 means immediately.
     pub next_at_ms: u64,
-    /// When the authority wants it renewed, where it says so.
+    /// The renewal window, if the CA suggests one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renewal: Option<Renewal>,
-    /// The order that is under way.
+    /// The order in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<OrderReport>,
-    /// What went wrong since the present one came.
+    /// Failures since the current certificate was obtained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
 }
 
-/// How far a certificate is.
+/// The issuance state of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum IssuanceState {
-    /// It is there, and renewed when its time comes.
+    /// The certificate has been issued and will be renewed when due.
     Current,
-    /// It is about to be ordered.
+    /// The certificate is about to be ordered.
     Due,
-    /// The last try has failed.
+    /// The last attempt failed.
     Failed,
-    /// An order is under way.
+    /// An order is in progress.
     Ordered,
 }
 
-/// An order that is under way.
+/// An ACME order in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct OrderReport {
-    /// Its address at the authority.
+    /// The URL of the order at the CA.
     pub url: String,
-    /// When it was made, in ms since the Unix epoch.
+    /// When the order was created, in ms since the Unix epoch.
     pub begun_at_ms: u64,
-    /// How the authority looks whose the names are.
+    /// The challenge type used to prove control of the domain names.
     pub challenge: ChallengeType,
-    /// The names that it still asks about.
+    /// The domain names that are still awaiting validation.
     pub asked_names: Vec<String>,
-    /// Whether it knows whose the names are, and was asked for the certificate.
+    /// Whether all names have been validated and the certificate has been requested from the CA.
     pub is_finalized: bool,
 }
 

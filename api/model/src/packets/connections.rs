@@ -12,14 +12,14 @@ pub const DEFAULT_COUNT: u64 = 1_000;
 /// The largest number of connections in a listing.
 pub const MAX_COUNT: u64 = 10_000;
 
-/// Connections of all traffic nodes.
+/// Connections across all traffic nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct ConnectionList {
     /// Sorted by virtual server and client. If more match than the limit allows, this is an arbitrary subset.
     pub connections: Vec<Connection>,
-    /// How many connections match the filters, including those beyond the limit.
+    /// Number of connections that match the filters, including those beyond the limit.
     pub matched_count: u64,
     /// Nodes whose connections are missing, each with the reason.
     #[serde(default)]
@@ -31,15 +31,15 @@ pub struct ConnectionList {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct Connection {
-    /// The node that has it.
+    /// The node that tracks the connection.
     pub node: String,
-    /// Its virtual server.
+    /// The virtual server.
     pub virtual_server: String,
-    /// The mode in which it began.
+    /// The mode in which the connection was opened.
     pub mode: Mode,
     /// The protocol.
     pub transport: Transport,
-    /// Its state.
+    /// The connection state.
     pub state: ConnectionState,
     /// The client's address and port.
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
@@ -47,7 +47,7 @@ pub struct Connection {
     /// The virtual server's address and port.
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub virtual_address: SocketAddr,
-    /// The source that the member sees, if SNAT is used.
+    /// The source address that the member sees, if SNAT is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub snat_address: Option<SocketAddr>,
@@ -63,18 +63,18 @@ pub struct Connection {
     pub member_address: Option<SocketAddr>,
     /// Seconds since the client's last packet.
     pub idle_s: u32,
-    /// Whether it is a copy of a connection that another node forwards.
+    /// Whether this is a synced copy of a connection that another node forwards.
     #[serde(default)]
     pub synced: bool,
 }
 
-/// The state of a connection, as far as the node sees its packets.
+/// The state of a connection, based on the packets that the node sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ConnectionState {
-    /// It was reset, or both sides have sent a FIN.
+    /// The connection was reset, or both sides have sent a FIN.
     Closed,
     /// One side has sent a FIN.
     Closing,

@@ -54,23 +54,23 @@ impl PartialEq for ProvisionalChange {
     }
 }
 
-/// A change that was undone since nobody had confirmed it.
+/// A change that was rolled back because it was not confirmed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct UndoneChange {
-    /// The entry that had made it.
+    /// The index of the original change.
     pub index: u64,
-    /// Who had made it.
+    /// Who made the original change.
     pub actor: String,
-    /// The entry that undid it.
+    /// The index of the rollback.
     pub undone_index: u64,
-    /// When, in ms since the Unix epoch.
+    /// Time of the rollback, in ms since the Unix epoch.
     pub undone_at_ms: u64,
-    /// Who undid it; `node/<name>` where its time was over.
+    /// Who rolled the change back, or `node/<name>` if the confirmation timeout expired.
     pub undone_by: String,
-    /// What others had changed after it, and was undone with it.
+    /// Resources whose later changes by others were also reverted.
     pub overwritten: Vec<ResourceRef>,
-    /// What it had made and others use, and was therefore left.
+    /// Resources that the change created and that were kept because other resources use them.
     pub left: Vec<ResourceRef>,
 }
 

@@ -4,40 +4,40 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// What a node's kernel does for virtual servers in the modes `nat`, `dr` and `tunnel`.
+/// The status of kernel forwarding on a node, for virtual servers in `nat`, `dr` and `tunnel` mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KernelStatus {
-    /// Whether the kernel can forward packets here.
+    /// Whether kernel forwarding is available on this node.
     pub available: bool,
-    /// Why not, and what to do, in a sentence.
+    /// Why it is unavailable, and how to fix that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// Where the program is attached, or should be.
+    /// The interfaces to which the XDP program is, or should be, attached.
     #[serde(default)]
     pub interfaces: Vec<KernelInterface>,
-    /// Each enabled virtual server in one of these modes.
+    /// The enabled virtual servers in a kernel mode.
     #[serde(default)]
     pub virtual_servers: Vec<KernelVirtualServer>,
-    /// The lookup tables of their pools. Nodes that carry out the same configuration have the same.
+    /// The lookup tables of their pools. Nodes that have applied the same configuration have identical tables.
     #[serde(default)]
     pub tables: Vec<KernelTable>,
-    /// Flows that are remembered. NAT has two for each connection.
+    /// Number of tracked flows. NAT uses two per connection.
     #[serde(default)]
     pub flow_count: u64,
-    /// Most that can be: of more, those are forgotten that have been silent for longest.
+    /// Maximum number of tracked flows. Beyond it, the flows that have been idle longest are evicted.
     #[serde(default)]
     pub flow_max_count: u64,
-    /// How flows get to the other traffic nodes and come from them, so that connections outlive this one.
+    /// The status of flow synchronization with the other traffic nodes, which lets connections survive a failover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub flow_peers: Vec<FlowPeerStatus>,
     /// The forwarding sysctls that the virtual servers depend on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sysctls: Vec<KernelSysctl>,
-    /// Why devices that have the XDP program lose packets, in sentences.
+    /// Human-readable reasons why interfaces with the XDP program attached are losing packets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub device_errors: Vec<String>,
-    /// Present while the node has a change to make that can reset its NICs. Nodes make these one at a time.
+    /// Present while the node has a pending change that can reset its NICs. Nodes apply such changes one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attach_phase: Option<AttachPhase>,
 }
@@ -47,9 +47,9 @@ pub struct KernelStatus {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct KernelSysctl {
-    /// Its name, such as `net.ipv4.ip_forward`.
+    /// The sysctl name, such as `net.ipv4.ip_forward`.
     pub name: String,
-    /// Its state.
+    /// The state of the sysctl.
     pub state: SysctlState,
     /// Why the node could not restore it. Only the settings of `lo` are restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -71,9 +71,9 @@ impl KernelSysctl {
 pub enum SysctlState {
     /// Forwarding is on.
     On,
-    /// It has always been off. Members may have another gateway for their own traffic.
+    /// Forwarding has always been off. Members may use another gateway for their own traffic.
     Off,
-    /// It was switched off while it was in use, or can't be restored. The node hands over its traffic groups.
+    /// Forwarding was turned off while in use, or cannot be restored. The node hands over its traffic groups.
     SwitchedOff,
 }
 
@@ -88,40 +88,40 @@ impl SysctlState {
     }
 }
 
-/// How far a node is with a change that can reset its NICs.
+/// A node's progress with a change that can reset its NICs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum AttachPhase {
-    /// It makes the change, or waits for its links to come back.
+    /// The node is applying the change, or waiting for its links to come back up.
     Attaching,
-    /// It waits for other nodes.
+    /// The node is waiting for other nodes.
     Waiting,
 }
 
-/// A network device that the program is attached to.
+/// A network interface to which the XDP program is attached.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KernelInterface {
-    /// The device, such as `eth0`.
+    /// The interface name, such as `eth0`.
     pub name: String,
-    /// How the program runs there.
+    /// The XDP attach mode.
     pub driver: KernelDriver,
-    /// Why it is not attached, or not as it should be, in a sentence.
+    /// Why the XDP program is not attached, or not attached as intended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
 
-/// How a program runs at a network device.
+/// The XDP attach mode of a network interface.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KernelDriver {
-    /// In the kernel's network stack: with any driver, and slower.
+    /// Generic XDP, in the kernel's network stack. It works with any driver but is slower.
     #[default]
     Generic,
-    /// In the device's driver.
+    /// Native XDP, in the NIC driver.
     Native,
 }
 
@@ -135,60 +135,61 @@ impl KernelDriver {
     }
 }
 
-/// A virtual server as a node's kernel serves it; all counts since the node started.
+/// The status of a virtual server in a kernel mode on one node. Counters are totals since the node started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KernelVirtualServer {
     /// The virtual server.
     pub name: String,
-    /// Who serves it on this node.
+    /// The component that serves the virtual server on this node.
     pub served_by: ServedBy,
-    /// Why the kernel does not, in a sentence.
+    /// Why the kernel does not serve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Packets from clients that went to members.
+    /// Packets forwarded from clients to members.
     #[serde(default)]
     pub packets_in: u64,
-    /// Their bytes, IP headers included.
+    /// Bytes forwarded from clients to members, including IP headers.
     #[serde(default)]
     pub bytes_in: u64,
-    /// Packets from members that went to clients. In `dr` and `tunnel` none come through the node.
+    /// Packets forwarded from members to clients. In `dr` and `tunnel` mode, return traffic bypasses the node.
     #[serde(default)]
     pub packets_out: u64,
-    /// Their bytes, IP headers included.
+    /// Bytes forwarded from members to clients, including IP headers.
     #[serde(default)]
     pub bytes_out: u64,
-    /// Flows that began: connections of TCP, and what one client sends by UDP from one port.
+    /// Flows opened. A flow is a TCP connection, or the UDP traffic from one client address and port.
     #[serde(default)]
     pub flows: u64,
-    /// Flows in flight through this node, without the copies that a standby keeps.
+    /// Active flows through this node, excluding synced copies held as a standby.
     #[serde(default)]
     pub open_flows: u64,
-    /// Whether new clients must answer a cookie now before a member hears of them.
+    /// Whether SYN cookies are active, so that new clients must return a cookie before they reach a member.
     #[serde(default)]
     pub cookies: bool,
-    /// Whether new clients were lately turned away because the `source_addresses` had no port left.
+    /// Whether new clients were recently rejected because the `source_addresses` ran out of SNAT ports.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub out_of_ports: bool,
-    /// Whether it is dropping new connections because it, or every available member of a pool, is at its `connection_limit`.
+    /// Whether new connections are being dropped because the virtual server, or every available member of a pool, is at
+    /// its `connection_limit`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_connection_limit: bool,
-    /// Packets that were dropped, by reason; see [`DropReason`](crate::packets::DropReason).
+    /// Dropped packets, by reason. See [`DropReason`](crate::packets::DropReason).
     #[serde(default)]
     pub drops: BTreeMap<String, u64>,
-    /// The members that it sends packets to.
+    /// The members to which packets are forwarded.
     #[serde(default)]
     pub members: Vec<KernelMember>,
 }
 
-/// Who serves a virtual server.
+/// The component that serves a virtual server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ServedBy {
     /// The node's kernel.
     Kernel,
-    /// Nobody: packets are answered by whatever else the machine has at that address.
+    /// The virtual server is not served. Packets go to whatever else listens on that address on the host.
     #[default]
     Nobody,
     /// The node's workers, in user space, as in mode `proxy`.
@@ -206,65 +207,66 @@ impl ServedBy {
     }
 }
 
-/// A member as a node's kernel sends it packets, of all virtual servers that have its pool; all counts since the node
-/// started.
+/// Kernel forwarding statistics for a member on one node, across all virtual servers that use its pool. Counters are
+/// totals since the node started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KernelMember {
-    /// Its pool: that of the virtual server, or of a region.
+    /// The member's pool: the virtual server's own pool, or one selected by a region.
     #[serde(default)]
     pub pool: String,
-    /// Its name.
+    /// The member's name.
     pub member: String,
-    /// Packets that went to it.
+    /// Packets forwarded to the member.
     #[serde(default)]
     pub packets_in: u64,
-    /// Their bytes, IP headers included.
+    /// Bytes forwarded to the member, including IP headers.
     #[serde(default)]
     pub bytes_in: u64,
-    /// Flows that began.
+    /// Flows opened.
     #[serde(default)]
     pub flows: u64,
-    /// Flows in flight through this node, without the copies that a standby keeps.
+    /// Active flows through this node, excluding synced copies held as a standby.
     #[serde(default)]
     pub open_flows: u64,
-    /// Whether its address is this node's own, so that the node forwards nothing to it.
+    /// Whether the member's address belongs to this node. If so, the node forwards nothing to it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_node: bool,
-    /// For `dr`: whether there is a router between the node and it, so that it gets nothing.
+    /// In `dr` mode, whether the member is behind a router. If so, it receives no traffic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub off_link: bool,
-    /// Whether it receives SYNs of this virtual server and completes no TCP handshake.
+    /// Whether the member receives SYNs for this virtual server but completes no TCP handshakes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub handshakes_failing: bool,
-    /// Whether it is ejected for that reason. This stays set during the periodic retries, in which it gets clients.
+    /// Whether the member is ejected for failing handshakes. Stays true during the periodic retries that send it
+    /// clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ejected: bool,
 }
 
-/// The lookup table by which clients get members of a pool.
+/// The lookup table that maps clients to the members of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KernelTable {
     /// The pool.
     pub pool: String,
-    /// The hash of the table as it follows from the configuration, in hexadecimal.
+    /// The hash of the table as computed from the configuration, in hexadecimal.
     pub hash: String,
-    /// How many slots it has.
+    /// Number of slots in the table.
     pub slot_count: u32,
 }
 
-/// How a node and another one tell each other of flows.
+/// The status of flow synchronization with another node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FlowPeerStatus {
     /// The other node.
     pub node: String,
-    /// Whether it answered the last message.
+    /// Whether the other node responded to the last message.
     pub reachable: bool,
-    /// Flows that wait to be told to it.
+    /// Flows waiting to be sent to the other node.
     #[serde(default)]
     pub pending_count: u64,
-    /// Whether this node has every flow that the other one told of.
+    /// Whether this node has every flow that the other node has announced.
     pub in_step: bool,
 }

@@ -2,20 +2,20 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A process that an upgrade or reload has replaced. It ends with its last connection.
+/// A process that was replaced by an upgrade or reload. It exits when its last connection closes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct OldProcess {
-    /// Its process ID.
+    /// The process ID.
     pub pid: u32,
-    /// Its version; empty if unknown.
+    /// The software version. Empty if unknown.
     pub version: String,
-    /// Its open client connections. They are included in the members' `in_flight`.
+    /// Open client connections. They are included in the members' `in_flight`.
     pub connections: u64,
-    /// The configuration index that it had when they were counted; 0 before the first count.
+    /// The process's configuration index when its connections were counted, or 0 before the first count.
     pub counted_index: u64,
-    /// Why they can't be counted.
+    /// Why the connections cannot be counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }

@@ -7,7 +7,7 @@ use crate::state::PendingChange;
 
 const MIB: u64 = 1024 * 1024;
 
-/// A member state change that was made without a quorum. It is in effect on one node, and not in the log yet.
+/// A member state change that was made without a quorum. It is in effect on one node and is not yet in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
@@ -18,9 +18,9 @@ pub struct PendingMember {
     pub member: String,
     /// The state that the operator set.
     pub admin_state: AdminState,
-    /// Who set it.
+    /// Who set the state.
     pub actor: String,
-    /// When, in ms since the Unix epoch.
+    /// When the state was set, in ms since the Unix epoch.
     pub at_ms: u64,
 }
 
@@ -29,9 +29,9 @@ pub struct PendingMember {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct DiskStatus {
-    /// Free space.
+    /// Free space, in bytes.
     pub free_bytes: u64,
-    /// Its size.
+    /// Total size, in bytes.
     pub size_bytes: u64,
     /// Whether the store has too little space to write.
     pub full: bool,

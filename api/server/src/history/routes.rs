@@ -19,19 +19,19 @@ pub(crate) fn routes() -> Vec<Route> {
     let routes = vec![
         Route::new(Method::GET, "/api/v1/history", VIEWER, async |call| super::list(&call).await)
             .with_own_parameters(parameter)
-            .described("list_history", "Changes of the configuration, the newest first")
+            .described("list_history", "Lists configuration changes, newest first")
             .with_parameters(FILTER)
-            .answers("200", "A page", schema("Page_HistoryEntry")),
+            .answers("200", "One page of results", schema("Page_HistoryEntry")),
         Route::new(Method::GET, "/api/v1/history/{index}", VIEWER, async |call| {
             super::show(&call).await
         })
         .in_turns(|app| &app.plans)
-        .described("read_change", "What one change did, field by field, without secrets")
+        .described("read_change", "Returns the field-level details of one change, without secrets")
         .answers("200", "The change", schema("HistoryDetail")),
         Route::new(Method::GET, "/api/v1/diff", VIEWER, async |call| super::diff(&call).await)
             .in_turns(|app| &app.plans)
             .with_own_parameters(parameter)
-            .described("diff", "What differs between the configurations after two changes")
+            .described("diff", "Compares the configuration at two points in the history")
             .with_parameters(&["from", "to"])
             .answers("200", "The differences", schema("ConfigDiff")),
         Route::new(Method::POST, "/api/v1/rollback", EDITOR, async |call| {
@@ -40,8 +40,8 @@ pub(crate) fn routes() -> Vec<Route> {
         .in_turns(|app| &app.applies)
         .described(
             "roll_back",
-            "Brings what can be declared back to what it was after a change, all of it or nothing; \
-             members keep the state that operators gave them",
+            "Atomically rolls back the declarative configuration to its state after an earlier \
+             change; members keep their administrative states",
         )
         .with_parameters(&[
             "confirm_within_ms",
@@ -53,22 +53,23 @@ pub(crate) fn routes() -> Vec<Route> {
         ])
         .reads(BODY_MAX_BYTES)
         .takes(schema("RollbackRequest"))
-        .answers("200", "What was done", schema("ApplyReport")),
+        .answers("200", "The result and the list of changes", schema("ApplyReport")),
         Route::new(Method::GET, "/api/v1/audit", VIEWER, async |call| super::audit(&call).await)
             .with_own_parameters(parameter)
             .described(
                 "list_audit",
-                "Changes, sign-ins, downloads and refused requests, the newest first",
+                "Lists the audit trail of changes, sign-ins, downloads and refused requests, \
+                 newest first",
             )
             .with_parameters(FILTER)
-            .answers("200", "A page", schema("Page_AuditEntry")),
+            .answers("200", "One page of results", schema("Page_AuditEntry")),
     ];
     let verify = Route::new(Method::GET, "/api/v1/audit/verify", VIEWER, async |call| {
         super::verify(&call).await
     })
     .in_turns(|app| &app.plans)
-    .described("verify_audit", "Whether the audit trail is whole, and the same on every node")
-    .answers("200", "What each node says", schema("AuditReport"));
+    .described("verify_audit", "Verifies that the audit trail is intact and identical on every node")
+    .answers("200", "The result from each node", schema("AuditReport"));
     routes.into_iter().map(Route::for_limited).chain([verify.unless_limited(OF_CLUSTER)]).collect()
 }
 
@@ -77,13 +78,13 @@ fn parameter(name: &str) -> Option<ParameterText> {
     let string = || serde_json::json!({ "type": "string" });
     let number = || serde_json::json!({ "type": "integer", "minimum": 0 });
     Some(match name {
-        "actor" => (string(), "Only what this user, token/NAME or node/NAME did or tried"),
-        "cursor" => (number(), "The next_cursor of the page before"),
+        "actor" => (string(), "Filter by actor: a username, token/NAME or node/NAME"),
+        "cursor" => (number(), "The next_cursor value from the previous page"),
         "from" => (number(), "The index of the earlier configuration"),
-        "resource" => (string(), "Only changes of this resource, such as pools/web"),
-        "since_ms" => (number(), "Only since then, in ms since the Unix epoch"),
-        "to" => (number(), "The index of the later configuration; absent: the present one"),
-        "until_ms" => (number(), "Only until then, in ms since the Unix epoch"),
+        "resource" => (string(), "Filter by changed resource, such as pools/web"),
+        "since_ms" => (number(), "Start of the time range, in ms since the Unix epoch"),
+        "to" => (number(), "The index of the later configuration. Default: the current one"),
+        "until_ms" => (number(), "End of the time range, in ms since the Unix epoch"),
         _ => return None,
     })
 }

@@ -108,12 +108,12 @@ fn callback_url(settings: &OidcSettings, name: &str) -> String {
 
 pub(super) fn parameter(name: &str) -> Option<ParameterText> {
     let text = match name {
-        "challenge" => "For a command line: SHA-256 of its secret, in hexadecimal",
-        "port" => "For a command line: the port of 127.0.0.1 that waits for the ticket",
-        "code" => "What the provider gives a token for",
-        "error" | "error_description" => "Why the provider lets nobody in",
-        "iss" => "The provider (RFC 9207)",
-        "state" => "Which sign-in it is",
+        "challenge" => "For command-line clients: the SHA-256 hash of the client's verifier, in hexadecimal",
+        "port" => "For command-line clients: the port on 127.0.0.1 that receives the ticket",
+        "code" => "The authorization code",
+        "error" | "error_description" => "The error reported by the identity provider",
+        "iss" => "The issuer identifier (RFC 9207)",
+        "state" => "The value that identifies the sign-in attempt",
         _ => return None,
     };
     let kind = if name == "port" { "integer" } else { "string" };

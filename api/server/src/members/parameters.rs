@@ -16,13 +16,13 @@ pub(crate) fn of_change(name: &str) -> Option<ParameterText> {
     match name {
         "force" => Some((
             json!({ "type": "boolean", "default": false }),
-            "Take the member out even if too few healthy members remain",
+            "Take the member out of service even if too few healthy members would remain",
         )),
         "min_healthy" => Some((
             json!({ "type": "integer", "minimum": 0, "maximum": POOL_MEMBER_MAX_COUNT }),
-            "Refuse with 409 too_few_healthy_members if this takes a member out and fewer healthy \
-             members remain. Default: 1 for a drain in a pool that a virtual server uses, \
-             otherwise 0",
+            "Fail with 409 too_few_healthy_members if the change takes a member out of service \
+             and leaves fewer healthy members than this. Default: 1 for a drain in a pool that a \
+             virtual server uses, otherwise 0",
         )),
         _ => None,
     }
@@ -32,9 +32,10 @@ pub(crate) fn of_take_out(name: &str) -> Option<ParameterText> {
     match name {
         "wait" => Some((
             json!({ "type": "string", "enum": ["applied", "idle"] }),
-            "applied: respond when every live node has applied the change; others are named in \
-             X-Ballast-Not-Applied. idle: also wait until nothing is in flight to the member, or \
-             fail with 424 member_not_idle; 409 member_changed if its state is changed meanwhile",
+            "applied: respond once every live node has applied the change; nodes that have not \
+             are listed in X-Ballast-Not-Applied. idle: also wait until nothing is in flight to \
+             the member, or fail with 424 member_not_idle. Fails with 409 member_changed if the \
+             member's state changes during the wait",
         )),
         _ => of_change(name),
     }
@@ -44,10 +45,10 @@ pub(crate) fn of_enable(name: &str) -> Option<ParameterText> {
     (name == "wait").then(|| {
         (
             json!({ "type": "string", "enum": ["applied", "healthy"] }),
-            "applied: respond when every live node has applied the change and checked the member, \
-             whatever the result. healthy: wait until new checks pass on every live node, or fail \
-             with 424 member_not_healthy and their result; 409 member_changed if its state is \
-             changed meanwhile",
+            "applied: respond once every live node has applied the change and checked the member, \
+             whatever the result. healthy: wait until new health checks pass on every live node, \
+             or fail with 424 member_not_healthy and their result. Fails with 409 member_changed \
+             if the member's state changes during the wait",
         )
     })
 }

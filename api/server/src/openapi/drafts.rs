@@ -23,8 +23,8 @@ pub(super) fn take_what_is_read(schemas: &mut Map<String, Value>) {
             sent[field].clone_from(&read[field]);
             sent[field]["readOnly"] = true.into();
         }
-        sent["status"] = json!({ "description": "What nodes observe, as `?status=true` shows it.", "readOnly": true });
-        sent["warnings"] = json!({ "description": "Warnings, as the response to a write has them.", "readOnly": true });
+        sent["status"] = json!({ "description": "Runtime status, returned with `?status=true`.", "readOnly": true });
+        sent["warnings"] = json!({ "description": "Warnings returned in the response to a write.", "readOnly": true });
     }
 }
 

@@ -16,14 +16,14 @@ pub(super) fn describe(schemas: &mut Map<String, Value>) {
             resource.trim_start_matches("Resource_").trim_end_matches("Spec")
         );
         let description =
-            format!("What the nodes observe of a {}.", kind.singular().replace('-', " "));
+            format!("The runtime status of the {}, as reported by the nodes.", kind.singular().replace('-', " "));
         status["description"] = description.into();
         if let Some(nodes) = status.pointer_mut("/properties/nodes/items") {
             let per_node = format!("{name}ByNode");
             schemas.insert(per_node.clone(), std::mem::replace(nodes, schema(&per_node)));
         }
         let mut property = schema(&name);
-        property["description"] = "Only with `?status=true`.".into();
+        property["description"] = "Present only with `?status=true`.".into();
         property["readOnly"] = true.into();
         schemas[resource]["properties"]["status"] = property;
         schemas.insert(name, status);
@@ -67,7 +67,7 @@ fn status_of(kind: Kind) -> Option<Value> {
                 "description": "The last use of the token since the node started.",
                 "required": ["at_ms", "source"],
                 "properties": {
-                    "at_ms": time("When, in ms since the Unix epoch."),
+                    "at_ms": time("Time of use, in ms since the Unix epoch."),
                     "source": { "type": "string", "description": "The client's address." },
                 },
             })),

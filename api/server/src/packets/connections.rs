@@ -43,7 +43,8 @@ pub(super) fn route() -> Route {
         .with_own_parameters(parameter)
         .described(
             "list_connections",
-            "Lists the connections of virtual servers in the modes nat, dr and tunnel, on all traffic nodes",
+            "Lists the connections of virtual servers in nat, dr or tunnel mode, across all \
+             traffic nodes",
         )
         .for_limited()
         .with_parameters(&["client", "limit", "member", "node", "state", "synced", "virtual_server"])
@@ -54,19 +55,19 @@ fn parameter(name: &str) -> Option<ParameterText> {
     let string = json!({ "type": "string" });
     let states: Vec<_> = ConnectionState::ALL.iter().map(|state| state.as_str()).collect();
     Some(match name {
-        "client" => (string, "Only clients with this IP address, or in this network (CIDR)"),
+        "client" => (string, "Filter by client IP address or network (CIDR)"),
         "limit" => (
             json!({ "type": "integer", "minimum": 1, "maximum": MAX_COUNT, "default": DEFAULT_COUNT }),
-            "The maximum number of connections to list",
+            "Maximum number of connections to return",
         ),
-        "member" => (string, "Only members with this name, IP address, or address and port"),
-        "node" => (string, "Only this node; absent: all traffic nodes"),
-        "state" => (json!({ "type": "string", "enum": states }), "Only connections in this state"),
+        "member" => (string, "Filter by member: name, IP address, or address and port"),
+        "node" => (string, "Filter by node. Default: all traffic nodes"),
+        "state" => (json!({ "type": "string", "enum": states }), "Filter by connection state"),
         "synced" => (
             json!({ "type": "boolean", "default": false }),
-            "Also list the copies that nodes keep of each other's connections for failover",
+            "Include connections synced from other nodes for failover",
         ),
-        "virtual_server" => (string, "Only this virtual server"),
+        "virtual_server" => (string, "Filter by virtual server"),
         _ => return None,
     })
 }

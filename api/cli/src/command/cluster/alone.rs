@@ -9,7 +9,7 @@ use crate::{output, prompt};
 
 #[derive(Debug, Args)]
 pub(crate) struct ContinueAlone {
-    /// The cluster's name, to confirm without a prompt that all other nodes are down
+    /// Confirm that all other nodes are down by giving the cluster name, instead of at a prompt
     #[arg(long, value_name = "NAME")]
     cluster_name: Option<String>,
 }

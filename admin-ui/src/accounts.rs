@@ -44,11 +44,11 @@ impl Guard {
     pub(crate) fn cell(self) -> Cell {
         let (state, text) = match self {
             Self::Missing => {
-                (State::Warning, either("Has to add a second factor", "须先添加第二因素"))
+                (State::Warning, either("2FA setup required", "须设置双因素认证"))
             }
-            Self::Password => (State::Good, either("Password alone", "仅密码")),
-            Self::Factor => (State::Good, either("Password and second factor", "密码和第二因素")),
-            Self::Disabled => (State::Off, either("Can't sign in", "不能登录")),
+            Self::Password => (State::Good, either("Password only", "仅密码")),
+            Self::Factor => (State::Good, either("Password and 2FA", "密码和双因素认证")),
+            Self::Disabled => (State::Off, either("Sign-in disabled", "不能登录")),
         };
         Cell::State { rank: self as u8, state, text: text.to_owned(), reason: String::new() }
     }
@@ -71,14 +71,14 @@ pub(crate) fn scope_of(document: &Value) -> String {
 pub(crate) fn life(token: &Value, now_ms: u64) -> Cell {
     let cell = |rank, state, text: String| Cell::State { rank, state, text, reason: String::new() };
     let Some(end_ms) = token["spec"]["expires_at_ms"].as_u64() else {
-        return cell(3, State::Good, either("Good until it is deleted", "长期有效").to_owned());
+        return cell(3, State::Good, either("Never expires", "长期有效").to_owned());
     };
     let left_ms = end_ms.saturating_sub(now_ms);
     let left = format::span(texts(), left_ms);
     match left_ms {
         0 => cell(0, State::Bad, either("Expired", "已过期").to_owned()),
-        1..=ENDING_MS => cell(1, State::Warning, say!("Ends in {left}", "{left}后到期")),
-        _ => cell(2, State::Good, say!("Good for {left}", "有效期剩余 {left}")),
+        1..=ENDING_MS => cell(1, State::Warning, say!("Expires in {left}", "{left}后到期")),
+        _ => cell(2, State::Good, say!("Valid for {left}", "有效期剩余 {left}")),
     }
 }
 
@@ -90,7 +90,7 @@ pub(crate) fn last_use(token: &Value, now_ms: u64) -> Cell {
         Some((last["at_ms"].as_u64()?, last["source"].as_str().unwrap_or_default()))
     });
     match uses.max() {
-        None => Cell::Number(f64::MAX, either("Not lately", "近期未使用").to_owned()),
+        None => Cell::Number(f64::MAX, either("Not used recently", "近期未使用").to_owned()),
         Some((at_ms, source)) => {
             let ago_ms = now_ms.saturating_sub(at_ms);
             let ago = format::span(texts(), ago_ms);

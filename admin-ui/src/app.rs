@@ -208,7 +208,7 @@ fn Navigation() -> impl IntoView {
     view! {
         <nav class="sidebar" aria-label=t.navigation>
             {overview}
-            {link("/measurements".to_owned(), Symbol::Measurements, either("Measurements", "测量数据"))}
+            {link("/measurements".to_owned(), Symbol::Measurements, either("Metrics", "监控"))}
             <p class="nav-head">{either("Traffic", "流量")}</p>
             {all(&traffic)}
             {link("/map".to_owned(), Symbol::Map, either("Map", "拓扑图"))}
@@ -316,7 +316,7 @@ fn NoQuorumNotice() -> impl IntoView {
         <Show when=move || is_shown.get()>
             <div class="notice warning" role="status">
                 <Icon symbol=Symbol::Warning />
-                <p>{text} " " <A href="/nodes">{either("Restore the quorum", "恢复法定人数")}</A></p>
+                <p>{text} " " <A href="/nodes">{either("Restore quorum", "恢复法定人数")}</A></p>
             </div>
         </Show>
     }

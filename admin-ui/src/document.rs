@@ -260,7 +260,7 @@ pub(crate) fn faults(forms: &Forms, kind: Kind, document: &Value) -> Vec<FieldEr
     let mut faults = Vec::new();
     let name = document.get("name").and_then(Value::as_str).unwrap_or_default();
     if name.is_empty() {
-        faults.push(fault("/name", "required", "is missing"));
+        faults.push(fault("/name", "required", "is required"));
     }
     let spec = document.get("spec").unwrap_or(&Value::Null);
     check_fields(forms, forms.spec(kind), spec, "/spec", &mut faults);
@@ -282,7 +282,7 @@ fn check_fields(
             }
             // An empty list is something that was said.
             Some(Value::Array(_)) => {}
-            _ if field.is_required => faults.push(fault(&pointer, "required", "is missing")),
+            _ if field.is_required => faults.push(fault(&pointer, "required", "is required")),
             _ => {}
         }
     }
@@ -291,10 +291,10 @@ fn check_fields(
 fn check(forms: &Forms, shape: &Shape, value: &Value, at: &str, faults: &mut Vec<FieldError>) {
     match (forms.resolve(shape), value) {
         (Shape::Number { .. }, Value::String(_)) => {
-            faults.push(fault(at, "not_a_number", "is no number"));
+            faults.push(fault(at, "not_a_number", "is not a number"));
         }
         (Shape::Address, Value::String(text)) if text.parse::<IpAddr>().is_err() => {
-            faults.push(fault(at, "invalid_address", "is no IPv4 or IPv6 address"));
+            faults.push(fault(at, "invalid_address", "is not a valid IPv4 or IPv6 address"));
         }
         (Shape::List(inner), Value::Array(list)) => {
             for (i, entry) in list.iter().enumerate() {
@@ -313,7 +313,7 @@ fn check(forms: &Forms, shape: &Shape, value: &Value, at: &str, faults: &mut Vec
             }
         }
         (Shape::Json, Value::String(_)) => {
-            faults.push(fault(at, "invalid_json", "is no JSON"));
+            faults.push(fault(at, "invalid_json", "is not valid JSON"));
         }
         (Shape::Map, Value::String(_)) => {
             faults.push(fault(at, "invalid_pairs", "needs “name = value” on each line"));

@@ -114,7 +114,7 @@ impl Collected {
         let sentence = |it: &ResourceRef| {
             let title = kind::title(it.kind, &it.name);
             say!(
-                "{title} is there already: yours takes its place",
+                "{title} already exists and will be replaced by your draft",
                 "{title} 已存在：您的版本将取代它"
             )
         };

@@ -14,7 +14,7 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["ACME account", "ACME 账户"],
             ["ACME accounts", "ACME 账户"],
             [
-                "An ACME account lets the cluster get certificates by itself, and renew them.",
+                "An ACME account lets the cluster obtain and renew certificates automatically.",
                 "ACME 账户让集群可以自动获取证书并为其续期。",
             ],
         ),
@@ -22,7 +22,7 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["certificate", "证书"],
             ["Certificates", "证书"],
             [
-                "A certificate and its key let clients come by TLS.",
+                "A certificate and its private key let a virtual server terminate TLS.",
                 "证书及其私钥让客户端可以通过 TLS 连接。",
             ],
         ),
@@ -30,33 +30,33 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["identity provider", "身份提供方"],
             ["Identity providers", "身份提供方"],
             [
-                "People of a directory or an OpenID Connect service can sign in here.",
+                "An identity provider enables single sign-on (SSO) with LDAP or OpenID Connect.",
                 "目录或 OpenID Connect 服务中的用户可以在此登录。",
             ],
         ),
         Kind::JwtProvider => (
             ["JWT provider", "JWT 签发方"],
             ["JWT providers", "JWT 签发方"],
-            ["It issues the tokens that policies ask of requests.", "签发策略要求请求携带的令牌。"],
+            ["A JWT provider issues the tokens that policies validate.", "签发策略要求请求携带的令牌。"],
         ),
         Kind::Monitor => (
-            ["monitor", "健康监测"],
-            ["Monitors", "健康监测"],
+            ["monitor", "健康检查"],
+            ["Monitors", "健康检查"],
             [
-                "A monitor finds out whether the members of a pool answer as they should.",
-                "健康监测检查服务器池的成员是否正常应答。",
+                "A monitor runs health checks against the members of a pool.",
+                "健康检查定期探测服务器池的成员是否正常。",
             ],
         ),
         Kind::Node => (
             ["node", "节点"],
             ["Nodes", "节点"],
-            ["Nodes are the machines of the cluster.", "节点是集群中的机器。"],
+            ["Nodes are the machines that make up the cluster.", "节点是集群中的机器。"],
         ),
         Kind::Policy => (
             ["policy", "策略"],
             ["Policies", "策略"],
             [
-                "A policy says what becomes of requests: other pools, redirects, limits, headers.",
+                "A policy is a list of rules that route, redirect, rate-limit or modify requests.",
                 "策略决定请求的去向：其他服务器池、重定向、限速、请求头。",
             ],
         ),
@@ -64,7 +64,7 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["pool", "服务器池"],
             ["Pools", "服务器池"],
             [
-                "A pool holds the servers that do the work, and says how load is spread over them.",
+                "A pool is a group of backend servers and the algorithm that balances load across them.",
                 "服务器池包含实际处理请求的服务器，并决定如何分配负载。",
             ],
         ),
@@ -72,32 +72,32 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["region", "地区"],
             ["Regions", "地区"],
             [
-                "A region is a named list of networks that policies can go by.",
+                "A region is a named IP list that policies can match.",
                 "地区是策略可以引用的一组网段。",
             ],
         ),
         Kind::Token => (
             ["token", "令牌"],
             ["Tokens", "令牌"],
-            ["A token lets a program use the API.", "令牌让程序可以使用 API。"],
+            ["A token gives scripts and tools access to the API.", "令牌让程序可以使用 API。"],
         ),
         Kind::TrafficGroup => (
             ["traffic group", "流量组"],
             ["Traffic groups", "流量组"],
             [
-                "Another node takes over the addresses of a traffic group when their owner fails.",
+                "A traffic group is a set of floating IP addresses (VIPs) that fail over together.",
                 "流量组的持有者故障时，其地址由另一节点接管。",
             ],
         ),
         Kind::User => (
             ["user", "用户"],
             ["Users", "用户"],
-            ["Users sign in with a name and a password.", "用户使用名称和密码登录。"],
+            ["Users sign in with a username and a password.", "用户使用名称和密码登录。"],
         ),
         Kind::VirtualServer => (
             ["virtual server", "虚拟服务器"],
             ["Virtual servers", "虚拟服务器"],
-            ["A virtual server is what clients connect to.", "虚拟服务器是客户端连接的入口。"],
+            ["A virtual server is the address and port that clients connect to.", "虚拟服务器是客户端连接的入口。"],
         ),
     }
 }

@@ -69,8 +69,8 @@ pub(crate) fn members(seen: &[(String, KernelVirtualServer)]) -> Vec<KernelMembe
 /// Who serves clients, in a word or two.
 pub(crate) fn served_by(by: ServedBy) -> &'static str {
     match by {
-        ServedBy::Kernel => either("the kernel", "内核"),
-        ServedBy::Nobody => either("nobody", "无"),
+        ServedBy::Kernel => either("kernel", "内核"),
+        ServedBy::Nobody => either("none", "无"),
         ServedBy::Workers => either("workers", "工作线程"),
     }
 }
@@ -90,10 +90,10 @@ pub(crate) fn meaning(code: &str) -> String {
         DropReason::Budget => "一秒内到达的分片和 ICMP 错误超过节点处理的数量。",
         DropReason::TooBig => "对前往成员的路径而言过大。已告知客户端，它会发送更小的数据包。",
         DropReason::NoRoute => {
-            "节点没有通往成员的路由，或成员不应答 ARP（IPv6：邻居发现）。TTL 已耗尽的数据包也计入此项。"
+            "节点没有通往成员的路由，或成员不响应 ARP（IPv6：邻居发现）。TTL 已耗尽的数据包也计入此项。"
         }
-        DropReason::NoPort => "source_addresses 没有空闲端口：请再声明一个地址。",
-        DropReason::BadCookie => "它应答了从未发送过或早已过期的 SYN cookie。",
+        DropReason::NoPort => "source_addresses 没有空闲端口：请再添加一个地址。",
+        DropReason::BadCookie => "它响应了从未发送过或早已过期的 SYN cookie。",
         DropReason::Asking => "成员尚未接受该连接。客户端会重发此数据包。",
         DropReason::NoRoom => "节点无法再记住更多的流。",
     };
@@ -121,7 +121,7 @@ impl AskedPacket {
     pub(crate) fn question(&self, virtual_server: &str) -> Result<PacketQuestion, PacketFaults> {
         let wrong = || {
             let text = either(
-                "An address, perhaps with a port: 203.0.113.9:4000",
+                "Enter an IP address with an optional port, such as 203.0.113.9:4000",
                 "一个地址，可带端口：203.0.113.9:4000",
             );
             Some(text.to_owned())
@@ -160,23 +160,23 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
     match verdict.fate {
         PacketFate::Answered => vec![
             either(
-                "The node answers with a SYN cookie; a member hears of the client once that has answered.",
-                "节点以 SYN cookie 应答；客户端应答后，成员才会得知。",
+                "The node replies with a SYN cookie and contacts a member only after the client completes the handshake.",
+                "节点以 SYN cookie 响应；客户端完成握手后才会连接成员。",
             )
             .to_owned(),
         ],
         PacketFate::Dropped if verdict.at_connection_limit => vec![
-            either("It is dropped", "被丢弃").to_owned(),
+            either("The packet would be dropped", "被丢弃").to_owned(),
             either(
                 "The virtual server, or every available member of its pool, has reached its connection_limit.",
                 "虚拟服务器或其服务器池的所有可用成员已达到 connection_limit。",
             )
             .to_owned(),
         ],
-        PacketFate::Dropped => vec![either("It is dropped", "被丢弃").to_owned(), meaning(&name(&verdict.drop))],
+        PacketFate::Dropped => vec![either("The packet would be dropped", "被丢弃").to_owned(), meaning(&name(&verdict.drop))],
         PacketFate::Passed => vec![
             either(
-                "The kernel leaves it to the rest of the machine: a worker has the connection, or nobody serves it.",
+                "The packet is passed to the host's network stack: either a worker handles the connection or nothing is listening.",
                 "内核将其留给本机其他程序：某个工作线程拥有该连接，或无人提供服务。",
             )
             .to_owned(),
@@ -184,13 +184,13 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
         PacketFate::Forwarded => {
             let (member, pool) = (name(&verdict.member), name(&verdict.pool));
             let mut told = vec![say!(
-                "Member {member} of pool {pool} gets it",
+                "Would be sent to member {member} of pool {pool}",
                 "由服务器池 {pool} 的成员 {member} 接收"
             )];
             told.extend(match (verdict.is_known_flow, verdict.slot) {
                 (true, _) => Some(
                     either(
-                        "The connection is known, and stays there.",
+                        "The packet belongs to an existing connection to this member.",
                         "该连接已知，仍由此成员处理。",
                     )
                     .to_owned(),
@@ -203,21 +203,21 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
                     .to_owned(),
                 ),
                 (false, Some(slot)) => Some(say!(
-                    "It has slot {slot} of the pool's table, which is the same on every node.",
+                    "The flow hashes to slot {slot} of the pool's lookup table, which is the same on every node.",
                     "它位于服务器池查找表的第 {slot} 槽，该表在各节点上相同。"
                 )),
                 (false, None) => None,
             });
             told.extend(verdict.region.as_ref().map(|region| {
                 say!(
-                    "Clients of region {region} go to this pool.",
+                    "Clients in region {region} use this pool.",
                     "地区 {region} 的客户端使用此服务器池。"
                 )
             }));
             told.extend(verdict.becomes.map(|becomes| {
                 let (source, destination) = (becomes.source, becomes.destination);
                 say!(
-                    "The member sees it come from {source} to {destination}.",
+                    "The member sees source {source} and destination {destination}.",
                     "成员看到它从 {source} 发往 {destination}。"
                 )
             }));

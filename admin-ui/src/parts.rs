@@ -23,7 +23,7 @@ words! {
     /// What stands where a part would.
     Words {
         hint: "The node may be restarting. If the cluster was upgraded, reload the page.", "节点可能正在重启。如果集群已升级，请重新加载页面。";
-        reload: "Reload the page", "重新加载页面";
+        reload: "Reload page", "重新加载页面";
         title: "This part of the console could not be loaded", "无法加载控制台的这一部分";
     }
 }

@@ -287,42 +287,42 @@ fn is_declaration(entry: &HistoryEntry) -> bool {
 fn deed(action: &str, subject: &str) -> String {
     let text = match action {
         "ask_for_certificate" => {
-            return say!("Ordered certificate {subject} anew", "重新申请了证书 {subject}");
+            return say!("Requested renewal of certificate {subject}", "重新申请了证书 {subject}");
         }
-        "change_keys" => either("Changed the keys of the cluster", "更换了集群密钥"),
+        "change_keys" => either("Rotated the cluster keys", "轮换了集群密钥"),
         "confirm" => return say!("Confirmed change {subject}", "确认了更改 {subject}"),
-        "create_join_token" => either("Made a join token", "创建了加入令牌"),
+        "create_join_token" => either("Created a join token", "创建了加入令牌"),
         "create_replacement_token" => {
-            return say!("Made a token to replace {subject}", "创建了用于替换 {subject} 的令牌");
+            return say!("Created a token to replace {subject}", "创建了用于替换 {subject} 的令牌");
         }
         "download_backup" => either("Downloaded a backup", "下载了备份"),
         "download_support_bundle" => either("Downloaded a support bundle", "下载了支持包"),
         "edit" => either("Changed", "更改了"),
-        "edit_until_confirmed" => either("Changed, to be confirmed", "更改了（需确认）"),
+        "edit_until_confirmed" => either("Changed, with confirmation required", "更改了（需确认）"),
         "end_session" => either("Ended a session", "结束了会话"),
         "end_sessions" => {
             return say!("Ended all sessions of {subject}", "结束了 {subject} 的所有会话");
         }
-        "fail_over" => return say!("Moved {subject}", "迁移了 {subject}"),
+        "fail_over" => return say!("Failed over {subject}", "迁移了 {subject}"),
         "go_on_alone" => either("Continued alone", "单独继续运行"),
         "join" => either("Joined the cluster", "加入了集群"),
-        "make_cluster" => return say!("Made the cluster {subject}", "创建了集群 {subject}"),
+        "make_cluster" => return say!("Created cluster {subject}", "创建了集群 {subject}"),
         "move_node" => return say!("Moved to {subject}", "迁移到 {subject}"),
         "remove_node" => either("Removed from the cluster", "移出了集群"),
         "renew_certificate" => either("Renewed", "完成了续期"),
         "require_second_factor" if matches!(subject, "" | "off") => {
-            either("Second factors are voluntary", "不再强制使用第二因素")
+            either("Made 2FA optional", "不再强制使用双因素认证")
         }
         "require_second_factor" => {
             return say!(
-                "Second factors are required from role {subject} up",
-                "要求 {subject} 及以上角色使用第二因素"
+                "Required 2FA for role {subject} and above",
+                "要求 {subject} 及以上角色使用双因素认证"
             );
         }
-        "seal_anew" => either("Sealed with the new key", "用新密钥重新加密"),
+        "seal_anew" => either("Re-encrypted with the new key", "用新密钥重新加密"),
         SET_MEMBER => return operation(subject),
-        "set_node_role" => return say!("Gave it the role {subject}", "将角色设为 {subject}"),
-        "set_up" => either("Made the first administrator", "创建了首位管理员"),
+        "set_node_role" => return say!("Changed role to {subject}", "将角色设为 {subject}"),
+        "set_up" => either("Created the first administrator", "创建了首位管理员"),
         "sign_in" => either("Signed in", "已登录"),
         "undo" => return say!("Undid change {subject}", "撤销了更改 {subject}"),
         // Newer nodes do what is not known here.
@@ -362,17 +362,17 @@ fn operation(subject: &str) -> String {
 /// Why a try was refused, by the code of the problem.
 fn refusal(code: &str) -> String {
     let text = match code {
-        "code_invalid" => either("Refused: wrong code", "已拒绝：验证码错误"),
+        "code_invalid" => either("Denied: invalid code", "已拒绝：验证码错误"),
         "credentials_invalid" | "password_wrong" => {
-            either("Refused: wrong name or password", "已拒绝：名称或密码错误")
+            either("Denied: invalid username or password", "已拒绝：用户名或密码错误")
         }
-        "forbidden" => either("Refused: the role does not allow it", "已拒绝：角色无此权限"),
+        "forbidden" => either("Denied: insufficient role", "已拒绝：角色无此权限"),
         "outside_scope" => {
-            either("Refused: the account is limited to others", "已拒绝：超出账户的标签范围")
+            either("Denied: outside the account's scope", "已拒绝：超出账户的标签范围")
         }
-        "second_factor_required" => either("Refused: no second factor", "已拒绝：未启用第二因素"),
-        "too_many_attempts" => either("Refused: too many attempts", "已拒绝：尝试次数过多"),
-        _ => return say!("Refused: {code}", "已拒绝：{code}"),
+        "second_factor_required" => either("Denied: 2FA not set up", "已拒绝：未启用双因素认证"),
+        "too_many_attempts" => either("Denied: too many attempts", "已拒绝：尝试次数过多"),
+        _ => return say!("Denied: {code}", "已拒绝：{code}"),
     };
     text.to_owned()
 }

@@ -177,7 +177,7 @@ pub(crate) fn explain(error: &ClientError) -> Problem {
 
 /// The server says something that this console does not understand.
 pub(crate) fn unusable(why: &dyn std::fmt::Display) -> Problem {
-    let title = either("The answer can't be used", "无法使用服务器的应答");
+    let title = either("Invalid response from the server", "无法使用服务器的响应");
     Problem::new(0, "unexpected", title, why.to_string())
 }
 

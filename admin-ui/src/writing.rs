@@ -84,7 +84,7 @@ impl Writer {
         self.live.refresh();
         let written = written.map_err(|error| explain_write(&error))?;
         let title = sentence(&kind::title(kind, name));
-        let title = say!("{title} is saved", "{title} 已保存");
+        let title = say!("{title} saved", "{title} 已保存");
         let made = written.value.get("revision").and_then(Value::as_u64);
         // Where nothing has changed there is nothing to take back.
         if kind.is_declarable() && made != revision {
@@ -105,7 +105,7 @@ impl Writer {
             self.live.refresh();
             let deleted = deleted.map_err(|error| explain_write(&error))?;
             let title = sentence(&kind::title(kind, name));
-            let title = say!("{title} is deleted", "{title} 已删除");
+            let title = say!("{title} deleted", "{title} 已删除");
             if kind.is_declarable() {
                 let undo = self.undo(reference(kind, name), None);
                 self.toasts.undoable(title, &deleted.not_applied, undo);
@@ -123,12 +123,12 @@ impl Writer {
         let title = sentence(&kind::title(Kind::Certificate, name));
         match ordered {
             Ok(ordered) => {
-                let title = say!("{title} is ordered", "{title} 已申请");
+                let title = say!("{title} ordered", "{title} 已申请");
                 self.toasts.taken(title, &ordered.not_applied);
             }
             Err(error) if error.status() == Some(401) => self.session.expired(),
             Err(error) => {
-                let title = say!("{title} is not ordered", "{title} 未能申请");
+                let title = say!("{title} could not be ordered", "{title} 未能申请");
                 self.toasts.bad(title, &explain_write(&error));
             }
         }
@@ -142,16 +142,16 @@ impl Writer {
                 let title = sentence(&kind::title(resource.kind, &resource.name));
                 match self.take_back(resource, made).await {
                     Ok(not_applied) => {
-                        let title = say!("{title} is as it was before", "{title} 已恢复原状");
+                        let title = say!("{title} reverted", "{title} 已恢复原状");
                         self.toasts.taken(title, &not_applied);
                     }
                     Err(problem) if may_be_done(&problem) => {
                         let title =
-                            say!("{title} may be as it was before", "{title} 可能已恢复原状");
+                            say!("{title} may have been reverted", "{title} 可能已恢复原状");
                         self.toasts.bad(title, &problem);
                     }
                     Err(problem) => {
-                        let title = say!("{title} was not changed back", "{title} 未能恢复原状");
+                        let title = say!("{title} could not be reverted", "{title} 未能恢复原状");
                         self.toasts.bad(title, &problem);
                     }
                 }
@@ -172,8 +172,8 @@ impl Writer {
         let last = client.history(&query).await.map_err(|error| explain(&error))?;
         let last = last.items.first().map(|entry| entry.index);
         let Some(last) = last.filter(|last| made.is_none_or(|made| made == *last)) else {
-            let title = either("It has changed since", "此后又有更改");
-            let detail = either("Its history has the way back.", "请在历史记录中恢复。");
+            let title = either("The resource has changed since then", "此后又有更改");
+            let detail = either("Roll it back from its history.", "请在历史记录中恢复。");
             return Err(Problem::new(0, "changed_since", title, detail));
         };
         let wanted = RollbackRequest { to: last - 1, resources: vec![resource], note: None };

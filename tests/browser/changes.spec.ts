@@ -71,7 +71,7 @@ test("a click tells who changed what, when and why", async ({ page }) => {
 
 test("a change names the member, and what was and is", async ({ page }) => {
   await signIn(page, `${appliance.url}/pools/web`);
-  await page.getByRole("link", { name: "Who changed it" }).click();
+  await page.getByRole("link", { name: "History", exact: true }).click();
   await expect(page.getByText("Only pools/web")).toBeVisible();
   await line(page, NOTE).getByRole("link", { name: /^Changed/ }).click();
   const weight = page.getByRole("row").filter({ hasText: "Weight" });
@@ -84,7 +84,7 @@ test("a change names the member, and what was and is", async ({ page }) => {
   await page.getByLabel("Compare with").selectOption("now");
   await page.getByRole("button", { name: "Compare", exact: true }).click();
   await expect(page.getByRole("heading", { name: /until now$/ })).toBeVisible();
-  await expect(page.getByText("Nothing differs")).toBeVisible();
+  await expect(page.getByText("No differences")).toBeVisible();
 });
 
 test("a change is undone after a look at it, and the undoing too", async ({ page }) => {
@@ -93,13 +93,13 @@ test("a change is undone after a look at it, and the undoing too", async ({ page
   const count = await clicks(page, async () => {
     await undo(page, NOTE).click();
     await expect(dialog.locator("ins")).toHaveText("2");
-    await dialog.getByRole("button", { name: "Do it" }).click();
-    await expect(page.getByText("1 resource is changed")).toBeVisible();
+    await dialog.getByRole("button", { name: "Apply" }).click();
+    await expect(page.getByText("1 resource changed")).toBeVisible();
   });
   expect(count).toBe(2);
   expect(await weight()).toBe(2);
   await page.getByRole("button", { name: "Undo", exact: true }).click();
-  await expect(page.getByText(/^Change \d+ is undone$/)).toBeVisible();
+  await expect(page.getByText(/^Change \d+ undone$/)).toBeVisible();
   expect(await weight()).toBe(5);
 });
 
@@ -108,7 +108,7 @@ test("what would be lost, and whom it would turn away, is said before", async ({
   await signIn(page, `${appliance.url}/changes`);
   await undo(page, NOTE).click();
   const dialog = page.getByRole("dialog", { name: /^Undo change/ });
-  await expect(dialog.getByText("Later changes are lost with it")).toBeVisible();
+  await expect(dialog.getByText("These later changes will also be lost")).toBeVisible();
   await expect(dialog).toContainText("Tell what it is");
   await expectAccessible(page);
   await page.keyboard.press("Escape");
@@ -116,8 +116,8 @@ test("what would be lost, and whom it would turn away, is said before", async ({
 
   // The newest change of the virtual server gave it a pool with members.
   await undo(page, "virtual server shop").first().click();
-  await expect(dialog.getByText("What this leads to")).toBeVisible();
-  await expect(dialog.getByRole("button", { name: "Do it anyway" })).toBeVisible();
+  await expect(dialog.getByText("Impact of this change")).toBeVisible();
+  await expect(dialog.getByRole("button", { name: "Apply anyway" })).toBeVisible();
   await shot(page, "change-that-turns-away");
   await dialog.getByRole("button", { name: "Cancel" }).click();
   expect(Object.keys(await spread(port, 5))).toEqual(["blue"]);
@@ -146,29 +146,29 @@ test("drafts of several pages are made at once, and stay only when somebody says
   const theirs = await api.get("virtual-servers/shop");
   await api.put("virtual-servers/shop", { ...theirs, description: "The shop" });
 
-  await expect(page.getByText("2 resources are drafted and not made yet")).toBeVisible();
+  await expect(page.getByText("2 drafts have not been applied")).toBeVisible();
   await page.getByRole("link", { name: "Review" }).click();
   await expect(page.getByRole("heading", { name: "Drafts" })).toBeVisible();
   await expectAccessible(page);
   await shot(page, "drafts");
-  await page.getByRole("button", { name: "Review and make…" }).click();
-  const review = page.getByRole("dialog", { name: "Make what is drafted" });
-  await expect(review).toContainText("virtual server shop was changed meanwhile");
-  await review.getByLabel("Why").fill("To the new machines");
-  await review.getByLabel(/^Undo it by itself/).selectOption({ label: "within 15 min" });
-  await review.getByRole("button", { name: /^Do it/ }).click();
+  await page.getByRole("button", { name: "Review and apply…" }).click();
+  const review = page.getByRole("dialog", { name: "Review and apply" });
+  await expect(review).toContainText("virtual server shop was changed by someone else");
+  await review.getByLabel("Comment").fill("To the new machines");
+  await review.getByLabel(/^Roll back automatically/).selectOption({ label: "within 15 min" });
+  await review.getByRole("button", { name: /^Apply/ }).click();
   await expect(review).toBeHidden();
   await expect(page.getByRole("heading", { name: "Drafts" })).toBeHidden();
   await expect.poll(async () => Object.keys(await spread(port, 5))).toEqual(["green"]);
   expect((await api.get("virtual-servers/shop")).description, "both changes are in it").toBe("The shop");
 
-  const countdown = page.getByText(/^Change \d+ by admin is undone in 14/);
+  const countdown = page.getByText(/^Change \d+ by admin will be rolled back in 14/);
   await expect(countdown).toBeVisible();
   await page.getByRole("link", { name: "Overview" }).click();
   await expect(countdown, "wherever one looks").toBeVisible();
   await expectAccessible(page);
   await shot(page, "countdown");
-  await page.getByRole("button", { name: "Keep it" }).click();
+  await page.getByRole("button", { name: "Confirm change" }).click();
   await expect(countdown).toBeHidden();
   expect(await api.get("unconfirmed")).toEqual([]);
   expect(Object.keys(await spread(port, 5))).toEqual(["green"]);
@@ -178,9 +178,9 @@ test("a change that waits is taken back at once", async ({ page }) => {
   await signIn(page, appliance.url);
   const before = await api.get("pools/web");
   await deploy("pools/web", { ...pool(9), description: before.description }, "Try it", { confirm_within_ms: "600000" });
-  const notice = page.getByText(/^Change \d+ by token deploy is undone in/);
+  const notice = page.getByText(/^Change \d+ by token deploy will be rolled back in/);
   await expect(notice).toBeVisible();
-  await page.getByRole("button", { name: "Undo it now" }).click();
+  await page.getByRole("button", { name: "Roll back now" }).click();
   await expect(notice).toBeHidden();
   expect(await weight()).toBe(5);
 });
@@ -197,7 +197,7 @@ test("failures of members stand between the changes", async ({ page }) => {
   const failure = line(page, `127.0.0.1:${GREEN.port} of next went down`);
   await expect(line(page, "To the new machines")).toBeVisible();
   await expect(failure).toHaveCount(0);
-  await page.getByLabel("With members that failed").check();
+  await page.getByLabel("Include member failures").check();
   await expect(failure).toBeVisible();
 });
 
@@ -209,20 +209,20 @@ test("the audit trail has what was refused, and is whole", async ({ page }) => {
   await stranger.dispose();
 
   await signIn(page, `${appliance.url}/audit`);
-  await page.getByLabel("Only what was refused").check();
+  await page.getByLabel("Denied only").check();
   // Refusals enter the trail together: after 10 seconds, and after up to 80 where there were others before.
   const codes = async () =>
     (await api.get("audit")).items.map((entry: { refusal?: { code: string } }) => entry.refusal?.code);
   await expect.poll(codes, { timeout: 90_000 }).toContain("credentials_invalid");
-  await expect(line(page, "Refused: wrong name or password")).toBeVisible();
+  await expect(line(page, "Denied: invalid username or password")).toBeVisible();
   await expect(line(page, NOTE)).toHaveCount(0);
-  await page.getByRole("button", { name: "Check that it is whole" }).click();
-  await expect(page.getByText("Whole, and the same on every node that answered")).toBeVisible();
+  await page.getByRole("button", { name: "Verify integrity" }).click();
+  await expect(page.getByText("Intact and identical on every node that responded")).toBeVisible();
   await expectAccessible(page);
   await shot(page, "audit");
 
   const saving = page.waitForEvent("download");
-  await page.getByRole("link", { name: "Newest 500 as JSON" }).click();
+  await page.getByRole("link", { name: "Download latest 500 (JSON)" }).click();
   expect((await saving).suggestedFilename()).toBe("audit.json");
 });
 
@@ -239,9 +239,9 @@ test("on a phone, in Chinese, and with the keyboard alone", async ({ page }) => 
   await line(page, NOTE).getByRole("button").focus();
   await page.keyboard.press("Enter");
   const dialog = page.getByRole("dialog", { name: /^撤销更改/ });
-  await expect(dialog.getByRole("button", { name: "执行" })).toBeVisible();
+  await expect(dialog.getByRole("button", { name: "应用" })).toBeVisible();
   await expectAccessible(page);
-  await dialog.getByRole("button", { name: "执行" }).focus();
+  await dialog.getByRole("button", { name: "应用" }).focus();
   await page.keyboard.press("Enter");
   await expect(dialog).toBeHidden();
   expect(await weight()).toBe(2);
@@ -254,7 +254,7 @@ test("a viewer sees all of it and can take nothing back", async ({ page }) => {
   await expect(page.getByRole("button", { name: /^Undo change/ })).toHaveCount(0);
   await line(page, NOTE).getByRole("link", { name: /^Changed/ }).click();
   await expect(page.locator("ins").first()).toBeVisible();
-  await expect(page.getByRole("button", { name: /^(Undo|Go back|Only)/ })).toHaveCount(0);
+  await expect(page.getByRole("button", { name: /^(Undo|Roll back|Restore only|Only)/ })).toHaveCount(0);
 });
 
 /** A line of the history, by what it says. */

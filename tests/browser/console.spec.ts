@@ -36,11 +36,11 @@ test("the one-time code makes the first administrator", async ({ page }) => {
 
   await page.getByLabel("Setup code").fill("AAAA-AAAA-AAAA");
   await page.getByLabel("New password").fill(PASSWORD);
-  await page.getByLabel("Repeat the password").fill(`${PASSWORD}!`);
+  await page.getByLabel("Confirm password").fill(`${PASSWORD}!`);
   await page.getByRole("button", { name: "Create administrator" }).click();
-  await expect(page.getByText("is not the same")).toBeVisible();
+  await expect(page.getByText("Passwords do not match")).toBeVisible();
 
-  await page.getByLabel("Repeat the password").fill(PASSWORD);
+  await page.getByLabel("Confirm password").fill(PASSWORD);
   await page.getByRole("button", { name: "Create administrator" }).click();
   await expect(page.getByRole("alert")).toContainText("setup code");
   await expectAccessible(page);
@@ -56,10 +56,10 @@ test("the one-time code makes the first administrator", async ({ page }) => {
 
 test("a wrong password is refused, the right one opens the console", async ({ page }) => {
   await page.goto(appliance.url);
-  await page.getByLabel("User name").fill(USER);
+  await page.getByLabel("Username").fill(USER);
   await page.getByLabel("Password").fill("not this one");
   await page.getByRole("button", { name: "Sign in" }).click();
-  await expect(page.getByRole("alert")).toContainText("You are not signed in");
+  await expect(page.getByRole("alert")).toContainText("Sign-in failed");
   await expectAccessible(page);
 
   await page.getByLabel("Password").fill(PASSWORD);
@@ -104,7 +104,7 @@ test("a pool is made in the console and serves a virtual server", async ({ page 
   }
 
   await field("Address").last().fill("web.example");
-  await expect(dialog.getByText("is no IPv4 or IPv6 address"), "it is said while typing").toBeVisible();
+  await expect(dialog.getByText("is not a valid IPv4 or IPv6 address"), "it is said while typing").toBeVisible();
   await dialog.getByRole("button", { name: "Save" }).click();
   await expect(field("Address").last()).toBeFocused();
   await expectAccessible(page);
@@ -113,7 +113,7 @@ test("a pool is made in the console and serves a virtual server", async ({ page 
   await field("Address").last().fill("127.0.0.1");
   await dialog.getByRole("button", { name: "Save" }).click();
   await expect(dialog).toBeHidden();
-  await expect(page.getByText("Pool web is saved")).toBeVisible();
+  await expect(page.getByText("Pool web saved")).toBeVisible();
 
   await api.put("virtual-servers/shop", {
     name: "shop",
@@ -144,7 +144,7 @@ test("a dead origin is seen at once, with the reason", async ({ page }) => {
   await expectTraffic(row(page, "web-1").getByText(/\/s$/));
   await shot(page, "pool");
   await page.getByRole("link", { name: "Overview" }).click();
-  await expect(page.getByLabel("Health of the cluster")).toContainText("web-3");
+  await expect(page.getByLabel("Cluster health")).toContainText("web-3");
   await expectTraffic(page.locator(".tile-value").first());
   await expectAccessible(page);
   await shot(page, "overview");
@@ -172,11 +172,11 @@ test("traffic follows what the operator does", async ({ page }) => {
   await act(page, "web-2", "Drain…");
   const drain = page.getByRole("dialog", { name: "Drain web-2" });
   await expectAccessible(page);
-  await drain.getByLabel("Cut the last sessions").selectOption({ label: "after 15 minutes" });
+  await drain.getByLabel("Close remaining sessions").selectOption({ label: "after 15 minutes" });
   await drain.getByRole("button", { name: "Drain" }).click();
   await expect(page.getByText("web-2: draining")).toBeVisible();
   await expect(state(page, "web-2")).toContainText("Draining");
-  await expect(state(page, "web-2")).toContainText("sessions are cut in 14");
+  await expect(state(page, "web-2")).toContainText("sessions close in 14");
   expect(await answering(30)).toEqual(["web-1", "web-3"]);
   await shot(page, "drain");
 
@@ -205,7 +205,7 @@ test("what two people change at once is put together", async ({ page }) => {
   await api.put("pools/web", pool);
 
   await dialog.getByRole("button", { name: "Save" }).click();
-  await expect(dialog.getByText("Somebody else has changed it meanwhile")).toBeVisible();
+  await expect(dialog.getByText("Someone else changed this resource while you were editing")).toBeVisible();
   await expect(description).toHaveValue("Changed by somebody else");
   await expect(weight).toHaveValue("5");
   await expectAccessible(page);
@@ -232,7 +232,7 @@ test("Escape throws nothing away, and a change can be taken back", async ({ page
   await expect(dialog).toBeHidden();
   expect((await api.get("pools/web")).description).toBe("Half a sentence");
   await page.getByRole("button", { name: "Undo" }).click();
-  await expect(page.getByText("Pool web is as it was before")).toBeVisible();
+  await expect(page.getByText("Pool web reverted")).toBeVisible();
   expect((await api.get("pools/web")).description).toBe("Changed by somebody else");
 
   await page.getByRole("button", { name: "Edit" }).click();
@@ -268,7 +268,7 @@ test("who would turn clients away is told first, and can go back", async ({ page
   await expect.poll(() => spread(lonePort, 3)).toEqual({ "status 503": 3 });
 
   await page.getByRole("link", { name: "Virtual servers" }).first().click();
-  await expect(row(page, "blog"), "its badge is red, with the reason").toContainText("Turns clients away");
+  await expect(row(page, "blog"), "its badge is red, with the reason").toContainText("Unavailable");
   await shot(page, "virtual-servers");
   await page.getByRole("button", { name: "Undo" }).click();
   await expect.poll(() => spread(lonePort, 3)).toEqual({ "web-1": 3 });
@@ -279,7 +279,7 @@ test("who would turn clients away is told first, and can go back", async ({ page
   const form = await editor(page, "Edit pool lone");
   await form.getByRole("button", { name: "Remove: Members 1" }).click();
   await form.getByRole("button", { name: "Save" }).click();
-  await expect(form.getByText("What this leads to")).toBeVisible();
+  await expect(form.getByText("Impact of this change")).toBeVisible();
   await expect(form.getByRole("button", { name: "Save anyway" })).toBeVisible();
   await page.keyboard.press("Escape");
   await page.getByRole("button", { name: "Discard" }).click();
@@ -299,7 +299,7 @@ test("every kind is made in the same way", async ({ page }) => {
   expect(count).toBeLessThanOrEqual(2);
   await expect(row(page, "slow")).toContainText("HTTP");
   await row(page, "slow").getByRole("link").click();
-  await expect(page.getByRole("region", { name: "As text" })).toContainText("path: /ready");
+  await expect(page.getByRole("region", { name: "View as code" })).toContainText("path: /ready");
   await expectAccessible(page);
   await shot(page, "monitor");
 
@@ -321,7 +321,7 @@ test("every kind is made in the same way", async ({ page }) => {
   const token = await editor(page, "New token");
   await token.getByLabel("Name", { exact: true }).fill("ci");
   await token.getByRole("button", { name: "Save" }).click();
-  const secret = page.getByRole("dialog", { name: "The secret of token ci" });
+  const secret = page.getByRole("dialog", { name: "Secret for token ci" });
   await expect(secret.locator("pre")).not.toBeEmpty();
   await page.keyboard.press("Escape");
   await expect(secret, "nobody could read it again").toBeVisible();
@@ -333,7 +333,7 @@ test("every kind is made in the same way", async ({ page }) => {
 test("who signs in or out in one tab has done so in all", async ({ page, context }) => {
   const other = await context.newPage();
   await page.goto(`${appliance.url}/pools/web`);
-  await expect(page.getByLabel("User name")).toBeVisible();
+  await expect(page.getByLabel("Username")).toBeVisible();
   await signInAt(other, appliance.url);
   await act(page, "web-1", "Disable");
   await expect(state(page, "web-1")).toContainText("Disabled");
@@ -357,7 +357,7 @@ test("a form outlives the session that it was opened in", async ({ page, context
   await page.keyboard.press("Escape");
   await page.keyboard.press("Escape");
   await expect(again).toBeVisible();
-  await again.getByLabel("User name").fill(USER);
+  await again.getByLabel("Username").fill(USER);
   await again.getByLabel("Password").fill(PASSWORD);
   await again.getByRole("button", { name: "Sign in" }).click();
   await expect(again).toBeHidden();
@@ -409,7 +409,7 @@ test("one of hundreds is found, and several are deleted at once", async ({ page 
   await expect(page.getByRole("region", { name: "10 selected" })).toBeVisible();
   await expectAccessible(page);
   await page.getByRole("button", { name: "Delete" }).click();
-  const dialog = page.getByRole("dialog", { name: "Delete these 10?" });
+  const dialog = page.getByRole("dialog", { name: "Delete 10 resources?" });
   await dialog.getByRole("button", { name: "Delete" }).click();
   await expect(dialog).toBeHidden();
   await expect(page.getByRole("searchbox", { name: "Search" }), "the search outlives it").toHaveValue("many-14");
@@ -489,12 +489,12 @@ test("an appliance that does not answer is said to be silent, and found again", 
   await expect(page.getByText("Live", { exact: true })).toBeVisible();
   await expect(state(page, "web-1")).toContainText("Up");
   await context.setOffline(true);
-  await expect(page.getByText("No contact")).toBeVisible();
-  await expect(page.getByText(/has not answered for .*: what you see is old/)).toBeVisible();
+  await expect(page.getByText("Disconnected")).toBeVisible();
+  await expect(page.getByText(/No response from the cluster for .*: this data is out of date/)).toBeVisible();
   await expectAccessible(page);
   await context.setOffline(false);
-  await expect(page.getByText("No contact")).toBeHidden();
-  await expect(page.getByText(/what you see is old/)).toBeHidden();
+  await expect(page.getByText("Disconnected")).toBeHidden();
+  await expect(page.getByText(/this data is out of date/)).toBeHidden();
 });
 
 function signIn(page: Page, path: string, user = USER): Promise<void> {

@@ -88,7 +88,7 @@ test("before anything is typed, what is wrong is offered, then what was seen las
   await expect(options).toHaveCount(1);
   await expect(options).toContainText("127.0.0.1:8001");
   await search(page).fill("no such thing");
-  await expect(page.getByText("Nothing is called so")).toBeVisible();
+  await expect(page.getByText("No results")).toBeVisible();
   await page.keyboard.press("Escape");
   await expect(search(page)).toBeHidden();
   await expect(page.getByRole("button", { name: /^Search everything/ })).toBeFocused();
@@ -98,11 +98,11 @@ test("the map begins with what is unhealthy, and finds a site by what is behind 
   await signIn(page, `${appliance.url}/map`);
   const sites = page.locator(".map-site");
   await expect(sites).toHaveCount(1);
-  await expect(sites).toContainText("Turns clients away");
+  await expect(sites).toContainText("Unavailable");
   await expect(sites.getByRole("list", { name: "Members" })).toContainText("gone Down");
   await expectAccessible(page);
   await shot(page, "map");
-  await page.getByLabel("Only what is unhealthy").uncheck();
+  await page.getByLabel("Unhealthy only").uncheck();
   await page.getByRole("searchbox", { name: "Search" }).fill("front-1 site-11");
   await expect(sites).toHaveCount(10);
   await sites.first().getByRole("link", { name: "pool web" }).focus();
@@ -118,16 +118,16 @@ test("a user and a token are made with four clicks", async ({ page }) => {
     await dialog.getByLabel("Name", { exact: true }).fill(NEWCOMER);
     await dialog.getByLabel("Password", { exact: true }).fill(PASSWORD);
     await page.keyboard.press("Enter");
-    await expect(row(page, NEWCOMER)).toContainText("Password alone");
+    await expect(row(page, NEWCOMER)).toContainText("Password only");
     await page.getByRole("button", { name: "New token" }).click();
     const token = await editor(page, "New token");
     await token.getByLabel("Name", { exact: true }).fill("ci");
     await page.keyboard.press("Enter");
-    await page.getByRole("dialog", { name: "The secret of token ci" }).getByRole("button", { name: "Close" }).click();
+    await page.getByRole("dialog", { name: "Secret for token ci" }).getByRole("button", { name: "Close" }).click();
   });
   expect(count).toBe(4);
   await page.getByRole("link", { name: "Tokens", exact: true }).click();
-  await expect(row(page, "ci")).toContainText("Good until it is deleted");
+  await expect(row(page, "ci")).toContainText("Never expires");
 });
 
 test("who has to have a second factor adds it at the first sign-in", async ({ page }) => {
@@ -136,21 +136,21 @@ test("who has to have a second factor adds it at the first sign-in", async ({ pa
   await api.put(`users/${NEWCOMER}`, eve);
   await page.goto(appliance.url);
   await enter(page);
-  const dialog = page.getByRole("dialog", { name: "Add a second factor first" });
+  const dialog = page.getByRole("dialog", { name: "Set up two-factor authentication" });
   await dialog.getByLabel("Password").fill(PASSWORD);
-  await dialog.getByRole("button", { name: "Begin" }).click();
+  await dialog.getByRole("button", { name: "Continue" }).click();
   await expect(dialog.getByRole("img", { name: /QR code/ })).toBeVisible();
   await expectAccessible(page);
   await shot(page, "second-factor");
   const secret = await dialog.locator("pre").innerText();
-  await dialog.getByLabel("Code that the app shows").fill(codeOf(secret.trim()));
-  await dialog.getByRole("button", { name: "Add it" }).click();
-  await expect(dialog.getByText("You have a second factor")).toBeVisible();
+  await dialog.getByLabel("Verification code").fill(codeOf(secret.trim()));
+  await dialog.getByRole("button", { name: "Enable 2FA" }).click();
+  await expect(dialog.getByText("2FA is enabled")).toBeVisible();
   const codes = (await dialog.locator("pre").innerText()).trim().split("\n");
   expect(codes).toHaveLength(10);
-  await dialog.getByRole("button", { name: "I have kept them" }).click();
+  await dialog.getByRole("button", { name: "I have saved these codes" }).click();
   await expect(dialog).toBeHidden();
-  await expect(page.getByLabel("Health of the cluster")).toBeVisible();
+  await expect(page.getByLabel("Cluster health")).toBeVisible();
 
   await page.getByRole("button", { name: "Sign out" }).click();
   await enter(page);
@@ -162,47 +162,47 @@ test("who has to have a second factor adds it at the first sign-in", async ({ pa
 
 test("an administrator takes a lost factor away, after a question", async ({ page }) => {
   await signIn(page, `${appliance.url}/users`);
-  await expect(row(page, NEWCOMER)).toContainText("Password and second factor");
+  await expect(row(page, NEWCOMER)).toContainText("Password and 2FA");
   await row(page, NEWCOMER).getByRole("link").click();
-  await page.getByRole("button", { name: "Take second factor away…" }).click();
-  const dialog = page.getByRole("dialog", { name: `Take the second factor of ${NEWCOMER} away?` });
+  await page.getByRole("button", { name: "Reset 2FA…" }).click();
+  const dialog = page.getByRole("dialog", { name: `Reset 2FA for ${NEWCOMER}?` });
   await expectAccessible(page);
-  await dialog.getByRole("button", { name: "Take away" }).click();
+  await dialog.getByRole("button", { name: "Reset 2FA" }).click();
   await expect(dialog).toBeHidden();
-  await expect(page.getByText("Has to add a second factor")).toBeVisible();
+  await expect(page.getByText("2FA setup required")).toBeVisible();
   expect((await api.get(`users/${NEWCOMER}`)).spec.second_factor).toBeUndefined();
 });
 
 test("a backup is saved, and brings a single resource back", async ({ page }) => {
   await signIn(page, `${appliance.url}/settings`);
-  await expect(page.getByText("No node makes backups by itself")).toBeVisible();
+  await expect(page.getByText("No node has scheduled backups")).toBeVisible();
   await page.getByLabel("Passphrase", { exact: true }).fill(PASSPHRASE);
-  await page.getByRole("button", { name: "Save a backup" }).click();
-  await expect(page.getByText("is not the same")).toBeVisible();
-  await page.getByLabel("Repeat the passphrase").fill(PASSPHRASE);
-  const file = await saved(page, page.getByRole("button", { name: "Save a backup" }));
+  await page.getByRole("button", { name: "Download backup" }).click();
+  await expect(page.getByText("Passphrases do not match")).toBeVisible();
+  await page.getByLabel("Confirm passphrase").fill(PASSPHRASE);
+  const file = await saved(page, page.getByRole("button", { name: "Download backup" }));
   expect(fs.readFileSync(file, "utf8")).toContain("BEGIN AGE ENCRYPTED FILE");
 
   for (const name of ["web", "dead"]) {
     await api.put(`pools/${name}`, { ...(await api.get(`pools/${name}`)), description: "Changed since" });
   }
   await page.getByLabel("Backup file").setInputFiles(file);
-  await page.getByLabel("Its passphrase").fill("not this one at all");
-  const look = page.getByRole("button", { name: "Show what it would change…" }).first();
+  await page.getByLabel("Backup passphrase").fill("not this one at all");
+  const look = page.getByRole("button", { name: "Preview changes…" }).first();
   await look.click();
   const dialog = page.getByRole("dialog", { name: /^Restore/ });
   await expect(dialog.getByText("does not open the backup")).toBeVisible();
   await page.keyboard.press("Escape");
   await expect(dialog).toBeHidden();
 
-  await page.getByLabel("Its passphrase").fill(PASSPHRASE);
+  await page.getByLabel("Backup passphrase").fill(PASSPHRASE);
   await look.click();
   await expect(dialog.locator("ins").filter({ hasText: "As it was" })).toBeVisible();
   await expectAccessible(page);
   await shot(page, "restore");
-  await dialog.getByRole("button", { name: "Only this back… pool web" }).click();
+  await dialog.getByRole("button", { name: "Restore only this… pool web" }).click();
   await expect(dialog.getByRole("heading", { name: "Restore web from the backup" })).toBeVisible();
-  await dialog.getByRole("button", { name: "Do it" }).click();
+  await dialog.getByRole("button", { name: "Apply" }).click();
   await expect(dialog).toBeHidden();
   expect((await api.get("pools/web")).description).toBe("As it was");
   expect((await api.get("pools/dead")).description).toBe("Changed since");
@@ -212,38 +212,38 @@ test("a backup is saved, and brings a single resource back", async ({ page }) =>
 
 test("the configuration goes out as a file, and what is in one is looked at before it comes in", async ({ page }) => {
   await signIn(page, `${appliance.url}/settings`);
-  const file = await saved(page, page.getByRole("button", { name: "Save the configuration" }));
+  const file = await saved(page, page.getByRole("button", { name: "Export configuration" }));
   const declaration = JSON.parse(fs.readFileSync(file, "utf8"));
   expect(declaration.virtual_servers).toHaveLength(SITE_COUNT + 1);
-  const choose = page.getByLabel("Configuration as JSON");
-  const look = page.getByRole("button", { name: "Show what it would change…" }).last();
+  const choose = page.getByLabel("Configuration file (JSON)");
+  const look = page.getByRole("button", { name: "Preview changes…" }).last();
   await choose.setInputFiles({ name: "site.yaml", mimeType: "text/plain", buffer: Buffer.from("pools: []") });
   await look.click();
-  await expect(page.getByText(/It is no JSON: line 1/)).toBeVisible();
+  await expect(page.getByText(/Invalid JSON at line 1/)).toBeVisible();
   const changed = { pools: [{ ...declaration.pools[0], description: "From a file" }] };
   const buffer = Buffer.from(JSON.stringify(changed));
   await choose.setInputFiles({ name: "site.json", mimeType: "application/json", buffer });
   await look.click();
-  const dialog = page.getByRole("dialog", { name: "Import the configuration" });
+  const dialog = page.getByRole("dialog", { name: "Import configuration" });
   await expect(dialog.locator("ins")).toHaveText("From a file");
-  await dialog.getByRole("button", { name: "Do it" }).click();
+  await dialog.getByRole("button", { name: "Apply" }).click();
   await expect(dialog).toBeHidden();
   expect((await api.get(`pools/${declaration.pools[0].name}`)).description).toBe("From a file");
 });
 
 test("one paste has another machine join", async ({ page }) => {
   await signIn(page, `${appliance.url}/nodes`);
-  await page.getByRole("button", { name: "Add a node" }).click();
-  const dialog = page.getByRole("dialog", { name: "Add a node" });
+  await page.getByRole("button", { name: "Add node" }).click();
+  const dialog = page.getByRole("dialog", { name: "Add node" });
   await dialog.getByLabel("Name", { exact: true }).fill("lb2");
-  await dialog.getByRole("button", { name: "Make the commands" }).click();
-  await expect(dialog.getByText("is no address or host name")).toBeVisible();
+  await dialog.getByRole("button", { name: "Generate commands" }).click();
+  await expect(dialog.getByText("is not a valid address or host name")).toBeVisible();
   await dialog.getByLabel("Address").fill("192.0.2.12");
-  await dialog.getByRole("button", { name: "Make the commands" }).click();
+  await dialog.getByRole("button", { name: "Generate commands" }).click();
   const commands = dialog.locator("pre");
   await expect(commands).toContainText('advertise = "192.0.2.12:7400"');
   await expect(commands).toContainText(/ballastd join --token \S+ --peer \S+:\d+/);
-  await expect(dialog.getByText("Not there yet")).toBeVisible();
+  await expect(dialog.getByText("Waiting for the node to join")).toBeVisible();
   await expectAccessible(page);
   await shot(page, "add-node");
 });
@@ -275,7 +275,7 @@ test("the pages are accessible on a desk and on a phone, in both languages", asy
 
 /** Types name and password of the new user. */
 async function enter(page: Page): Promise<void> {
-  await page.getByLabel("User name").fill(NEWCOMER);
+  await page.getByLabel("Username").fill(NEWCOMER);
   await page.getByLabel("Password").fill(PASSWORD);
   await page.getByRole("button", { name: "Sign in" }).click();
 }
@@ -287,7 +287,7 @@ function search(page: Page): Locator {
 
 /** What it has found. */
 function found(page: Page): Locator {
-  return page.getByRole("listbox", { name: "Found" }).getByRole("option");
+  return page.getByRole("listbox", { name: "Search results" }).getByRole("option");
 }
 
 /** Where the file is that a press on `button` saves. */

@@ -81,12 +81,12 @@ test("two clusters on one host leave each other's sessions alone", async ({ page
   await signIn(beside, other.url);
   for (const tab of [page, beside]) {
     await tab.reload();
-    await expect(tab.getByLabel("Health of the cluster")).toBeVisible();
+    await expect(tab.getByLabel("Cluster health")).toBeVisible();
   }
   await beside.getByRole("button", { name: "Sign out" }).click();
   await expect(beside.getByRole("heading", { name: "Sign in" })).toBeVisible();
   await page.reload();
-  await expect(page.getByLabel("Health of the cluster")).toBeVisible();
+  await expect(page.getByLabel("Cluster health")).toBeVisible();
 });
 
 test("a part of the console that does not come is asked for again", async ({ page }) => {
@@ -105,10 +105,10 @@ test("what is left of a deadline is counted by the server's clock", async ({ pag
   await signIn(page, `${appliance.url}/pools/web`);
   await page.getByRole("button", { name: "Drain… web-1" }).click();
   const dialog = page.getByRole("dialog", { name: "Drain web-1" });
-  await dialog.getByLabel("Cut the last sessions").selectOption({ label: "after 5 minutes" });
+  await dialog.getByLabel("Close remaining sessions").selectOption({ label: "after 5 minutes" });
   await dialog.getByRole("button", { name: "Drain" }).click();
   await page.getByRole("button", { name: "Drain anyway" }).click();
-  await expect(row(page, "web-1")).toContainText("sessions are cut in 4");
+  await expect(row(page, "web-1")).toContainText("sessions close in 4");
   await page.getByRole("button", { name: "Enable web-1" }).click();
   await expect(row(page, "web-1")).not.toContainText("Draining");
 });

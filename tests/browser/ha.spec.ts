@@ -41,7 +41,7 @@ test("an empty page says what to do, and the form makes a group that a node owns
   await dialog.getByLabel("Name", { exact: true }).fill("blue");
   await dialog.getByLabel("Address", { exact: true }).fill("10.77.0.300");
   await dialog.getByRole("button", { name: "Save" }).click();
-  await expect(dialog.getByText("is no IPv4 or IPv6 address")).toBeVisible();
+  await expect(dialog.getByText("is not a valid IPv4 or IPv6 address")).toBeVisible();
   await expect(dialog.getByLabel("Address", { exact: true })).toBeFocused();
   await expectAccessible(page);
 
@@ -51,13 +51,13 @@ test("an empty page says what to do, and the form makes a group that a node owns
   await dialog.getByLabel("Address", { exact: true }).last().fill("fd77:77::100");
   await dialog.getByRole("button", { name: "Save" }).click();
   await expect(dialog).toBeHidden();
-  await expect(page.getByText("Traffic group blue is saved")).toBeVisible();
+  await expect(page.getByText("Traffic group blue saved")).toBeVisible();
   await expect(cell(page, "blue", "node-1")).toContainText(/Active|Backup/);
   await settle("blue", "node-1");
   await expect(cell(page, "blue", "node-1")).toContainText("Active");
   await expect(cell(page, "blue", "node-2")).toContainText("Backup");
   await expect(cell(page, "blue", "node-2")).toContainText("next");
-  await expect(page.getByText("Every group has one owner, and somebody to take over")).toBeVisible();
+  await expect(page.getByText("Every traffic group has one owner and a standby")).toBeVisible();
   await expectAccessible(page);
 });
 
@@ -89,16 +89,16 @@ test("what the cluster refuses stands at its field; an order is made by hand", a
 
 test("a group is moved by hand, and what was done is told step by step", async ({ page }) => {
   await signIn(page, "/");
-  const dialog = page.getByRole("dialog", { name: "Move traffic group blue" });
+  const dialog = page.getByRole("dialog", { name: "Fail over traffic group blue" });
   const count = await clicks(page, async () => {
     await page.getByRole("link", { name: "High availability" }).click();
-    await page.getByRole("button", { name: "Move blue" }).click();
+    await page.getByRole("button", { name: "Fail over blue" }).click();
     await expect(dialog.getByRole("radio", { name: /node-2/ })).toBeChecked();
     await expect(dialog.getByRole("row", { name: /node-2/ })).toContainText("blue, green");
     await expect(dialog.getByRole("row", { name: /node-2/ })).toContainText("1 → 2 of 100");
     await expectAccessible(page);
     await shot(page, "ha-move");
-    await dialog.getByRole("button", { name: "Move", exact: true }).click();
+    await dialog.getByRole("button", { name: "Fail over", exact: true }).click();
     await expect(dialog.getByRole("status")).toContainText(/blue: node-1 → node-2 in [\d.]+ ms/);
   });
   expect(count).toBe(3);
@@ -106,10 +106,10 @@ test("a group is moved by hand, and what was done is told step by step", async (
   await expectAccessible(page);
   await dialog.getByRole("button", { name: "Close" }).last().click();
   await expect(cell(page, "blue", "node-2")).toContainText("Active");
-  await expect(cell(page, "blue", "node-2")).toContainText("moved by hand");
+  await expect(cell(page, "blue", "node-2")).toContainText("manual failover");
   await expect(cell(page, "blue", "node-1")).toContainText("Backup");
   expect(await owners("blue")).toEqual(["node-2"]);
-  await expect(newest(page, "blue")).toContainText(/Moved here by an operator|A node with a higher priority/);
+  await expect(newest(page, "blue")).toContainText(/Planned failover to this node|A node with a higher priority/);
 });
 
 test("the timeline is told by group and in full", async ({ page }) => {
@@ -119,11 +119,11 @@ test("the timeline is told by group and in full", async ({ page }) => {
   await expect(green.first()).toBeVisible();
   await timeline.getByLabel("Traffic group").selectOption("blue");
   await expect(green).toHaveCount(0);
-  const moves = timeline.getByRole("listitem").filter({ hasText: "Moved here by an operator" });
+  const moves = timeline.getByRole("listitem").filter({ hasText: "Planned failover to this node" });
   const moved = moves.first();
   await moved.getByText("Details").click();
   await expect(moved.getByText("addresses added")).toBeVisible();
-  await expect(moved).toContainText("Heard last");
+  await expect(moved).toContainText("Last heard");
   await expectAccessible(page);
   await shot(page, "ha");
 });
@@ -135,7 +135,7 @@ test("what a group tracks is said in the form and seen on every node", async ({ 
   await dialog.getByRole("button", { name: "Add: Gateways", exact: true }).click();
   await dialog.getByLabel("Gateway", { exact: true }).fill("origin-1");
   await dialog.getByRole("button", { name: "Save" }).click();
-  await expect(dialog.getByText("is no IPv4 or IPv6 address")).toBeVisible();
+  await expect(dialog.getByText("is not a valid IPv4 or IPv6 address")).toBeVisible();
   await expect(dialog.getByLabel("Gateway", { exact: true })).toBeFocused();
   await dialog.getByLabel("Gateway", { exact: true }).fill(GATEWAY);
   await dialog.getByRole("button", { name: "Save" }).click();
@@ -155,13 +155,13 @@ test("a gateway that is no address is refused with the reason at its field", asy
   await dialog.getByRole("button", { name: "Add: Gateways", exact: true }).click();
   const added = dialog.getByRole("group", { name: "Gateways 2" });
   await added.getByLabel("Gateway", { exact: true }).fill("origin-1");
-  await expect(added.getByText("is no IPv4 or IPv6 address"), "it is said while typing").toBeVisible();
+  await expect(added.getByText("is not a valid IPv4 or IPv6 address"), "it is said while typing").toBeVisible();
 
   await added.getByLabel("Gateway", { exact: true }).fill(GATEWAY);
-  await added.getByLabel("Costs", { exact: true }).fill("0");
+  await added.getByLabel("Priority penalty", { exact: true }).fill("0");
   await dialog.getByRole("button", { name: "Save" }).click();
   await expect(added.getByText("is 0; the range is 1 to 100"), "the cluster alone knows that").toBeVisible();
-  await expect(added.getByLabel("Costs", { exact: true })).toBeFocused();
+  await expect(added.getByLabel("Priority penalty", { exact: true })).toBeFocused();
 });
 
 test("what if nodes die is answered while they are ticked", async ({ page }) => {
@@ -171,7 +171,7 @@ test("what if nodes die is answered while they are ticked", async ({ page }) => 
   await expect(card.getByText("node-2 → node-1")).toHaveCount(2);
   await expect(card.getByRole("row", { name: /node-1/ })).toContainText("0 → 2 of 100");
   await card.getByLabel("node-1").check();
-  await expect(card.getByText("node-2 → nobody")).toHaveCount(2);
+  await expect(card.getByText("node-2 → no owner")).toHaveCount(2);
   await expect(card.getByText("Nobody would own traffic group blue")).toBeVisible();
   await expectAccessible(page);
 });
@@ -194,13 +194,13 @@ test("a node is taken out of service: first what would happen, then it does", as
   await expect(cell(page, "green", "node-1")).toContainText("Active");
   await expect(cell(page, "blue", "node-1")).toContainText("Active", { timeout: 40_000 });
   await shot(page, "ha-maintenance");
-  await page.getByRole("button", { name: "Move blue" }).click();
+  await page.getByRole("button", { name: "Fail over blue" }).click();
   const target = page.getByRole("dialog").getByRole("radio", { name: /node-2.*Maintenance/ });
   await expect(target, "nobody is sent to a node in maintenance").toBeDisabled();
   await page.keyboard.press("Escape");
-  await nodeCard(page, "node-2").getByRole("button", { name: "Back in service" }).click();
-  const back = page.getByRole("dialog", { name: "Back in service: node-2" });
-  await back.getByRole("button", { name: "Back in service" }).click();
+  await nodeCard(page, "node-2").getByRole("button", { name: "Return to service" }).click();
+  const back = page.getByRole("dialog", { name: "Return to service: node-2" });
+  await back.getByRole("button", { name: "Return to service" }).click();
   await expect(nodeCard(page, "node-2")).toContainText("In service");
 });
 
@@ -220,22 +220,22 @@ test("a node is emptied once, and says what became of each group", async ({ page
 
 test("a move that can't be is refused with the reason, in place", async ({ page }) => {
   await signIn(page, "/ha");
-  await page.getByRole("button", { name: "Move blue" }).click();
-  const dialog = page.getByRole("dialog", { name: "Move traffic group blue" });
+  await page.getByRole("button", { name: "Fail over blue" }).click();
+  const dialog = page.getByRole("dialog", { name: "Fail over traffic group blue" });
   await expect(dialog.getByRole("radio", { name: /node-1/ })).toBeChecked();
   // Somebody else is faster.
   await api.post("nodes/node-1/availability/offline?wait=applied");
-  await dialog.getByRole("button", { name: "Move", exact: true }).click();
-  await expect(dialog.getByRole("alert")).toContainText("It was not moved");
+  await dialog.getByRole("button", { name: "Fail over", exact: true }).click();
+  await expect(dialog.getByRole("alert")).toContainText("Could not fail over");
   await expect(dialog.getByRole("alert")).toContainText(/node-1 .*offline/);
   await expectAccessible(page);
   await page.keyboard.press("Escape");
 
-  await expect(page.getByText("blue has no standby: if node-2 fails, nobody owns its addresses")).toBeVisible();
-  await expect(cell(page, "blue", "node-1")).toContainText("Takes no part");
-  await page.getByRole("button", { name: "Move blue" }).click();
+  await expect(page.getByText("blue has no standby: if node-2 fails, its addresses go offline")).toBeVisible();
+  await expect(cell(page, "blue", "node-1")).toContainText("Not participating");
+  await page.getByRole("button", { name: "Fail over blue" }).click();
   await expect(dialog.getByRole("radio", { name: /node-1/ })).toBeDisabled();
-  await expect(dialog.getByRole("button", { name: "Move", exact: true })).toBeDisabled();
+  await expect(dialog.getByRole("button", { name: "Fail over", exact: true })).toBeDisabled();
   await page.keyboard.press("Escape");
   await api.post("nodes/node-1/availability/available?wait=applied");
   await expect(cell(page, "blue", "node-1")).toContainText("Backup");
@@ -245,7 +245,7 @@ test("a viewer sees who owns what and can move nothing", async ({ page }) => {
   await api.put(`users/${VIEWER}`, { name: VIEWER, spec: { role: "viewer", password: VIEWER_PASSWORD } });
   await signIn(page, "/ha", VIEWER, VIEWER_PASSWORD);
   await expect(cell(page, "blue", "node-2")).toContainText("Active");
-  const buttons = ["New traffic group", "Move blue", "Edit blue", "Delete blue", "Maintenance node-1"];
+  const buttons = ["New traffic group", "Fail over blue", "Edit blue", "Delete blue", "Maintenance node-1"];
   for (const name of buttons) {
     await expect(page.getByRole("button", { name })).toHaveCount(0);
   }
@@ -291,11 +291,11 @@ test("the death of an owner is seen as it happens, with the gap and why", async 
 
   lab.kill("node-2");
   await expect(cell(page, "blue", "node-1")).toContainText("Active");
-  await expect(newest(page, "blue")).toContainText(/The owner fell silent|The owner's process is gone/);
+  await expect(newest(page, "blue")).toContainText(/The owner stopped advertising|The owner's process exited/);
   await expect(newest(page, "blue")).toContainText(/silence \d+ ms/);
-  await expect(cell(page, "blue", "node-2")).toContainText("Not answering");
-  await expect(nodeCard(page, "node-2")).toContainText("Not answering");
-  await expect(page.getByText("Not complete: node-2 does not answer")).toBeVisible();
+  await expect(cell(page, "blue", "node-2")).toContainText("Not responding");
+  await expect(nodeCard(page, "node-2")).toContainText("Not responding");
+  await expect(page.getByText("Incomplete: no response from node-2")).toBeVisible();
   await expectAccessible(page);
   await shot(page, "ha-death");
 });
@@ -304,15 +304,15 @@ test("addresses that nobody owns are cried out on both pages", async ({ page }) 
   await signIn(page, "/ha");
   await page.getByRole("button", { name: "Take offline node-1" }).click();
   const dialog = page.getByRole("dialog", { name: "Take offline: node-1" });
-  await expect(dialog.getByText("node-1 → nobody")).toHaveCount(2);
+  await expect(dialog.getByText("node-1 → no owner")).toHaveCount(2);
   await expectAccessible(page);
   await dialog.getByRole("button", { name: "Take offline" }).click();
-  await expect(page.getByText("Nobody owns blue")).toBeVisible();
+  await expect(page.getByText("No node owns blue")).toBeVisible();
   await expect(page.getByRole("rowheader", { name: /blue/ })).toContainText("No owner");
   await expectAccessible(page);
 
   await page.getByRole("link", { name: "Overview" }).click();
-  await expect(page.getByLabel("Health of the cluster")).toHaveClass(/bad/);
+  await expect(page.getByLabel("Cluster health")).toHaveClass(/bad/);
   const groups = page.getByRole("region", { name: "High availability" });
   await expect(groups.getByRole("listitem").filter({ hasText: "blue" })).toContainText("No owner");
   await expectAccessible(page);
@@ -324,7 +324,7 @@ test("a group is deleted after it was asked for", async ({ page }) => {
   await page.getByRole("button", { name: "Delete green" }).click();
   const dialog = page.getByRole("dialog", { name: "Delete traffic group green?" });
   await dialog.getByRole("button", { name: "Delete" }).click();
-  await expect(page.getByText("Traffic group green is deleted")).toBeVisible();
+  await expect(page.getByText("Traffic group green deleted")).toBeVisible();
   await expect(page.getByRole("rowheader", { name: /green/ })).toHaveCount(0);
   await expect(page.getByRole("rowheader", { name: /blue/ })).toBeVisible();
 });
@@ -350,7 +350,7 @@ test("without a quorum members are changed, and the node continues alone", async
   await page.getByRole("button", { name: "Enable origin-1", exact: true }).click();
   await expect(state).not.toContainText("Disabled");
 
-  await page.getByRole("link", { name: "Restore the quorum" }).click();
+  await page.getByRole("link", { name: "Restore quorum" }).click();
   await page.getByRole("button", { name: "Continue alone…" }).click();
   const dialog = page.getByRole("dialog", { name: "Continue with this node alone?" });
   await dialog.getByRole("textbox").last().fill((await api.get("cluster")).name);
@@ -359,7 +359,7 @@ test("without a quorum members are changed, and the node continues alone", async
   await expectAccessible(page);
   await shot(page, "dropped");
   await page.getByRole("button", { name: "Remove witness" }).click();
-  await page.getByRole("dialog").getByRole("button", { name: "Remove at once" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Remove now" }).click();
   await expect(page.getByText("witness was dropped")).toHaveCount(0);
 
   await page.getByRole("link", { name: "High availability" }).click();

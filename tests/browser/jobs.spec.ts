@@ -62,10 +62,10 @@ const JOBS: Job[] = [
     name: "find out why a site answers 503",
     most: 1,
     async do(hand) {
-      const verdict = page.getByLabel("Health of the cluster");
+      const verdict = page.getByLabel("Cluster health");
       await hand.press(verdict.getByRole("link", { name: "virtual server archive" }));
-      await expect(part("State")).toContainText("Clients are turned away");
-      await expect(part("Path of requests")).toContainText(/gone.*refused/is);
+      await expect(part("State")).toContainText("Service unavailable");
+      await expect(part("Request path")).toContainText(/gone.*refused/is);
     },
   },
   {
@@ -117,7 +117,7 @@ const JOBS: Job[] = [
       await hand.find("ten");
       await hand.tick(page.getByLabel("Select all"));
       await hand.press(page.getByRole("button", { name: "Weight…" }));
-      const dialog = page.getByRole("dialog", { name: "Weight of 10 members" });
+      const dialog = page.getByRole("dialog", { name: "Set weight for 10 members" });
       await hand.write(dialog.getByRole("textbox", { name: "Weight" }), "7");
       await page.keyboard.press("Enter");
       await expect(dialog).toBeHidden();
@@ -131,7 +131,7 @@ const JOBS: Job[] = [
     async do(hand) {
       await hand.find("shop");
       const trial = part("Test a request");
-      await hand.write(trial.getByLabel("Address").first(), "/old");
+      await hand.write(trial.getByLabel("URL").first(), "/old");
       await page.keyboard.press("Enter");
       await expect(trial.getByRole("listitem").filter({ hasText: "routing/old" })).toContainText("matches");
     },
@@ -154,7 +154,7 @@ const JOBS: Job[] = [
       await hand.press(navigation("Changes"));
       const newest = page.locator(".past > li").filter({ hasText: "pool web" }).first();
       await hand.press(newest.getByRole("button", { name: /^Undo change/ }));
-      await hand.press(page.getByRole("dialog").getByRole("button", { name: "Do it" }));
+      await hand.press(page.getByRole("dialog").getByRole("button", { name: "Apply" }));
       await expect.poll(async () => (await api.get("pools/web")).description).not.toBe("A mistake");
     },
   },
@@ -173,7 +173,7 @@ const JOBS: Job[] = [
       await hand.press(page.getByRole("button", { name: "New token" }));
       await hand.write((await editor(page, "New token")).getByLabel("Name", { exact: true }), name);
       await page.keyboard.press("Enter");
-      const secret = page.getByRole("dialog", { name: `The secret of token ${name}` });
+      const secret = page.getByRole("dialog", { name: `Secret for token ${name}` });
       await hand.press(secret.getByRole("button", { name: "Close" }));
       expect((await api.get(`tokens/${name}`)).name).toBe(name);
     },
@@ -182,7 +182,7 @@ const JOBS: Job[] = [
     name: "see the p99 of the last hour",
     most: 1,
     async do(hand) {
-      await hand.press(navigation("Measurements"));
+      await hand.press(navigation("Metrics"));
       const tile = page.locator(".tile").filter({ has: page.getByText("p99", { exact: true }) });
       await expect(tile).toContainText(/\d ms/);
     },
@@ -201,9 +201,9 @@ const JOBS: Job[] = [
       const owner = async () => (await api.get("ha")).groups[0].owners;
       const before = await owner();
       await hand.press(navigation("High availability"));
-      await hand.press(page.getByRole("button", { name: "Move blue" }));
-      const dialog = page.getByRole("dialog", { name: "Move traffic group blue" });
-      await hand.press(dialog.getByRole("button", { name: "Move", exact: true }));
+      await hand.press(page.getByRole("button", { name: "Fail over blue" }));
+      const dialog = page.getByRole("dialog", { name: "Fail over traffic group blue" });
+      await hand.press(dialog.getByRole("button", { name: "Fail over", exact: true }));
       await expect(dialog.getByRole("status")).toContainText(/blue: node-\d → node-\d in [\d.]+ ms/);
       expect(await owner()).not.toEqual(before);
     },
@@ -218,7 +218,7 @@ for (const way of WAYS) {
       await page.goto(fresh.url);
       await hand.write(page.getByLabel("Setup code"), fresh.setupCode);
       await hand.write(page.getByLabel("New password"), PASSWORD);
-      await hand.write(page.getByLabel("Repeat the password"), PASSWORD);
+      await hand.write(page.getByLabel("Confirm password"), PASSWORD);
       await hand.press(page.getByRole("button", { name: "Create administrator" }));
       await expect(page.getByRole("link", { name: "Overview" })).toBeVisible();
       expect(hand.clicks).toBeLessThanOrEqual(1);
@@ -230,7 +230,7 @@ for (const way of WAYS) {
     test(`${job.name}, by ${way}`, async () => {
       const before = (await api.get("status")).index;
       await page.goto(lab.url("node-1"));
-      await expect(page.getByLabel("Health of the cluster")).toContainText("archive");
+      await expect(page.getByLabel("Cluster health")).toContainText("archive");
       const hand = new Hand(page, way);
       await job.do(hand);
       expect(hand.clicks).toBeLessThanOrEqual(way === "mouse" ? job.most : 0);

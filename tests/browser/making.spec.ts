@@ -55,17 +55,17 @@ test("a site is made on one page, and answers", async ({ page }) => {
     await expect(page.getByText("Line 2: a backup server")).toBeVisible();
     await text(page, "Servers").fill(servers());
     await expect(page.getByText("2 found: web-1, web-2")).toBeVisible();
-    await text(page, "Path that answers well").fill("/health");
+    await text(page, "Health check path").fill("/health");
     await expectAccessible(page);
     await shot(page, "new-site");
     await page.getByRole("button", { name: "Create site" }).click();
-    await expect(page.getByRole("heading", { name: "Site shop is there" })).toBeVisible();
+    await expect(page.getByRole("heading", { name: "Site shop created" })).toBeVisible();
   });
   expect(count).toBeLessThanOrEqual(2);
 
   const answer = page.getByRole("region", { name: "Test request" });
   await expect(answer).toContainText("200");
-  await expect(answer.getByRole("group", { name: "Beginning of the body" })).toHaveText(/^web-[12]$/);
+  await expect(answer.getByRole("group", { name: "Body preview" })).toHaveText(/^web-[12]$/);
   await expectAccessible(page);
   await shot(page, "new-site-made");
   await expect.poll(() => answering(shopPort)).toEqual(["web-1", "web-2"]);
@@ -75,7 +75,7 @@ test("a site is made on one page, and answers", async ({ page }) => {
 test("what was typed outlives a look at another page, and all of a site is taken back at once", async ({ page }) => {
   await signIn(page, "/new-site");
   await text(page, "Name").fill("shop");
-  await expect(page.getByText("virtual server shop is there already")).toBeVisible();
+  await expect(page.getByText("virtual server shop already exists")).toBeVisible();
   await text(page, "Name").fill("short");
   await text(page, "Port").fill(String(shopPort));
   await text(page, "Servers").fill(servers());
@@ -87,10 +87,10 @@ test("what was typed outlives a look at another page, and all of a site is taken
 
   await text(page, "Port").fill(String(await freePort()));
   await page.getByRole("button", { name: "Create site" }).click();
-  await expect(page.getByRole("heading", { name: "Site short is there" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "Site short created" })).toBeVisible();
   await api.get("pools/short");
   await page.getByRole("button", { name: "Undo" }).click();
-  await expect(page.getByText(/^Change \d+ is undone/)).toBeVisible();
+  await expect(page.getByText(/^Change \d+ undone/)).toBeVisible();
   for (const gone of ["virtual-servers", "pools", "monitors"]) {
     await expect(api.get(`${gone}/short`)).rejects.toThrow("404");
   }
@@ -105,14 +105,14 @@ test("a site with TLS takes certificate and key from files", async ({ page }) =>
     await expect(text(page, "Port")).toHaveValue("443");
     await text(page, "Port").fill(String(port));
     // Others may have port 80 of this machine.
-    await page.getByLabel("Lead clients from http:// to it").uncheck();
+    await page.getByLabel("Redirect HTTP to HTTPS").uncheck();
     await files(page).setInputFiles(certificate(folder, HOST));
     // It is its own issuer, and stands there twice.
     await expect(page.getByText(HOST, { exact: true }).first()).toBeVisible();
     await choice(page, "Pool").selectOption("shop");
     await expectAccessible(page);
     await page.getByRole("button", { name: "Create site" }).click();
-    await expect(page.getByRole("heading", { name: "Site secure is there" })).toBeVisible();
+    await expect(page.getByRole("heading", { name: "Site secure created" })).toBeVisible();
   });
   expect(count).toBeLessThanOrEqual(3);
   await expect(page.getByRole("region", { name: "Test request" })).toContainText("200");
@@ -122,7 +122,7 @@ test("a site with TLS takes certificate and key from files", async ({ page }) =>
 
 test("a certificate is replaced before it ends", async ({ page }) => {
   await signIn(page, "/certificates/secure");
-  const shown = page.getByRole("region", { name: "What clients see" });
+  const shown = page.getByRole("region", { name: "Certificate details" });
   await expect(shown).toContainText(HOST);
   await page.getByRole("button", { name: "Replace…" }).click();
   const dialog = page.getByRole("dialog", { name: "Replace certificate secure" });
@@ -173,7 +173,7 @@ test("ten members get another weight at once, and their old one back", async ({ 
   const count = await clicks(page, async () => {
     await page.getByLabel("Select all").check();
     await page.getByRole("button", { name: "Weight…" }).click();
-    const dialog = page.getByRole("dialog", { name: "Weight of 10 members" });
+    const dialog = page.getByRole("dialog", { name: "Set weight for 10 members" });
     await text(dialog, "Weight").fill("5");
     await page.keyboard.press("Enter");
     await expect(dialog).toBeHidden();
@@ -199,7 +199,7 @@ test("who takes all members out is told whom that cuts off", async ({ page }) =>
 
   await selected.getByRole("button", { name: "Remove…" }).click();
   const removing = page.getByRole("dialog", { name: "Remove 2 members?" });
-  await expect(removing.getByText("What this leads to")).toBeVisible();
+  await expect(removing.getByText("Impact of this change")).toBeVisible();
   await expectAccessible(page);
   await page.keyboard.press("Escape");
   expect((await api.get("pools/shop")).spec.members).toHaveLength(2);
@@ -218,7 +218,7 @@ test("a site is made with the keyboard alone", async ({ page }) => {
   await page.keyboard.type(`127.0.0.1:${ORIGINS[0].port}`);
   await tabTo(page, page.getByRole("button", { name: "Create site" }));
   await page.keyboard.press("Enter");
-  await expect(page.getByRole("heading", { name: "Site keys is there" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "Site keys created" })).toBeVisible();
   await expect(page.getByRole("region", { name: "Test request" })).toContainText("web-1");
 });
 

@@ -57,7 +57,7 @@ async function load(browser) {
 async function signIn(browser, path) {
   const page = await open(browser);
   await page.goto(url + path);
-  await page.getByLabel("User name").fill("admin");
+  await page.getByLabel("Username").fill("admin");
   await page.getByLabel("Password").fill(process.env.PASSWORD);
   await page.getByRole("button", { name: "Sign in" }).click();
   return page;

@@ -58,8 +58,8 @@ test.afterAll(async () => {
 
 test("errors that members make are told though every monitor is content", async ({ page }) => {
   await signIn(page, appliance.url);
-  const verdict = page.getByLabel("Health of the cluster");
-  await expect(verdict).toContainText(/\d %.* of all requests are answered with an error now/);
+  const verdict = page.getByLabel("Cluster health");
+  await expect(verdict).toContainText(/\d %.* of all requests are returning errors/);
   await expect(verdict).toHaveClass(/bad/);
   await expect(page.getByRole("figure", { name: "Errors per second" })).toBeVisible();
   await expectAccessible(page);
@@ -70,8 +70,8 @@ test("the overview is red where clients are turned away, and leads to what is at
   const archive = await api.get("virtual-servers/archive");
   await api.put("virtual-servers/archive", { ...archive, spec: { ...archive.spec, enabled: true } });
   await signIn(page, appliance.url);
-  const verdict = page.getByLabel("Health of the cluster");
-  await expect(verdict).toContainText("1 virtual server turns clients away");
+  const verdict = page.getByLabel("Cluster health");
+  await expect(verdict).toContainText("1 virtual server is unavailable");
   await expect(verdict).toHaveClass(/bad/);
   await expect(verdict).toContainText(/refused/i);
   await expect(verdict.getByRole("link", { name: "virtual server archive" })).toBeVisible();
@@ -85,7 +85,7 @@ test("the overview is red where clients are turned away, and leads to what is at
 test("the p99 of the last hour is two clicks away, for any virtual server", async ({ page }) => {
   await signIn(page, appliance.url);
   const count = await clicks(page, async () => {
-    await page.getByRole("link", { name: "Measurements", exact: true }).click();
+    await page.getByRole("link", { name: "Metrics", exact: true }).click();
     await page.getByRole("navigation", { name: "Show" }).getByRole("link", { name: "shop", exact: true }).click();
     await expect(page.getByRole("heading", { name: "Virtual server shop" })).toBeVisible();
   });
@@ -97,7 +97,7 @@ test("the p99 of the last hour is two clicks away, for any virtual server", asyn
   await shot(page, "measurements");
 
   await page.goto(`${appliance.url}/virtual-servers/forum`);
-  await page.getByRole("main").getByRole("link", { name: "Measurements" }).click();
+  await page.getByRole("main").getByRole("link", { name: "Metrics" }).click();
   await expect(tile(page, "5xx")).toContainText("100 %");
 });
 
@@ -105,21 +105,21 @@ test("charts tell the values of a moment, to the pointer and to keys", async ({ 
   await signIn(page, `${appliance.url}/measurements?virtual_server=forum&last=15m`);
   const chart = page.getByRole("figure", { name: "Errors per second" });
   const moment = page.getByRole("slider");
-  await expect(moment).toHaveAccessibleName("Newest values");
+  await expect(moment).toHaveAccessibleName("Latest values");
   await chart.getByRole("img").hover();
   await expect(moment).toHaveAccessibleName(/^Values at .*\d\d:\d\d:\d\d$/);
   await page.mouse.move(0, 0);
-  await expect(moment).toHaveAccessibleName("Newest values");
+  await expect(moment).toHaveAccessibleName("Latest values");
 
   await moment.focus();
   await page.keyboard.press("ArrowLeft");
   await expect(moment).toHaveAccessibleName(/^Values at/);
-  const now = page.getByRole("button", { name: "Back to the newest" });
+  const now = page.getByRole("button", { name: "Back to latest" });
   await now.press("Enter");
-  await expect(moment).toHaveAccessibleName("Newest values");
+  await expect(moment).toHaveAccessibleName("Latest values");
 
-  await page.getByText("In numbers").click();
-  const rows = page.getByRole("group", { name: "In numbers" }).getByRole("row");
+  await page.getByText("Data table").click();
+  const rows = page.getByRole("group", { name: "Data table" }).getByRole("row");
   await expect(rows.nth(2)).toContainText(/\d\d:\d\d:\d\d/);
   const download = page.waitForEvent("download");
   await page.getByRole("link", { name: "Download as CSV" }).click();
@@ -141,14 +141,14 @@ test("a time is chosen on a chart, and the browser's way back leads out of it", 
   await page.goBack();
   await expect(page).toHaveURL(/\/measurements$/);
 
-  await page.getByRole("link", { name: "Wider" }).press("Enter");
+  await page.getByRole("link", { name: "Zoom out" }).press("Enter");
   await expect(page).toHaveURL(/last=2h/);
-  await expect(page.getByRole("link", { name: "Wider" }), "the same key goes on").toBeFocused();
+  await expect(page.getByRole("link", { name: "Zoom out" }), "the same key goes on").toBeFocused();
 });
 
 test("what changed stands beside the charts, with the way to it", async ({ page }) => {
   await signIn(page, `${appliance.url}/measurements?pool=archive`);
-  const happened = page.getByRole("region", { name: "What happened meanwhile" });
+  const happened = page.getByRole("region", { name: "Events in this time range" });
   const change = happened.getByRole("link", { name: "admin changed pool archive" });
   await expect(change).toHaveAttribute("href", /^\/changes\/\d+$/);
   await expect(happened).toContainText(/of archive went down/);
@@ -158,11 +158,11 @@ test("who is limited to labels is told to choose, and sees no sum of what is oth
   const spec = { role: "viewer", password: PASSWORD, scope: ["team=shop"] };
   await api.put(`users/${LIMITED}`, { name: LIMITED, spec });
   await signIn(page, `${appliance.url}/measurements`, LIMITED);
-  await expect(page.getByText("Choose one of yours")).toBeVisible();
+  await expect(page.getByText("Select a virtual server or pool")).toBeVisible();
   await page.getByRole("navigation", { name: "Show" }).getByRole("link", { name: "shop", exact: true }).click();
   await expect(tile(page, "Requests")).toBeVisible();
   await page.getByRole("link", { name: "Overview" }).click();
-  await expect(page.getByLabel("Health of the cluster")).toBeVisible();
+  await expect(page.getByLabel("Cluster health")).toBeVisible();
   await expect(page.getByRole("figure")).toHaveCount(0);
 });
 

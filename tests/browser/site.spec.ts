@@ -78,15 +78,15 @@ test("why a site answers 503 is two clicks away", async ({ page }) => {
   const count = await clicks(page, async () => {
     await page.getByRole("navigation").getByRole("link", { name: "Virtual servers" }).click();
     await page.getByRole("table").getByRole("link", { name: "shop" }).click();
-    await expect(part(page, "State")).toContainText("Clients are turned away");
+    await expect(part(page, "State")).toContainText("Service unavailable");
   });
   expect(count).toBeLessThanOrEqual(2);
   await expect(part(page, "State")).toContainText("requests that policy routing decides");
 
-  const way = part(page, "Path of requests");
+  const way = part(page, "Request path");
   await expect(way).toContainText(`127.0.0.1:${port}`);
   await expect(way.getByRole("listitem").filter({ hasText: "routing/api" }).first()).toContainText(/api-1.*refused/is);
-  await expect(way).toContainText("Answered here with 301");
+  await expect(way).toContainText("Direct response: 301");
   await expect(way).toContainText("All other requests");
   await way.getByRole("link", { name: "pool web" }).focus();
   await page.keyboard.press("Enter");
@@ -104,7 +104,7 @@ test("live requests tell what those that fail have in common, and which rules th
   const common = requests.getByRole("button", { name: /Member moody/ });
   await expect(common).toContainText(/(\d+) of \1/);
   await common.click();
-  await expect(requests.getByRole("button", { name: "Without Member moody" })).toBeVisible();
+  await expect(requests.getByRole("button", { name: "Remove filter: Member moody" })).toBeVisible();
   await expect(requests.getByText("Live", { exact: true })).toBeVisible();
   await spread(port, SPREAD_COUNT);
 
@@ -112,13 +112,13 @@ test("live requests tell what those that fail have in common, and which rules th
   await expect(first).toContainText("moody");
   await first.getByRole("button").focus();
   await page.keyboard.press("Enter");
-  await expect(requests).toContainText("Until the answer began");
+  await expect(requests).toContainText("Time to first byte");
   await expectAccessible(page);
   await shot(page, "site-requests");
-  await requests.getByRole("button", { name: "Which rules does it meet?" }).click();
+  await requests.getByRole("button", { name: "Show matching rules" }).click();
   const trial = part(page, "Test a request");
   await expect(trial.getByRole("heading")).toBeFocused();
-  await expect(trial).toContainText(/Member (good|moody) of pool web would answer/);
+  await expect(trial).toContainText(/Would be sent to member (good|moody) of pool web/);
   await expect(trial).toContainText("No rule matches");
 
   await requests.getByRole("button", { name: "Pause" }).click();
@@ -132,36 +132,36 @@ test("a filter that is wrong is not taken", async ({ page }) => {
   await requests.getByLabel("Status").fill("teapot");
   await requests.getByLabel("Client").fill("192.0.2.7/24");
   await page.keyboard.press("Enter");
-  await expect(requests.getByText("Must be such as 503")).toBeVisible();
-  await expect(requests.getByText("Must be an address or a network")).toBeVisible();
+  await expect(requests.getByText("Enter a status such as 503")).toBeVisible();
+  await expect(requests.getByText("Enter an IP address or a network")).toBeVisible();
   await expect(requests.getByLabel("Status")).toBeFocused();
 });
 
 test("a request is tested without being sent", async ({ page }) => {
   await open(page);
   const trial = part(page, "Test a request");
-  await trial.getByLabel("Address").first().fill("https://shop.example/api/cart?id=1");
+  await trial.getByLabel("URL").first().fill("https://shop.example/api/cart?id=1");
   await page.keyboard.press("Enter");
-  await expect(trial).toContainText("It would fail: the client gets 503");
-  await expect(trial).toContainText("No member of the pool can serve");
+  await expect(trial).toContainText("The request would fail with 503");
+  await expect(trial).toContainText("No pool member is available");
   await expect(trial.getByRole("listitem").filter({ hasText: "routing/api" })).toContainText("matches");
 
-  await trial.getByLabel("Address").first().fill("/old");
+  await trial.getByLabel("URL").first().fill("/old");
   await trial.getByRole("button", { name: "Test" }).click();
-  await expect(trial).toContainText("A rule answers it with 301");
-  await trial.getByRole("button", { name: "Send it, too" }).click();
+  await expect(trial).toContainText("A rule would respond with 301");
+  await trial.getByRole("button", { name: "Send request" }).click();
   await expect(trial).toContainText(`from 127.0.0.1:${port}`);
-  await trial.getByText("Header fields, client's address").click();
-  await trial.getByLabel("Header fields").fill("nonsense");
+  await trial.getByText("Headers and client address").click();
+  await trial.getByLabel("Headers").fill("nonsense");
   await trial.getByRole("button", { name: "Test" }).click();
-  await expect(trial.getByText("“nonsense” is no header field")).toBeVisible();
+  await expect(trial.getByText("“nonsense” is not a valid header")).toBeVisible();
   await expectAccessible(page);
 });
 
 test("answers are told by class, and failures by reason", async ({ page }) => {
   await open(page);
-  const answers = part(page, "Answers of the last hour");
-  const reason = answers.getByRole("listitem").filter({ hasText: "No member of the pool can serve" });
+  const answers = part(page, "Responses in the last hour");
+  const reason = answers.getByRole("listitem").filter({ hasText: "No pool member is available" });
   await expect(reason).toContainText(String(API_COUNT), { timeout: 40_000 });
   await expect(answers.getByRole("list", { name: "By status" })).toContainText("5xx");
   await expect(page.getByRole("figure", { name: "Response time" })).toBeVisible();
@@ -179,13 +179,13 @@ test("disabling says what it does, and can be undone", async ({ page }) => {
   await open(page);
   await page.getByRole("button", { name: "Disable…" }).click();
   const dialog = page.getByRole("dialog", { name: "Disable shop?" });
-  await expect(dialog).toContainText("Clients can no longer connect");
+  await expect(dialog).toContainText("Clients will no longer be able to connect");
   await dialog.getByRole("button", { name: "Disable" }).click();
   await expect(part(page, "State")).toContainText("Disabled: clients can't connect");
   await expect(ask("/")).rejects.toThrow(/ECONNREFUSED/);
 
   await page.getByRole("button", { name: "Undo" }).click();
-  await expect(part(page, "State")).toContainText("Clients are turned away");
+  await expect(part(page, "State")).toContainText("Service unavailable");
   await expect.poll(() => ask("/old").catch(() => undefined)).toBe(301);
 });
 
@@ -193,9 +193,9 @@ test("the page works on a phone, in Chinese", async ({ page }) => {
   await page.setViewportSize({ width: 390, height: 844 });
   await open(page);
   await page.getByRole("button", { name: "简体中文" }).click();
-  await expect(part(page, "请求的路径")).toContainText("所有其他请求");
+  await expect(part(page, "请求路径")).toContainText("所有其他请求");
   const trial = part(page, "测试请求");
-  await trial.getByLabel("地址").first().fill("/api");
+  await trial.getByLabel("URL").first().fill("/api");
   await trial.getByRole("button", { name: "测试" }).click();
   await expect(trial).toContainText("请求会失败：客户端收到 503");
   const overflow = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);

@@ -27,14 +27,14 @@ fn a_token_says_when_it_ends_and_who_used_it_last() {
     const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
     let token = |expires_at_ms: Value| json!({ "spec": { "expires_at_ms": expires_at_ms } });
     assert_eq!(told(&life(&token(json!(5)), 5)), "Expired");
-    assert!(told(&life(&token(json!(3 * DAY_MS)), 0)).starts_with("Ends in 3"));
-    assert!(told(&life(&token(json!(90 * DAY_MS)), 0)).starts_with("Good for 90"));
-    assert_eq!(told(&life(&token(Value::Null), 0)), "Good until it is deleted");
+    assert!(told(&life(&token(json!(3 * DAY_MS)), 0)).starts_with("Expires in 3"));
+    assert!(told(&life(&token(json!(90 * DAY_MS)), 0)).starts_with("Valid for 90"));
+    assert_eq!(told(&life(&token(Value::Null), 0)), "Never expires");
 
     let used =
         |at_ms: u64, source: &str| json!({ "last_use": { "at_ms": at_ms, "source": source } });
     let nodes = json!([used(1_000, "192.0.2.1"), { "last_use": null }, used(3_000, "192.0.2.2")]);
     let token = json!({ "status": { "nodes": nodes } });
     assert!(told(&last_use(&token, 5_000)).ends_with("ago, from 192.0.2.2"));
-    assert_eq!(told(&last_use(&json!({}), 5_000)), "Not lately");
+    assert_eq!(told(&last_use(&json!({}), 5_000)), "Not used recently");
 }

@@ -147,7 +147,7 @@ async fn read(files: Vec<File>) -> Result<Texts, String> {
             return Err(say!("{name} is larger than 1 MiB", "{name} 大于 1 MiB"));
         }
         let Ok(content) = JsFuture::from(file.array_buffer()).await else {
-            return Err(say!("{name} can't be read", "无法读取 {name}"));
+            return Err(say!("Could not read {name}", "无法读取 {name}"));
         };
         let content = Uint8Array::new(&content).to_vec();
         texts.push((name, text_of(&content).into_owned()));

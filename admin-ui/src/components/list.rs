@@ -33,7 +33,7 @@ words! {
     /// What stands around a list.
     Words {
         clear: "Clear selection", "取消选择";
-        search_hint: "Search: name, address, label … ( / )", "搜索：名称、地址、标签……（ / ）";
+        search_hint: "Search by name, address or label ( / )", "搜索：名称、地址、标签……（ / ）";
         select_all: "Select all", "全选";
     }
 }

@@ -19,10 +19,10 @@ const LINK_MAX_COUNT: usize = 50;
 words! {
     /// What stands beside a text that can be copied.
     Words {
-        as_text: "As text", "文本形式";
+        as_text: "View as code", "以代码查看";
         copied: "Copied", "已复制";
         copy: "Copy", "复制";
-        not_copied: "The browser does not allow it", "浏览器不允许";
+        not_copied: "The browser blocked clipboard access", "浏览器禁止访问剪贴板";
     }
 }
 

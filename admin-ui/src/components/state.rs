@@ -110,7 +110,7 @@ pub(crate) fn Concerns(#[prop(into)] outlook: Signal<Outlook>) -> impl IntoView 
                 <div class=class role="status">
                     <Icon symbol=Symbol::Warning />
                     <div>
-                        <strong>{either("What this leads to", "此更改的后果")}</strong>
+                        <strong>{either("Impact of this change", "此更改的影响")}</strong>
                         <ul class="outlook">{concerns.into_iter().map(line).collect_view()}</ul>
                     </div>
                 </div>

@@ -71,5 +71,5 @@ fn a_name_that_is_taken_meanwhile_is_told() {
     };
     assert_eq!(collected().taken(&plan(PlanAction::Create)), [""; 0]);
     let taken = collected().taken(&plan(PlanAction::Update));
-    assert_eq!(taken, ["pool new is there already: yours takes its place"]);
+    assert_eq!(taken, ["pool new already exists and will be replaced by your draft"]);
 }

@@ -19,8 +19,8 @@ const NAMED_MAX_COUNT: usize = 20;
 words! {
     /// What the dialog says.
     Words {
-        in_use: "In use: take it out there first", "正在使用：请先在这些地方移除";
-        maybe_deleted: "It may be deleted", "可能已删除";
+        in_use: "In use. Remove these references first", "正在使用：请先在这些地方移除";
+        maybe_deleted: "Could not confirm the deletion", "可能已删除";
     }
 }
 
@@ -97,7 +97,7 @@ fn question(editor: Editor) -> String {
         }
         Some((_, names)) => {
             let count = names.len();
-            say!("Delete these {count}?", "删除这 {count} 项？")
+            say!("Delete {count} resources?", "删除这 {count} 项？")
         }
         None => String::new(),
     }
@@ -147,14 +147,14 @@ fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
 /// What deleting it breaks.
 fn loss(kind: Kind) -> &'static str {
     match kind {
-        Kind::IdentityProvider => either("Its users can't sign in then.", "其用户将无法再登录。"),
-        Kind::Token => either("Programs that use it are refused.", "使用它的程序将被拒绝。"),
+        Kind::IdentityProvider => either("Its users will no longer be able to sign in.", "其用户将无法再登录。"),
+        Kind::Token => either("API clients that use this token will lose access.", "使用它的程序将被拒绝。"),
         Kind::TrafficGroup => either(
-            "Its addresses leave the network: clients that use them are cut off.",
+            "Its floating addresses will be removed from the network, and clients that use them will be disconnected.",
             "其地址将从网络中消失：使用这些地址的客户端会断开。",
         ),
-        Kind::User => either("They can't sign in then.", "该用户将无法再登录。"),
-        Kind::VirtualServer => either("Its clients are turned away.", "其客户端将被拒绝。"),
-        _ => either("What a resource in use names can't be deleted.", "正在使用的资源无法删除。"),
+        Kind::User => either("This user will no longer be able to sign in.", "该用户将无法再登录。"),
+        Kind::VirtualServer => either("Clients will no longer be able to connect.", "客户端将无法再连接。"),
+        _ => either("A resource that is in use can't be deleted.", "正在使用的资源无法删除。"),
     }
 }

@@ -19,16 +19,16 @@ words! {
     /// What the dialogs say.
     Words {
         discard: "Discard", "放弃";
-        discard_hint: "What you have typed is not saved.", "您输入的内容尚未保存。";
+        discard_hint: "You have unsaved changes.", "您输入的内容尚未保存。";
         discard_title: "Discard your changes?", "放弃更改？";
         draft: "Keep as draft", "存为草稿";
-        gone: "Somebody has deleted it meanwhile. Saving makes it anew.", "该资源已被他人删除。保存将重新创建。";
+        gone: "Someone else deleted this resource while you were editing. Saving will create it again.", "该资源已被他人删除。保存将重新创建。";
         keep: "Keep editing", "继续编辑";
-        maybe_saved: "It may be saved", "可能已保存";
-        merged: "Somebody else has changed it meanwhile. Your changes stand on the newest version now.", "该资源已被他人更改。您的更改现已基于最新版本。";
-        not_opened: "It can't be opened", "无法打开";
+        maybe_saved: "Could not confirm the save", "可能已保存";
+        merged: "Someone else changed this resource while you were editing. Your changes have been merged into the latest version.", "该资源已被他人更改。您的更改现已基于最新版本。";
+        not_opened: "Could not open the editor", "无法打开";
         save_anyway: "Save anyway", "仍然保存";
-        secret_hint: "Copy it now: nobody can read it again.", "请立即复制：以后无法再查看。";
+        secret_hint: "Copy the secret now. It will not be shown again.", "请立即复制：以后无法再查看。";
     }
 }
 
@@ -135,7 +135,7 @@ fn merged(state: FormState) -> Option<AnyView> {
     let both = (!names.is_empty()).then(|| {
         let names = names.join("; ");
         let text = say!(
-            "Both of you changed this; yours is kept: {names}",
+            "You both changed these fields, and your values were kept: {names}",
             "双方都更改了以下内容，已保留您的更改：{names}"
         );
         view! { <p>{text}</p> }
@@ -208,7 +208,7 @@ fn SecretDialog(editor: Editor) -> impl IntoView {
     let (name, secret) = (part(|it| it.0), part(|it| it.1));
     let title = Signal::derive(move || {
         let name = name.get();
-        say!("The secret of token {name}", "令牌 {name} 的密钥")
+        say!("Secret for token {name}", "令牌 {name} 的密钥")
     });
     // Escape would lose the secret for good.
     view! {

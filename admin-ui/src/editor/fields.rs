@@ -19,7 +19,7 @@ use crate::typed::Manner;
 words! {
     /// What stands on what is folded.
     Words {
-        more: "More settings", "更多设置";
+        more: "Advanced settings", "高级设置";
     }
 }
 

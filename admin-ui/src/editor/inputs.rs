@@ -261,7 +261,9 @@ fn framed(
 ) -> AnyView {
     let field = place.field;
     let (label, unit) = (field.label.chosen(), field.unit.chosen());
-    let label = if unit.is_empty() { label.to_owned() } else { format!("{label} ({unit})") };
+    // A date picker has no unit, although the API counts milliseconds.
+    let has_unit = !unit.is_empty() && !field.is_moment();
+    let label = if has_unit { format!("{label} ({unit})") } else { label.to_owned() };
     // What is bare stands in something that says it already.
     let (hint, more) = if bare { Default::default() } else { split_help(field.help.chosen()) };
     view! {

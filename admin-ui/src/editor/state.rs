@@ -235,7 +235,7 @@ impl FormState {
         let base = revision.map(|_| self.base.get_untracked()).unwrap_or_default();
         let drafted = Drafted { document, base, revision };
         let title = kind::title(self.kind, &resource.name);
-        self.toasts.good(say!("{title} is drafted", "{title}已存为草稿"));
+        self.toasts.good(say!("{title} saved as a draft", "{title}已存为草稿"));
         self.editor.drafts.put(resource, before.as_ref(), drafted);
         self.editor.opened.set(None);
     }
@@ -336,7 +336,7 @@ fn name_taken(document: &Value) -> FieldError {
     FieldError {
         pointer: "/name".to_owned(),
         code: "already_exists".to_owned(),
-        message: say!("{name} is there already", "{name} 已存在"),
+        message: say!("{name} already exists", "{name} 已存在"),
         resource: None,
     }
 }

@@ -96,7 +96,7 @@ fn happening(mark: &Mark) -> Happening {
         }
         MarkBody::Ha { node, group, reason } => {
             let text =
-                say!("{node} took over the addresses of {group}", "{node} 接管了 {group} 的地址");
+                say!("{node} took over {group}", "{node} 接管了 {group} 的地址");
             let seen = (node, reference(Kind::TrafficGroup, group));
             (What::Moved, text, reason.clone(), Some(seen), kind::list_path(Kind::TrafficGroup))
         }
@@ -107,7 +107,7 @@ fn happening(mark: &Mark) -> Happening {
                     say!("{member} of {pool} went down", "{pool} 的 {member} 发生故障"),
                 ),
                 _ => {
-                    (What::Up, say!("{member} of {pool} is up again", "{pool} 的 {member} 已恢复"))
+                    (What::Up, say!("{member} of {pool} recovered", "{pool} 的 {member} 已恢复"))
                 }
             };
             let seen = (node, reference(Kind::Pool, pool));

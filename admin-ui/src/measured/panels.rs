@@ -114,7 +114,7 @@ impl Panel {
             let most = line.values.iter().flatten().copied().fold(0.0, f64::max);
             let (last, most) = (self.unit.show(line.last()?), self.unit.show(most));
             let name = &line.name;
-            Some(say!("{name} {last}, at most {most}", "{name} {last}，最高 {most}"))
+            Some(say!("{name} {last}, peak {most}", "{name} {last}，最高 {most}"))
         });
         let told = told.collect::<Vec<_>>().join("; ");
         format!("{}: {told}", self.title)
@@ -150,9 +150,9 @@ pub(crate) fn panels(
     panels.extend(drawing.errors());
     panels.extend(drawing.failures(reason));
     panels.extend(drawing.response_times());
-    let connect = either("Time to connect to members", "连接成员耗时");
+    let connect = either("Member connect time", "连接成员耗时");
     panels.extend(drawing.times(connect, |point| point.connect));
-    let queue = either("Wait for a free member", "等待空闲成员的时间");
+    let queue = either("Queue time", "排队时间");
     panels.extend(drawing.times(queue, |point| point.queue));
     panels.push(drawing.connections(is_of_clients));
     if is_of_clients {
@@ -201,7 +201,7 @@ impl Drawing<'_> {
             self.line(class, look, &|it| Some(rate(count(it), it)))
         };
         let lines = vec![line("5xx", LOOKS[0]), line("4xx", LOOKS[1])];
-        let title = either("Errors per second", "每秒错误应答数");
+        let title = either("Errors per second", "每秒错误响应数");
         Some(Panel { title, unit: Unit::PerS, lines, has_area: true })
     }
 
@@ -256,7 +256,7 @@ impl Drawing<'_> {
     fn connections(&self, is_of_clients: bool) -> Panel {
         let title = match is_of_clients {
             true => either("Open connections", "打开的连接"),
-            false => either("Requests and connections in flight", "进行中的请求和连接"),
+            false => either("Active requests and connections", "进行中的请求和连接"),
         };
         let line = self.line(texts().connections, "line accent", &|it| Some(it.connections));
         Panel { title, unit: Unit::Number, lines: vec![line], has_area: true }
@@ -312,8 +312,8 @@ pub(crate) fn facts(total: &MeasuredPoint) -> Vec<Fact> {
     ];
     // Of pools and members only connecting is measured.
     let (times, of_what) = match (total.latency, total.connect) {
-        (Some(times), _) => (times, either("until the response was complete", "直到响应完成")),
-        (None, Some(times)) => (times, either("to connect to members", "连接成员")),
+        (Some(times), _) => (times, either("total response time", "直到响应完成")),
+        (None, Some(times)) => (times, either("member connect time", "连接成员")),
         (None, None) => return facts,
     };
     for (name, us) in [("p99", times.p99_us), ("p95", times.p95_us), ("p50", times.p50_us)] {

@@ -122,7 +122,7 @@ fn charts_show_rates_gaps_and_reasons() {
     let panels = panels(&measured, &Subject::All, &|code| code.to_uppercase());
     let requests = find(&panels, "Requests per second");
     assert_eq!(requests.lines[0].values, [Some(10.0), None, Some(2.0), None]);
-    assert_eq!(requests.summary(), "Requests per second: Requests 2.0, at most 10");
+    assert_eq!(requests.summary(), "Requests per second: Requests 2.0, peak 10");
     let errors = find(&panels, "Errors per second");
     assert_eq!(errors.lines[0].values, [Some(1.0), None, Some(0.0), None]);
     let failures = find(&panels, "Failures per second, by reason");

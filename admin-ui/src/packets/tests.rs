@@ -78,6 +78,6 @@ fn who_gets_a_packet_comes_first() {
         diagnostics: Vec::new(),
     };
     let told = super::verdict(&report);
-    assert_eq!(told[0], "Member m1 of pool web gets it");
+    assert_eq!(told[0], "Would be sent to member m1 of pool web");
     assert!(told[1].contains("slot 7") && told[2].contains("203.0.113.9:7"), "{told:?}");
 }

@@ -26,13 +26,13 @@ pub(crate) use must_enrol::MustEnrol;
 words! {
     /// What stands on the page.
     Words {
-        all: "everything", "全部";
-        end: "End all my sessions", "结束我的所有会话";
-        end_hint: "You are signed out everywhere, here too.", "您将在所有地方登出，包括此处。";
-        foreign: "Your password and second factor are kept by your identity provider.", "您的密码和第二因素由身份提供方管理。";
+        all: "all", "全部";
+        end: "Sign out everywhere", "结束我的所有会话";
+        end_hint: "This ends all your sessions, including this one.", "您将在所有地方登出，包括此处。";
+        foreign: "Your password and 2FA are managed by your identity provider.", "您的密码和双因素认证由身份提供方管理。";
         labels: "Resources", "资源";
-        not_ended: "Your sessions may go on", "您的会话可能仍有效";
-        programs: "Programs sign in with tokens", "程序使用令牌登录";
+        not_ended: "Your sessions may still be active", "您的会话可能仍有效";
+        programs: "Use a token for API access", "程序使用令牌登录";
         role: "Role", "角色";
         sessions: "Sessions", "会话";
         title: "My account", "我的账号";

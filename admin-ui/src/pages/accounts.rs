@@ -30,10 +30,10 @@ pub(crate) use user::User;
 words! {
     /// The heads of columns, and what can be done.
     Words {
-        guard: "Signs in with", "登录方式";
-        labels: "Only these labels", "仅限标签";
+        guard: "Sign-in method", "登录方式";
+        labels: "Scope", "权限范围";
         last_use: "Last used", "最近使用";
-        life: "Life", "有效期";
+        life: "Expiration", "有效期";
         role: "Role", "角色";
     }
 }
@@ -123,7 +123,7 @@ pub(crate) fn Users() -> impl IntoView {
             run: end,
         });
         actions.push(BulkAction {
-            text: either("Take second factor away…", "移除第二因素……"),
+            text: either("Reset 2FA…", "重置双因素认证……"),
             symbol: Symbol::Remove,
             look: Look::Plain,
             run: reset,

@@ -15,17 +15,17 @@ use crate::session::{Session, explain};
 words! {
     /// What stands on the page.
     Words {
-        change: "Newest change", "最新更改";
-        check: "Check that it is whole", "校验完整性";
-        download: "Newest 500 as JSON", "下载最新 500 条（JSON）";
-        hashes: "Keep these hashes in another place: they prove later that nothing before them was rewritten.", "请将以下哈希值保存在别处：日后可证明此前的记录未被改写。";
-        not_checked: "It was not checked", "未能校验";
-        not_whole: "It is not whole", "审计记录不完整";
+        change: "Latest change", "最新更改";
+        check: "Verify integrity", "校验完整性";
+        download: "Download latest 500 (JSON)", "下载最新 500 条（JSON）";
+        hashes: "Store these hashes outside the cluster. They let you prove later that no earlier entry was altered.", "请将以下哈希值保存在别处：日后可证明此前的记录未被改写。";
+        not_checked: "Could not verify the audit trail", "未能校验";
+        not_whole: "Integrity check failed", "审计记录不完整";
         accesses: "Sign-ins and downloads", "登录和下载";
-        refusals: "Newest refusal", "最新拒绝记录";
+        refusals: "Latest denial", "最新拒绝记录";
         title: "Audit trail", "审计记录";
-        trail: "All that was done and refused", "所有操作与被拒绝的尝试";
-        whole: "Whole, and the same on every node that answered", "完整，且所有应答节点一致";
+        trail: "All actions and denied attempts", "所有操作与被拒绝的尝试";
+        whole: "Intact and identical on every node that responded", "完整，且所有响应节点一致";
     }
 }
 

@@ -22,13 +22,13 @@ use issuance::{Issuance, RenewButton};
 words! {
     /// What stands at a certificate.
     Words {
-        hosts: "For", "适用于";
-        issuer: "Issued by", "颁发者";
+        hosts: "Domains", "域名";
+        issuer: "Issuer", "颁发者";
         replace: "Replace…", "更换……";
         text: "Certificate and key", "证书和私钥";
-        text_hint: "PEM, in one file or several. Without a key, the one that is there stays.", "PEM 格式，可以是一个或多个文件。不含私钥时，保留现有私钥。";
-        title: "What clients see", "客户端看到的内容";
-        valid: "Valid", "有效期";
+        text_hint: "Use PEM format, in one or more files. Omit the key to keep the current one.", "PEM 格式，可以是一个或多个文件。不含私钥时，保留现有私钥。";
+        title: "Certificate details", "证书详情";
+        valid: "Validity", "有效期";
     }
 }
 

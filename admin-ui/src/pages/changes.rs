@@ -30,7 +30,7 @@ words! {
     Words {
         audit: "Audit trail", "审计记录";
         title: "Changes", "更改";
-        who_did_what: "Who did what", "操作记录";
+        who_did_what: "Activity", "操作记录";
     }
 }
 

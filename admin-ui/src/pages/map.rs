@@ -26,17 +26,17 @@ const STEP_COUNT: usize = 60;
 words! {
     /// What stands on the map.
     Words {
-        all_well: "Nothing is unhealthy", "一切正常";
-        all_well_hint: "Every virtual server serves its clients, and every member answers.", "所有虚拟服务器均在服务，所有成员均有应答。";
+        all_well: "Everything is healthy", "一切正常";
+        all_well_hint: "All virtual servers are serving traffic, and all members are responding.", "所有虚拟服务器均在服务，所有成员均有响应。";
         more: "Show more", "显示更多";
         no_members: "No members", "没有成员";
-        nothing: "Nothing was found", "没有找到";
-        only_unhealthy: "Only what is unhealthy", "仅显示异常";
-        refuses: "Turns clients away", "拒绝客户端";
-        search_hint: "Search: name, address, member … ( / )", "搜索：名称、地址、成员……（ / ）";
-        show_all: "Show everything", "显示全部";
+        nothing: "No matches", "没有找到";
+        only_unhealthy: "Unhealthy only", "仅显示异常";
+        refuses: "Unavailable", "服务不可用";
+        search_hint: "Search by name, address or member ( / )", "搜索：名称、地址、成员……（ / ）";
+        show_all: "Show all", "显示全部";
         title: "Map", "拓扑图";
-        unused: "Reached by no virtual server", "没有虚拟服务器使用";
+        unused: "Not used by any virtual server", "没有虚拟服务器使用";
     }
 }
 

@@ -153,7 +153,7 @@ fn seen_by(seen: &Seen, now_ms: u64) -> AnyView {
     let agent = status.agent.clone().map(|text| view! { <p class="small"><Foreign text /></p> });
     let traffic = status.last_error.as_ref().map(|error| {
         let (text, ago) = (error.text.clone(), ago(error.at_ms));
-        let when = say!("Traffic to it failed last {ago} ago:", "最近一次流量故障在 {ago} 前：");
+        let when = say!("Last traffic failure, {ago} ago:", "最近一次流量故障在 {ago} 前：");
         view! { <p class="small">{when} " " <Foreign text /></p> }
     });
     view! {

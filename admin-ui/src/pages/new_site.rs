@@ -41,10 +41,10 @@ words! {
     /// What the page says.
     Words {
         create: "Create site", "创建站点";
-        maybe_made: "It may be there", "可能已创建";
-        not_made: "It was not made", "未能创建";
+        maybe_made: "Could not confirm that the site was created", "可能已创建";
+        not_made: "Could not create the site", "未能创建";
         title: "New site", "新建站点";
-        what: "Clients come to an address; servers answer them. Everything can be changed later.", "客户端访问一个地址，由服务器应答。以后都可以更改。";
+        what: "Choose the address that clients connect to and the backend servers that handle their requests. You can change everything later.", "客户端访问一个地址，由服务器响应。以后都可以更改。";
     }
 }
 
@@ -290,16 +290,16 @@ impl Checks {
         let text = match part {
             Part::Name if !name.is_empty() => {
                 let title = kind::title(Kind::VirtualServer, &name);
-                return say!("{title} is there already", "{title} 已存在");
+                return say!("{title} already exists", "{title} 已存在");
             }
-            Part::Name => either("is missing", "必填"),
-            Part::Address => either("needs an address and a port", "需要地址和端口"),
-            Part::Certificate => either("needs a certificate and its key", "需要证书及其私钥"),
+            Part::Name => either("is required", "必填"),
+            Part::Address => either("requires an address and a port", "需要地址和端口"),
+            Part::Certificate => either("requires a certificate and its private key", "需要证书及其私钥"),
             Part::Members if self.site.with(|site| site.members.faults.is_empty()) => {
-                either("needs at least one server", "至少需要一台服务器")
+                either("requires at least one server", "至少需要一台服务器")
             }
-            Part::Members => either("some lines can't be taken", "有些行无法识别"),
-            Part::Check | Part::Redirect => either("can't be used", "无法使用"),
+            Part::Members => either("has invalid lines", "有些行无法识别"),
+            Part::Check | Part::Redirect => either("is not valid", "无法使用"),
         };
         text.to_owned()
     }
@@ -316,7 +316,7 @@ impl Checks {
         let site = self.site.get_untracked();
         let declaration = self.live.index.with_untracked(|index| site.declaration(index));
         let name = site.name.clone();
-        let title = say!("Site {name} is there", "站点 {name} 已创建");
+        let title = say!("Site {name} created", "站点 {name} 已创建");
         self.busy.set(true);
         spawn_local(async move {
             let created = self.writer.create_all(&declaration, title).await;

@@ -24,11 +24,11 @@ use join::{JoinDialog, Joiner};
 words! {
     /// What stands on the page.
     Words {
-        add: "Add a node", "添加节点";
-        keys: "A machine was stolen…", "机器被盗……";
+        add: "Add node", "添加节点";
+        keys: "Rotate cluster keys…", "轮换集群密钥……";
         remove: "Remove…", "移除……";
         replace: "Replace…", "替换……";
-        under_way: "Under way", "进行中";
+        under_way: "In progress", "进行中";
     }
 }
 
@@ -159,28 +159,28 @@ fn Steps(desk: Desk) -> impl IntoView {
 fn step_text(step: &ClusterStep) -> String {
     match step {
         ClusterStep::ReplacementAwaited { node, .. } => say!(
-            "{node} is to be replaced: the new machine has not joined yet",
+            "Replacing {node}: waiting for the new machine to join",
             "{node} 将被替换：新机器尚未加入"
         ),
         ClusterStep::Joining { node } => say!(
-            "{node} has joined, and votes once it runs and has caught up",
+            "{node} has joined and will vote once it is running and has caught up",
             "{node} 已加入，运行并同步完成后开始投票"
         ),
         ClusterStep::ChangingKeys { key_step, awaits, .. } => {
             let waited = awaits.join(", ");
             let step = match key_step {
-                KeyStep::Announce => either("nodes get ready", "节点正在准备"),
-                KeyStep::Know => either("nodes learn the new keys", "节点正在获取新密钥"),
-                KeyStep::Use => either("nodes begin to use the new keys", "节点开始使用新密钥"),
-                KeyStep::Forget => either("nodes forget the old keys", "节点正在弃用旧密钥"),
+                KeyStep::Announce => either("preparing nodes", "节点正在准备"),
+                KeyStep::Know => either("distributing the new keys", "节点正在获取新密钥"),
+                KeyStep::Use => either("switching to the new keys", "节点开始使用新密钥"),
+                KeyStep::Forget => either("removing the old keys", "节点正在弃用旧密钥"),
             };
             say!(
-                "The cluster's keys are being replaced: {step}. Waiting for {waited}",
-                "正在更换集群密钥：{step}。等待：{waited}"
+                "Rotating cluster keys: {step}. Waiting for {waited}",
+                "正在轮换集群密钥：{step}。等待：{waited}"
             )
         }
         ClusterStep::Leaving { node_id } => say!(
-            "Node number {node_id} was removed, and votes until the others can do without it",
+            "Node ID {node_id} was removed but remains a voter until the other nodes can form a quorum without it",
             "编号 {node_id} 的节点已移除，在其他节点足以表决之前仍参与投票"
         ),
     }
@@ -230,8 +230,8 @@ fn Actions(
     let remove = move || desk.changing.set(Some(Change::Remove(name.get_value())));
     let other_role = move || {
         let (role, text) = match known.get()?.0 {
-            NodeRole::Traffic => (NodeRole::Witness, either("Only vote…", "仅投票……")),
-            NodeRole::Witness => (NodeRole::Traffic, either("Carry traffic…", "承载流量……")),
+            NodeRole::Traffic => (NodeRole::Witness, either("Convert to witness…", "转为见证节点……")),
+            NodeRole::Witness => (NodeRole::Traffic, either("Convert to traffic node…", "转为流量节点……")),
         };
         let press = move || desk.changing.set(Some(Change::Role(name.get_value(), role)));
         Some(view! { <Button text label=label(text) press /> })

@@ -35,14 +35,14 @@ words! {
     /// What stands around the charts.
     Words {
         all: "All virtual servers", "全部虚拟服务器";
-        choose: "Choose one of yours", "请选择您的一个虚拟服务器或服务器池";
-        choose_hint: "Your account sees what has its labels, not the sum of everything.", "您的账户只能查看带有其标签的资源，不能查看总和。";
-        missing: "Some of it is missing", "部分数据缺失";
-        newest: "Newest values", "最新数值";
-        none: "Nothing was measured in that time", "该时段没有测量数据";
-        none_hint: "Traffic nodes measure every 10 seconds, from when they start.", "流量节点启动后每 10 秒测量一次。";
-        not_read: "The measurements can't be read", "无法读取测量数据";
-        title: "Measurements", "测量数据";
+        choose: "Select a virtual server or pool", "请选择您的一个虚拟服务器或服务器池";
+        choose_hint: "Your account is scoped by label, so cluster-wide totals are not available.", "您的账户只能查看带有其标签的资源，不能查看总和。";
+        missing: "Some data is missing", "部分数据缺失";
+        newest: "Latest values", "最新数值";
+        none: "No data in this time range", "该时段没有监控数据";
+        none_hint: "Traffic nodes record metrics every 10 seconds while they are running.", "流量节点运行期间每 10 秒采集一次指标。";
+        not_read: "Could not load metrics", "无法读取监控数据";
+        title: "Metrics", "监控";
     }
 }
 
@@ -247,7 +247,7 @@ fn moment(frame: Frame) -> AnyView {
             <Show when=is_pinned>
                 <Button
                     look=Look::Quiet
-                    text=either("Back to the newest", "返回最新")
+                    text=either("Back to latest", "返回最新")
                     press=move || frame.pinned.set(None)
                 />
             </Show>

@@ -26,9 +26,9 @@ use crate::session::{Session, explain};
 words! {
     /// What stands on the page of a resource.
     Words {
-        changed: "Last changed", "最近更改";
+        changed: "Last modified", "最近更改";
         duplicate: "Duplicate", "复制为新资源";
-        history: "Who changed it", "更改记录";
+        history: "History", "更改记录";
         uses: "Uses", "引用";
     }
 }
@@ -80,7 +80,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         }
         (Some(Read::Gone), _) => {
             let title = kind::title(kind, &wanted);
-            let title = say!("There is no {title}", "没有{title}");
+            let title = say!("Could not find {title}", "没有{title}");
             view! { <Empty symbol=symbol_of(kind) title /> }.into_any()
         }
         (Some(Read::There(document)), Some(forms)) => summary(kind, &wanted, forms, &document),

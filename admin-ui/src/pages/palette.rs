@@ -26,11 +26,11 @@ const RECENT_MAX_COUNT: usize = 6;
 words! {
     /// What stands around the search.
     Words {
-        hint: "Name, address, label … or a page", "名称、地址、标签……或页面";
-        keys: "↑ ↓ choose · Enter opens · Shift-Enter edits · Esc closes", "↑ ↓ 选择 · Enter 打开 · Shift-Enter 编辑 · Esc 关闭";
-        nothing: "Nothing is called so", "没有找到匹配项";
+        hint: "Search by name, address, label or page", "名称、地址、标签……或页面";
+        keys: "↑ ↓ select · Enter open · Shift-Enter edit · Esc close", "↑ ↓ 选择 · Enter 打开 · Shift-Enter 编辑 · Esc 关闭";
+        nothing: "No results", "没有找到匹配项";
         open: "Search everything (Ctrl-K)", "搜索全部（Ctrl-K）";
-        results: "Found", "搜索结果";
+        results: "Search results", "搜索结果";
         title: "Search everything", "搜索全部";
     }
 }
@@ -312,7 +312,7 @@ fn told(search: Search) -> String {
     match (count, more) {
         (0, _) => Words::chosen().nothing.to_owned(),
         (_, 0) => say!("{count} found", "找到 {count} 项"),
-        _ => say!("{more} more: type on", "另有 {more} 项：请继续输入"),
+        _ => say!("{more} more. Keep typing to narrow the results", "另有 {more} 项：请继续输入"),
     }
 }
 

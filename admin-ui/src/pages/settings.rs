@@ -26,18 +26,18 @@ use restore::RestoreCard;
 words! {
     /// What stands on the page.
     Words {
-        bundle: "Save a support bundle", "保存支持包";
-        bundle_hint: "Status, versions, metrics, events and logs of all nodes, and the configuration without secrets. Names and addresses stay in it.", "所有节点的状态、版本、指标、事件和日志，以及不含机密的配置。名称和地址会保留。";
-        bundle_title: "For support", "技术支持";
-        export: "Save the configuration", "保存配置";
-        export_hint: "One file without secrets, for Git or for another cluster. ballastctl apply reads it too.", "单个不含机密的文件，可用于 Git 或其他集群。ballastctl apply 也可读取。";
-        file: "Configuration as JSON", "JSON 格式的配置";
-        file_hint: "It changes what it names and leaves the rest.", "仅更改文件中提到的资源，其余保持不变。";
-        import: "Show what it would change…", "查看将更改的内容……";
-        not_for_you: "This page is for administrators", "此页面仅供管理员使用";
-        not_saved: "There is no file", "未能生成文件";
+        bundle: "Download support bundle", "下载支持包";
+        bundle_hint: "The bundle contains the status, versions, metrics, events and logs of all nodes, and the configuration without secrets. Names and addresses are not redacted.", "所有节点的状态、版本、指标、事件和日志，以及不含机密的配置。名称和地址会保留。";
+        bundle_title: "Support", "技术支持";
+        export: "Export configuration", "导出配置";
+        export_hint: "The export is a single file without secrets, for Git or another cluster. You can also use it with ballastctl apply.", "单个不含机密的文件，可用于 Git 或其他集群。ballastctl apply 也可读取。";
+        file: "Configuration file (JSON)", "JSON 格式的配置";
+        file_hint: "Only the resources in the file are changed.", "仅更改文件中提到的资源，其余保持不变。";
+        import: "Preview changes…", "预览更改……";
+        not_for_you: "This page requires the administrator role", "此页面仅供管理员使用";
+        not_saved: "Download failed", "未能生成文件";
         title: "Settings", "设置";
-        whole_title: "Configuration as a file", "配置文件";
+        whole_title: "Import and export", "导入与导出";
     }
 }
 
@@ -170,7 +170,7 @@ fn read(content: &[u8]) -> Result<Value, String> {
     json::read(content).map_err(|error| {
         let (why, line, column) = (error.why, error.line, error.column);
         say!(
-            "It is no JSON: line {line}, column {column}: {why}. YAML is for `ballastctl apply -f`",
+            "Invalid JSON at line {line}, column {column}: {why}. For YAML, use `ballastctl apply -f`",
             "不是有效的 JSON：第 {line} 行第 {column} 列：{why}。YAML 请使用 `ballastctl apply -f`"
         )
     })

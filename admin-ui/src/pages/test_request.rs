@@ -17,12 +17,12 @@ use crate::session::{Session, explain};
 words! {
     /// What stands around the request.
     Words {
-        body: "Beginning of the body", "正文开头";
-        header: "Header", "响应头";
+        body: "Body preview", "正文预览";
+        header: "Headers", "响应头";
         host: "Host", "主机";
-        host_hint: "As clients ask for it. Empty: the address.", "客户端请求的主机名。留空：使用地址。";
-        no_answer: "No answer", "没有应答";
-        not_sent: "It could not be sent", "未能发送";
+        host_hint: "The host name that clients request. Leave empty to use the address.", "客户端请求的主机名。留空：使用地址。";
+        no_answer: "No response", "没有响应";
+        not_sent: "Could not send the request", "未能发送";
         path: "Path", "路径";
         send: "Send", "发送";
         title: "Test request", "测试请求";
@@ -118,10 +118,10 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
     let took = format::duration(report.took_us);
     let from = match report.status {
         Some(_) => say!(
-            "after {took} from {address}, as node {node} sees it",
+            "in {took} from {address}, tested on node {node}",
             "来自 {address}，用时 {took}（由节点 {node} 发出）"
         ),
-        None => say!("from {address}, as node {node} sees it", "{address}（由节点 {node} 发出）"),
+        None => say!("from {address}, tested on node {node}", "{address}（由节点 {node} 发出）"),
     };
     let fault = report.fault.map(|text| view! { <p class="reason"><Foreign text /></p> });
     let warning = report.certificate_fault.map(|fault| {
@@ -173,7 +173,7 @@ fn way_text(way: ExplainReport) -> AnyView {
     let served = way.member.map(|member| {
         let pool = way.pool.unwrap_or_default();
         say!(
-            "Pool {pool} serves such requests; {member} may be next.",
+            "Pool {pool} handles this request. The next one may go to {member}.",
             "此类请求由服务器池 {pool} 处理，下一个可能送往 {member}。"
         )
     });
@@ -188,19 +188,19 @@ fn way_text(way: ExplainReport) -> AnyView {
 fn certificate_text(fault: ShownCertificateFault) -> &'static str {
     match fault {
         ShownCertificateFault::Expired => either(
-            "Browsers will warn: the certificate has expired, or is not valid yet.",
+            "Browsers will show a warning: the certificate has expired or is not yet valid.",
             "浏览器会发出警告：证书已过期或尚未生效。",
         ),
         ShownCertificateFault::NameMismatch => either(
-            "Browsers will warn: the certificate is for other hosts.",
+            "Browsers will show a warning: the certificate does not match the host name.",
             "浏览器会发出警告：证书属于其他主机。",
         ),
         ShownCertificateFault::UnknownCa => either(
-            "Browsers will warn: nobody vouches for the certificate whom they trust, or the chain is not complete.",
+            "Browsers will show a warning: the certificate is not issued by a trusted CA, or its chain is incomplete.",
             "浏览器会发出警告：证书并非由可信机构签发，或证书链不完整。",
         ),
         ShownCertificateFault::Unusable => {
-            either("Browsers will refuse the certificate.", "浏览器会拒绝该证书。")
+            either("Browsers will reject the certificate.", "浏览器会拒绝该证书。")
         }
     }
 }

@@ -200,7 +200,7 @@ fn named(name: String) -> AnyView {
         (false, _) => view! { <Loading /> }.into_any(),
         (true, false) => {
             let title = kind::title(Kind::VirtualServer, &site.name.read_value());
-            let title = say!("There is no {title}", "没有{title}");
+            let title = say!("Could not find {title}", "没有{title}");
             view! { <Empty symbol=Symbol::VirtualServers title /> }.into_any()
         }
         (true, true) => found(site),

@@ -146,7 +146,7 @@ impl Told<'_> {
         if let Some(diagnostic) = self.unserved.get(&server.name).filter(|_| server.spec.enabled) {
             let known = (t.diagnostic)(diagnostic);
             let reason = format::sentence(&known.unwrap_or_else(|| diagnostic.message.clone()));
-            return cell(0, State::Bad, either("Turns clients away", "拒绝客户端"), reason);
+            return cell(0, State::Bad, either("Unavailable", "服务不可用"), reason);
         }
         match state {
             ServerState::Disabled => cell(4, State::Off, t.disabled, String::new()),

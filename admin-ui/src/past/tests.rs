@@ -80,8 +80,8 @@ fn refused_tries_of_one_index_are_told_apart() {
     let feed = Feed::of_trail(vec![refused("forbidden"), refused("new_code"), change], None);
     let keys: Vec<_> = feed.lines.iter().map(|line| line.key.as_str()).collect();
     assert_eq!(keys, ["9/0", "9/1", "8/0"]);
-    assert_eq!(feed.lines[0].title(), "Refused: the role does not allow it (3 times)");
-    assert_eq!(feed.lines[1].title(), "Refused: new_code (3 times)");
+    assert_eq!(feed.lines[0].title(), "Denied: insufficient role (3 times)");
+    assert_eq!(feed.lines[1].title(), "Denied: new_code (3 times)");
 }
 
 #[test]
@@ -106,9 +106,9 @@ fn what_several_nodes_saw_is_one_line() {
     assert_eq!(
         told,
         [
-            ("lb2 took over the addresses of blue", "lb2"),
+            ("lb2 took over blue", "lb2"),
             ("web-1 of web went down", "lb1"),
-            ("web-1 of web is up again", "lb1"),
+            ("web-1 of web recovered", "lb1"),
             ("web-1 of web went down", "lb1, lb2"),
         ]
     );

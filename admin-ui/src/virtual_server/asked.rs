@@ -36,7 +36,7 @@ impl Asked {
             Ok(headers) => request.headers = headers,
             Err(line) => {
                 faults.headers = Some(say!(
-                    "“{line}” is no header field: write “Name: value”",
+                    "“{line}” is not a valid header. Use “Name: value”",
                     "“{line}”不是请求头字段：请写成“名称: 值”"
                 ));
             }
@@ -50,7 +50,7 @@ impl Asked {
             source => match source.parse::<IpAddr>() {
                 Ok(source) => request.source = source,
                 Err(_) => {
-                    let fault = either("Must be an IPv4 or IPv6 address", "须为 IPv4 或 IPv6 地址");
+                    let fault = either("Enter an IPv4 or IPv6 address", "须为 IPv4 或 IPv6 地址");
                     faults.source = Some(fault.to_owned());
                 }
             },
@@ -107,19 +107,19 @@ fn headers(text: &str) -> Result<BTreeMap<String, String>, String> {
 pub(crate) fn outcome(report: &ExplainReport) -> String {
     match (report.status, &report.member, &report.pool) {
         (Some(status), ..) if report.reason.is_some() => {
-            say!("It would fail: the client gets {status}", "请求会失败：客户端收到 {status}")
+            say!("The request would fail with {status}", "请求会失败：客户端收到 {status}")
         }
         (Some(status), ..) => {
-            say!("A rule answers it with {status}", "由规则直接应答 {status}")
+            say!("A rule would respond with {status}", "由规则直接响应 {status}")
         }
         (None, Some(member), Some(pool)) => {
             say!(
-                "Member {member} of pool {pool} would answer",
-                "由服务器池 {pool} 的成员 {member} 应答"
+                "Would be sent to member {member} of pool {pool}",
+                "由服务器池 {pool} 的成员 {member} 响应"
             )
         }
         (None, _, Some(pool)) => {
-            say!("A member of pool {pool} would answer", "由服务器池 {pool} 的某个成员应答")
+            say!("Would be sent to a member of pool {pool}", "由服务器池 {pool} 的某个成员响应")
         }
         (None, _, None) => report.verdict.clone(),
     }

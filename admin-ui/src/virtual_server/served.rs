@@ -27,23 +27,23 @@ const FIELDS: [(&str, &str, &str); 22] = [
     ("rule", "Rule", "规则"),
     ("pool", "Pool", "服务器池"),
     ("member", "Member", "成员"),
-    ("attempts", "Members asked", "尝试的成员数"),
+    ("attempts", "Members tried", "尝试的成员数"),
     ("node", "Node", "节点"),
     ("time", "Time", "时间"),
-    ("request_us", "Reading the request", "读取请求"),
-    ("first_byte_us", "Until the answer began", "等待应答开始"),
-    ("queue_us", "Waiting for a free member", "等待成员空位"),
-    ("connect_us", "Connecting", "建立连接"),
-    ("tls_us", "TLS with the member", "与成员的 TLS 握手"),
-    ("body_us", "Sending the answer", "发送应答"),
+    ("request_us", "Request read time", "读取请求"),
+    ("first_byte_us", "Time to first byte", "首字节时间"),
+    ("queue_us", "Queue time", "排队时间"),
+    ("connect_us", "Connect time", "建立连接"),
+    ("tls_us", "Member TLS handshake", "与成员的 TLS 握手"),
+    ("body_us", "Response send time", "发送响应"),
     ("client", "Client", "客户端"),
     ("host", "Host", "主机"),
     ("protocol", "Protocol", "协议"),
     ("tls_version", "TLS", "TLS"),
     ("received_bytes", "Bytes received", "接收字节数"),
     ("sent_bytes", "Bytes sent", "发送字节数"),
-    ("request_id", "Request", "请求"),
-    ("trace_id", "Trace", "跟踪"),
+    ("request_id", "Request ID", "请求"),
+    ("trace_id", "Trace ID", "跟踪"),
 ];
 
 /// What requests are chosen by.
@@ -68,9 +68,9 @@ impl By {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Client => either("Client", "客户端"),
-            Self::Duration => either("Took at least, ms", "最短耗时（毫秒）"),
+            Self::Duration => either("Min duration (ms)", "最短耗时（毫秒）"),
             Self::Member => either("Member", "成员"),
-            Self::Path => either("Path begins with", "路径开头"),
+            Self::Path => either("Path prefix", "路径前缀"),
             Self::Reason => either("Reason", "原因"),
             Self::Status => either("Status", "状态码"),
         }
@@ -94,20 +94,20 @@ pub(crate) fn filter(virtual_server: &str, typed: &Typed) -> Result<TailFilter, 
     let mut faults = Typed::new();
     let status = text(By::Status).map(str::parse::<StatusFilter>).transpose();
     if status.is_err() {
-        let fault = either("Must be such as 503, 5xx or 400-499", "须形如 503、5xx 或 400-499");
+        let fault = either("Enter a status such as 503, 5xx or 400-499", "须形如 503、5xx 或 400-499");
         faults.insert(By::Status, fault.to_owned());
     }
     let client = text(By::Client).map(str::parse::<Cidr>).transpose();
     if client.is_err() {
         let fault = either(
-            "Must be an address or a network such as 192.0.2.0/24",
+            "Enter an IP address or a network, such as 192.0.2.0/24",
             "须为地址或网段，例如 192.0.2.0/24",
         );
         faults.insert(By::Client, fault.to_owned());
     }
     let duration_ms = text(By::Duration).map(str::parse::<u32>).transpose();
     if duration_ms.is_err() {
-        let fault = either("Must be a whole number", "须为整数");
+        let fault = either("Enter a whole number", "须为整数");
         faults.insert(By::Duration, fault.to_owned());
     }
     let (Ok(status), Ok(client), Ok(duration_ms)) = (status, client, duration_ms) else {

@@ -233,12 +233,12 @@ fn what_becomes_of_a_request_is_a_sentence() {
     };
     assert_eq!(
         report(json!({ "status": 503, "reason": "no_member" })),
-        "It would fail: the client gets 503"
+        "The request would fail with 503"
     );
-    assert_eq!(report(json!({ "status": 301 })), "A rule answers it with 301");
+    assert_eq!(report(json!({ "status": 301 })), "A rule would respond with 301");
     assert_eq!(
         report(json!({ "pool": "web", "member": "web-1" })),
-        "Member web-1 of pool web would answer"
+        "Would be sent to member web-1 of pool web"
     );
 }
 
@@ -321,6 +321,6 @@ fn every_reason_has_its_texts() {
     });
     assert_eq!(told.collect::<BTreeSet<_>>(), rows.collect::<BTreeSet<_>>());
     let reasons = Reasons::read(texts);
-    assert_eq!(reasons.find("no_member").text.chosen(), "No member of the pool can serve");
+    assert_eq!(reasons.find("no_member").text.chosen(), "No pool member is available");
     assert_eq!(reasons.find("of_tomorrow").text.chosen(), "of_tomorrow");
 }

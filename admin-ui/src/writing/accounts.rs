@@ -18,13 +18,13 @@ impl Writer {
                 Ok(()) => {}
                 Err(error) if error.status() == Some(401) => return self.session.expired(),
                 Err(error) => {
-                    let title = say!("Sessions of {user} may go on", "{user} 的会话可能仍有效");
+                    let title = say!("Sessions of {user} may still be active", "{user} 的会话可能仍有效");
                     return self.toasts.bad(title, &explain_write(&error));
                 }
             }
         }
         let names = users.join(", ");
-        self.toasts.good(say!("{names}: all sessions are ended", "{names}：所有会话已结束"));
+        self.toasts.good(say!("{names}: all sessions ended", "{names}：所有会话已结束"));
     }
 
     /// Takes the second factors of these users away, one after the other, up to the first that can't be.
@@ -43,7 +43,7 @@ impl Writer {
         }
         let names = users.join(", ");
         let title =
-            say!("{names}: the password alone signs in now", "{names}：现在仅凭密码即可登录");
+            say!("{names}: 2FA reset", "{names}：现在仅凭密码即可登录");
         self.toasts.good(title);
         Ok(())
     }
@@ -54,7 +54,7 @@ impl Writer {
         let set = self.session.client().set_account_rules(&rules).await;
         self.live.refresh();
         set.map_err(|error| explain_write(&error))?;
-        self.toasts.good(either("The rule is saved", "规则已保存"));
+        self.toasts.good(either("2FA requirement saved", "规则已保存"));
         Ok(())
     }
 }

@@ -28,8 +28,8 @@ impl Writer {
         self.live.refresh();
         let done = done.map_err(|error| explain_write(&error))?;
         let title = match role {
-            NodeRole::Traffic => say!("{node} carries traffic now", "{node} 开始承载流量"),
-            NodeRole::Witness => say!("{node} only votes now", "{node} 现仅参与投票"),
+            NodeRole::Traffic => say!("{node} is now a traffic node", "{node} 开始承载流量"),
+            NodeRole::Witness => say!("{node} is now a witness", "{node} 现仅参与投票"),
         };
         self.toasts.taken(title, &done.not_applied);
         Ok(())
@@ -40,7 +40,7 @@ impl Writer {
         let report = self.session.client().continue_alone(cluster_name).await;
         self.live.refresh();
         report.map_err(|error| explain_write(&error))?;
-        self.toasts.good(either("This node continues alone", "本节点已单独继续运行"));
+        self.toasts.good(either("This node is continuing alone", "本节点已单独继续运行"));
         Ok(())
     }
 
@@ -49,7 +49,7 @@ impl Writer {
         let begun = self.session.client().change_cluster_keys().await;
         self.live.refresh();
         begun.map_err(|error| explain_write(&error))?;
-        self.toasts.good(either("The cluster's keys are being replaced", "正在更换集群密钥"));
+        self.toasts.good(either("Rotating cluster keys", "正在轮换集群密钥"));
         Ok(())
     }
 }

@@ -50,7 +50,7 @@ async fn try_create(client: &Client, declaration: &Value) -> Result<Written<Appl
     let plan = plan.map_err(|error| explain(&error))?;
     if let Some(there) = plan.items.iter().find(|item| item.action != PlanAction::Create) {
         let name = kind::title(there.resource.kind, &there.resource.name);
-        let title = say!("{name} is there already", "{name} 已存在");
+        let title = say!("{name} already exists", "{name} 已存在");
         return Err(Problem::new(409, "already_exists", &title, title.as_str()));
     }
     let mut options = ApplyOptions::default();

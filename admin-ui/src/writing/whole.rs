@@ -129,8 +129,8 @@ impl Writer {
         // The history leads back to what was declared, not to who could sign in.
         let declared: Vec<_> = changed.into_iter().filter(|it| it.kind.is_declarable()).collect();
         let title = match count {
-            1 => either("1 resource is changed", "已更改 1 项资源").to_owned(),
-            _ => say!("{count} resources are changed", "已更改 {count} 项资源"),
+            1 => either("1 resource changed", "已更改 1 项资源").to_owned(),
+            _ => say!("{count} resources changed", "已更改 {count} 项资源"),
         };
         // A way back that names nothing would lead back with everything.
         if confirm_within_ms.is_none() && made.value.applied && !declared.is_empty() {
@@ -158,16 +158,16 @@ impl Writer {
         match decided {
             Ok(not_applied) => {
                 let title = match stays {
-                    true => say!("Change {change} stays", "更改 {change} 已保留"),
-                    false => say!("Change {change} is undone", "更改 {change} 已撤销"),
+                    true => say!("Change {change} confirmed", "更改 {change} 已确认"),
+                    false => say!("Change {change} rolled back", "更改 {change} 已回滚"),
                 };
                 self.toasts.taken(title, &not_applied);
             }
             Err(error) if error.status() == Some(401) => self.session.expired(),
             Err(error) => {
                 let title = match stays {
-                    true => say!("Change {change} is not confirmed", "更改 {change} 未能确认"),
-                    false => say!("Change {change} is not undone", "更改 {change} 未能撤销"),
+                    true => say!("Could not confirm change {change}", "更改 {change} 未能确认"),
+                    false => say!("Could not roll back change {change}", "更改 {change} 未能回滚"),
                 };
                 self.toasts.bad(title, &explain_write(&error));
             }
@@ -181,16 +181,16 @@ impl Writer {
             spawn_local(async move {
                 match self.take_back_all(change, resources).await {
                     Ok(not_applied) => {
-                        let title = say!("Change {change} is undone", "更改 {change} 已撤销");
+                        let title = say!("Change {change} undone", "更改 {change} 已撤销");
                         self.toasts.taken(title, &not_applied);
                     }
                     Err(problem) if may_be_done(&problem) => {
                         let title =
-                            say!("Change {change} may be undone", "更改 {change} 可能已撤销");
+                            say!("Change {change} may have been undone", "更改 {change} 可能已撤销");
                         self.toasts.bad(title, &problem);
                     }
                     Err(problem) => {
-                        let title = say!("Change {change} is not undone", "更改 {change} 未能撤销");
+                        let title = say!("Could not undo change {change}", "更改 {change} 未能撤销");
                         self.toasts.bad(title, &problem);
                     }
                 }
@@ -207,8 +207,8 @@ impl Writer {
         let client = self.session.client();
         let recent = recent(&client).await.map_err(|error| explain(&error))?;
         if !past::later(&recent, change, &resources).is_empty() {
-            let title = either("It has changed since", "此后又有更改");
-            let detail = either("Its history has the way back.", "请在历史记录中恢复。");
+            let title = either("The configuration has changed since then", "此后又有更改");
+            let detail = either("Roll it back from the change history.", "请在历史记录中恢复。");
             return Err(Problem::new(0, "changed_since", title, detail));
         }
         let newest = recent.first().map_or(change, |entry| entry.index);
@@ -288,15 +288,15 @@ async fn of_drafts(client: &Client, drafts: Drafts) -> Result<Preview, Problem> 
         let names = names.collect::<Vec<_>>().join("; ");
         news.push(match (is_gone, names.is_empty()) {
             (true, _) => say!(
-                "{title} was deleted meanwhile, and is made anew",
+                "{title} was deleted by someone else and will be created again",
                 "{title} 已被他人删除，将重新创建"
             ),
             (false, true) => say!(
-                "{title} was changed meanwhile; your changes are put over that",
+                "{title} was changed by someone else; your changes are merged on top",
                 "{title} 已被他人更改；您的更改将基于最新版本"
             ),
             (false, false) => say!(
-                "{title} was changed meanwhile, in the same places; yours are kept: {names}",
+                "{title} was changed by someone else in the same fields; your values are kept: {names}",
                 "{title} 的以下内容也被他人更改，已保留您的更改：{names}"
             ),
         });

@@ -9,7 +9,7 @@ import { PASSWORD, USER } from "./appliance";
 /** Opens a page of the console at `url`, and signs in there. */
 export async function signIn(page: Page, url: string, user = USER, password = PASSWORD): Promise<void> {
   await page.goto(url);
-  await page.getByLabel("User name").fill(user);
+  await page.getByLabel("Username").fill(user);
   await page.getByLabel("Password").fill(password);
   await page.getByRole("button", { name: "Sign in" }).click();
   await expect(page.getByRole("link", { name: "Overview" })).toBeVisible();

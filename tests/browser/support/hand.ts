@@ -64,7 +64,7 @@ export class Hand {
     await this.page.keyboard.press("Control+k");
     await expect(this.page.getByRole("combobox", { name: "Search everything" })).toBeFocused();
     await this.page.keyboard.type(name);
-    const first = this.page.getByRole("listbox", { name: "Found" }).getByRole("option").first();
+    const first = this.page.getByRole("listbox", { name: "Search results" }).getByRole("option").first();
     await expect(first).toContainText(name);
     await this.page.keyboard.press("Enter");
     await expect(this.page.getByRole("heading", { name, level: 1 })).toBeVisible();

@@ -11,8 +11,8 @@ use crate::measured::marks::{Happening, What, happenings};
 words! {
     /// What stands around the list.
     Words {
-        none: "Nothing changed, no member went down, no address moved.", "没有更改，没有成员故障，也没有地址迁移。";
-        title: "What happened meanwhile", "期间发生的事件";
+        none: "No configuration changes, member failures or failovers.", "没有更改，没有成员故障，也没有地址迁移。";
+        title: "Events in this time range", "期间发生的事件";
     }
 }
 

@@ -85,7 +85,7 @@ fn why_no_quorum(
         advertising.iter().map(|node| format!("{node} 仍在发送 VRRP 通告：请检查到它的集群链路")),
     );
     match (missing, causes.len()) {
-        (_, 0) => "尚未选出领导者".to_owned(),
+        (_, 0) => "尚未选出主节点".to_owned(),
         ([peer], 1) if voter_count == 2 => {
             format!("缺少：{peer}。仍可排空成员；若 {peer} 无法恢复，请在“节点”页面选择“单独继续”")
         }
@@ -109,22 +109,23 @@ fn cluster(problem: &ClusterProblem) -> String {
             let needed_count = voter_count / 2 + 1;
             let which = why_no_quorum(*voter_count, missing, disk_full, advertising);
             format!(
-                "配置当前只读，流量不受影响：{voter_count} 个投票节点中有 {answering_count} 个应答，需要 {needed_count} 个；{which}"
+                "配置当前只读，流量不受影响：{voter_count} 个投票节点中有 {answering_count} 个响应，需要 {needed_count} 个；{which}"
             )
         }
-        ClusterProblem::NoLeader {} => "当前没有领导者，更改配置须等待".to_owned(),
+        ClusterProblem::NoLeader {} => "当前没有主节点，更改配置须等待".to_owned(),
         ClusterProblem::OutsideMajority { writable_nodes } => format!(
-            "本节点收不到领导者的消息或无法保存更改，但集群具备法定人数：请将更改发往 {}",
+            "本节点收不到主节点的消息或无法保存更改，但集群具备法定人数：请将更改发往 {}",
             writable_nodes.join(" 或 ")
         ),
         ClusterProblem::NodeStale { node, applied_index, missing_index } => format!(
-            "节点 {node} 的配置已过时（索引 {applied_index}，已提交 {missing_index}），其流量组将交给配置最新的节点：请检查其磁盘及其与领导者之间的链路"
+            "节点 {node} 的配置已过时（索引 {applied_index}，已提交 {missing_index}），其流量组将交给配置最新的节点：请检查其磁盘及其与主节点之间的链路"
         ),
         ClusterProblem::NodeDropped { node } => format!(
             "集群单独继续运行时已剔除节点 {node}：请在该节点上执行 `ballastd rejoin`，或用 `ballastctl node remove {node}` 将其彻底移除"
         ),
         ClusterProblem::MemberChangePending { node, pool, member, admin_state, actor } => format!(
-            "服务器池 {pool}：{actor} 在未达法定人数时将成员 {member} 设为 {admin_state}；该更改尚待合并，法定人数恢复前仅在 {node} 上生效"
+            "服务器池 {pool}：{actor} 在未达法定人数时将成员 {member} 设为“{}”；该更改尚待合并，法定人数恢复前仅在 {node} 上生效",
+            member_state(admin_state)
         ),
         ClusterProblem::DiskFull { node } => {
             format!(
@@ -135,16 +136,16 @@ fn cluster(problem: &ClusterProblem) -> String {
             format!("{node} 的磁盘即将写满：其状态目录仅剩 {} MiB 可用", free_bytes >> 20)
         }
         ClusterProblem::NodeCopied { node, node_id, address, heard_before_s } => format!(
-            "{address} 上启动了{}状态目录的副本，已被拒绝（{heard_before_s} 秒前最后听到）：请将其移除，以免地址或配置出现两个持有者",
+            "{address} 上启动了{}状态目录的副本，已被拒绝（{heard_before_s} 秒前最近收到通告）：请将其移除，以免地址或配置出现两个持有者",
             called(node, node_id)
         ),
         ClusterProblem::VoterLagging { node, node_id } => format!(
-            "{}已有数秒缺少最新日志条目：其链路或磁盘缓慢，或收不到领导者的消息",
+            "{}已有数秒缺少最新日志条目：其链路或磁盘缓慢，或收不到主节点的消息",
             called(node, node_id)
         ),
         ClusterProblem::NodeSilent { node, error } => {
             let error = phrases::sentence(error).unwrap_or_else(|| error.clone());
-            format!("节点 {node} 无应答：{error}")
+            format!("节点 {node} 无响应：{error}")
         }
         ClusterProblem::NodeBehind { node, entry_count } => {
             format!("节点 {node} 落后 {entry_count} 条日志")
@@ -239,8 +240,8 @@ fn serving(problem: &ServingProblem) -> String {
         }
         ServingProblem::MemberFailing { pool, member, failure_count, is_monitored, nodes } => {
             let remedy = match is_monitored {
-                true => "请检查该成员，以及监测所请求的内容",
-                false => "请检查该成员，并为服务器池添加监测",
+                true => "请检查该成员，以及健康检查所请求的内容",
+                false => "请检查该成员，并为服务器池添加健康检查",
             };
             let nodes = on(nodes);
             format!(
@@ -249,7 +250,7 @@ fn serving(problem: &ServingProblem) -> String {
         }
         ServingProblem::HealthUnknown { pool, monitors } => {
             format!(
-                "服务器池 {pool}：成员将重新接受监测（{}），首次监测后才知能否通过",
+                "服务器池 {pool}：成员将重新接受健康检查（{}），首次检查后才知能否通过",
                 monitors.join("、")
             )
         }
@@ -280,7 +281,7 @@ fn whom(clients: &Clients) -> String {
         Clients::Policy(policy) => format!("由策略 {policy} 决定的请求"),
         Clients::Route(name) => format!("路由 {name} 的客户端"),
         Clients::Region(name) => format!("地区 {name} 的客户端"),
-        Clients::Rest => "未另行声明的请求".to_owned(),
+        Clients::Rest => "其余请求".to_owned(),
     }
 }
 
@@ -305,6 +306,17 @@ fn shortage(shortage: &Shortage) -> String {
         Shortage::JwtKeysMissing { provider } => {
             format!("JWT 提供方 {provider} 没有可校验令牌的密钥，详见下方")
         }
+    }
+}
+
+/// A member's `admin_state`; the API's word where it is of a later version.
+fn member_state(state: &str) -> &str {
+    match state {
+        "disabled" => "已停用",
+        "draining" => "排空中",
+        "enabled" => "已启用",
+        "forced_offline" => "强制离线",
+        other => other,
     }
 }
 

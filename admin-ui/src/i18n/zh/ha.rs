@@ -45,7 +45,7 @@ pub(super) static TEXTS: HaTexts = HaTexts {
     what_if_nodes: "假设故障的节点",
     active: "主用",
     backup: "备用",
-    degraded: "欠佳",
+    degraded: "降级",
     initialize: "未参与",
     manual: "手动迁移",
     next: "下一个接管",
@@ -53,7 +53,7 @@ pub(super) static TEXTS: HaTexts = HaTexts {
     not_known: "尚不清楚",
     out: "未参与",
     no_owner: "无持有者",
-    owner_silent: "持有者无应答",
+    owner_silent: "持有者无响应",
     several_owners: "多个持有者",
     available: "服务中",
     maintenance: "维护中",
@@ -70,7 +70,7 @@ pub(super) static TEXTS: HaTexts = HaTexts {
     own_priority: "自身优先级",
     second_path: "第二路径",
     silence: "静默",
-    heard: "最后听到",
+    heard: "最近收到通告",
     in_full: "完整说明",
     ago: |span| format!("{span}前"),
     action_done: |node, state| format!("{node}：{state}"),
@@ -92,7 +92,7 @@ pub(super) static TEXTS: HaTexts = HaTexts {
     priority: |priority| format!("优先级 {priority}"),
     quiesced: |time| format!("空闲连接获得 {time} 结束"),
     reason,
-    silent_nodes: |nodes| format!("不完整：{nodes} 无应答"),
+    silent_nodes: |nodes| format!("不完整：{nodes} 无响应"),
     since_heard: |node, time| format!("{node}，{time} 前"),
     stays_on: |node| format!("留在 {node}"),
     steps_took: |time| format!("步骤，共 {time}"),
@@ -106,11 +106,11 @@ fn concern(concern: &Concern) -> String {
         Concern::Several { group, owners } => {
             format!("{group} 同时被 {} 持有", owners.join("、"))
         }
-        Concern::Elsewhere { group, heard } => format!("{group} 由 {heard} 持有，但它无应答"),
+        Concern::Elsewhere { group, heard } => format!("{group} 由 {heard} 持有，但它无响应"),
         Concern::NoStandby { group, owner } => {
             format!("{group} 没有备用节点：若 {owner} 故障，其地址将无人持有")
         }
-        Concern::Degraded { group, node } => format!("{group}：{node} 欠佳"),
+        Concern::Degraded { group, node } => format!("{group}：{node} 降级"),
         Concern::Out { group, node } => format!("{group}：{node} 无法接管"),
     }
 }
@@ -118,11 +118,11 @@ fn concern(concern: &Concern) -> String {
 fn reason(code: &str) -> Option<&'static str> {
     Some(match code {
         "able" => "已就绪并在监听",
-        "nobody_heard" => "未听到其他节点",
+        "nobody_heard" => "未收到其他节点的通告",
         "silence" => "持有者静默",
         "released" => "持有者已释放",
         "peer_process_gone" => "持有者进程已终止",
-        "peer_degraded" => "持有者欠佳，本节点良好",
+        "peer_degraded" => "持有者降级，本节点良好",
         "peer_leaving" => "持有者主动让出",
         "failback" => "首选节点恢复良好",
         "taken_over" => "由操作员迁移至此",
@@ -131,17 +131,17 @@ fn reason(code: &str) -> Option<&'static str> {
         "cut_off" => "曾与集群失去联系，现由另一节点持有",
         "tie_lost" => "优先级相同但地址更高的节点持有",
         "late_tick" => "自身定时器延迟",
-        "healthier_peer_active" => "自身欠佳，良好的节点持有",
+        "healthier_peer_active" => "自身降级，良好的节点持有",
         "stepped_down" => "由操作员迁走",
-        "link_down" => "设备无链路",
-        "no_source" => "设备没有自己的地址",
+        "link_down" => "接口无链路",
+        "no_source" => "接口没有自己的地址",
         "reconfigured" => "配置已变更",
         "shutdown" => "进程正在结束",
         "starting" => "正在启动",
         "offline" => "已离线",
         "maintenance" => "维护中",
         "data_plane_dead" => "数据平面不转发",
-        "interface_missing" => "设备不存在",
+        "interface_missing" => "接口不存在",
         "kernel_refused" => "内核拒绝套接字或地址",
         _ => return None,
     })

@@ -24,20 +24,20 @@ const QUIET_ZONE: i32 = 4;
 words! {
     /// What is said on the way.
     Words {
-        begin: "Begin", "开始";
-        code: "Code that the app shows", "应用显示的验证码";
-        codes_hint: "Keep these codes where your telephone is not. Each signs you in once, should you lose it.", "请将这些恢复码保存在手机以外的地方。手机丢失时，每个恢复码可登录一次。";
-        confirm: "Add it", "添加";
-        disable: "Take it away", "移除";
-        disabled: "The second factor is taken away", "第二因素已移除";
-        enabled: "You have a second factor", "您已添加第二因素";
-        kept: "I have kept them", "我已保存";
-        not_done: "That did not work", "操作未成功";
-        or_type: "Or type this secret into the app:", "或在应用中输入此密钥：";
-        password_hint: "Whoever finds your session open must not be able to do this.", "以防他人利用您打开的会话进行操作。";
-        picture: "QR code with the secret", "包含密钥的二维码";
-        scan: "Scan this with an app for one-time codes, such as Aegis, Google Authenticator or 1Password.", "请用一次性验证码应用扫描，例如 Aegis、Google Authenticator 或 1Password。";
-        why: "Then a stolen password is not enough to sign in as you.", "这样，仅凭被盗的密码无法以您的身份登录。";
+        begin: "Continue", "继续";
+        code: "Verification code", "验证码";
+        codes_hint: "Store these recovery codes somewhere other than your phone. If you lose the phone, each code signs you in once.", "请将这些恢复码保存在手机以外的地方。手机丢失时，每个恢复码可登录一次。";
+        confirm: "Enable 2FA", "启用";
+        disable: "Disable 2FA", "停用";
+        disabled: "2FA is disabled", "双因素认证已停用";
+        enabled: "2FA is enabled", "双因素认证已启用";
+        kept: "I have saved these codes", "我已保存";
+        not_done: "Could not update 2FA", "操作未成功";
+        or_type: "Or enter this key in the app:", "或在应用中输入此密钥：";
+        password_hint: "Enter your password to confirm that it's you.", "请输入密码以确认身份。";
+        picture: "QR code for your authenticator app", "包含密钥的二维码";
+        scan: "Scan this code with an authenticator app, such as Aegis, Google Authenticator or 1Password.", "请用一次性验证码应用扫描，例如 Aegis、Google Authenticator 或 1Password。";
+        why: "With 2FA, a stolen password is not enough to sign in as you.", "这样，仅凭被盗的密码无法以您的身份登录。";
     }
 }
 
@@ -102,8 +102,8 @@ impl Attempt {
 #[component]
 pub(super) fn FactorCard(own: Own, info: AccountInfo) -> impl IntoView {
     let title = match info.second_factor_since_ms {
-        Some(_) => either("Second factor", "第二因素"),
-        None => either("Add a second factor", "添加第二因素"),
+        Some(_) => either("Two-factor authentication (2FA)", "双因素认证（2FA）"),
+        None => either("Set up 2FA", "设置双因素认证"),
     };
     let content = match info.second_factor_since_ms {
         None => {
@@ -117,7 +117,7 @@ pub(super) fn FactorCard(own: Own, info: AccountInfo) -> impl IntoView {
         Some(at_ms) => {
             let (since, count) = (clock(at_ms), info.recovery_code_count);
             let text = say!(
-                "Since {since}. Recovery codes left: {count}",
+                "Enabled since {since}. Recovery codes left: {count}",
                 "添加于 {since}。剩余恢复码：{count}"
             );
             view! {
@@ -257,7 +257,7 @@ fn Disable(own: Own) -> impl IntoView {
                     value=code
                     autocomplete="one-time-code"
                     required=true
-                    hint=either("Or a recovery code.", "或一个恢复码。")
+                    hint=either("You can also enter a recovery code.", "或一个恢复码。")
                 />
                 {attempt.failure()}
                 <div class="button-row start">

@@ -29,11 +29,11 @@ pub(crate) fn MustEnrol() -> impl IntoView {
         live.refresh();
     });
     let title =
-        Signal::derive(|| either("Add a second factor first", "请先添加第二因素").to_owned());
+        Signal::derive(|| either("Set up two-factor authentication", "请先设置双因素认证").to_owned());
     let hint = || {
         either(
-            "An administrator asks for it. It takes a telephone and a minute.",
-            "这是管理员的要求。只需一部手机和一分钟。",
+            "Your administrator requires 2FA. You need an authenticator app on your phone.",
+            "管理员要求启用双因素认证。您需要手机上的验证器应用。",
         )
     };
     view! {

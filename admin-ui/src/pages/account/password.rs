@@ -14,10 +14,10 @@ use crate::session::{Session, explain_write};
 words! {
     /// What the card says.
     Words {
-        change: "Change the password", "更改密码";
-        changed: "Your password is changed, and your other sessions are ended", "密码已更改，其他会话已结束";
-        present: "Present password", "当前密码";
-        wrong: "is not your present password", "不是您当前的密码";
+        change: "Change password", "更改密码";
+        changed: "Password changed. Your other sessions were signed out", "密码已更改，其他会话已结束";
+        present: "Current password", "当前密码";
+        wrong: "Incorrect password", "密码不正确";
     }
 }
 
@@ -114,7 +114,7 @@ pub(super) fn PasswordCard(session: Session) -> impl IntoView {
                     error=repeated_error
                 />
                 {move || {
-                    let title = either("It may not be changed", "密码可能未更改");
+                    let title = either("Could not confirm the password change", "密码可能未更改");
                     problem.get().map(|problem| view! { <Failure title problem /> })
                 }}
                 <div class="button-row start">

@@ -18,10 +18,10 @@ const NAMED_MAX_COUNT: usize = 8;
 words! {
     /// What the card says.
     Words {
-        hint: "An app on a telephone shows the codes. This applies to local users only, not to LDAP or OpenID Connect users or to tokens.", "验证码由手机应用显示。此要求仅适用于本地用户，不适用于 LDAP、OpenID Connect 用户和令牌。";
-        nobody: "Only who is told to, one by one", "仅限逐个指定的用户";
-        title: "Second factor", "第二因素";
-        whom: "Asked of", "要求对象";
+        hint: "Codes come from an authenticator app. This applies only to local users, not to LDAP users, OpenID Connect users or tokens.", "验证码由手机应用显示。此要求仅适用于本地用户，不适用于 LDAP、OpenID Connect 用户和令牌。";
+        nobody: "Individually selected users", "仅限逐个指定的用户";
+        title: "Two-factor authentication (2FA)", "双因素认证（2FA）";
+        whom: "Required for", "要求对象";
     }
 }
 
@@ -43,7 +43,7 @@ pub(super) fn RulesCard(
     };
     let choices = vec![
         (None, words.nobody.to_owned()),
-        (Some(Role::Viewer), either("Everybody", "所有人").to_owned()),
+        (Some(Role::Viewer), either("Everyone", "所有人").to_owned()),
         from(Role::Operator),
         from(Role::Editor),
         (Some(Role::Admin), role_text(Role::Admin).to_owned()),
@@ -64,12 +64,12 @@ pub(super) fn RulesCard(
         let text = match (names.len(), more) {
             (0, _) => return None,
             (_, 0) => say!(
-                "These have none, and can do nothing else before they add one: {shown}",
-                "以下用户尚无第二因素，添加之前无法进行其他操作：{shown}"
+                "These users must set up 2FA before they can do anything else: {shown}",
+                "以下用户尚无双因素认证，添加之前无法进行其他操作：{shown}"
             ),
             _ => say!(
-                "These and {more} more have none, and can do nothing else before they add one: {shown}",
-                "以下用户及另外 {more} 名用户尚无第二因素，添加之前无法进行其他操作：{shown}"
+                "These users must set up 2FA before they can do anything else: {shown} and {more} more",
+                "以下用户及另外 {more} 名用户尚无双因素认证，添加之前无法进行其他操作：{shown}"
             ),
         };
         Some(view! { <p class="hint">{text}</p> })

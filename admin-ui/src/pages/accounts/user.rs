@@ -54,7 +54,7 @@ fn Named(name: String) -> impl IntoView {
     });
     let gone = move || {
         let title = kind::title(Kind::User, &stored.read_value());
-        let title = say!("There is no {title}", "没有{title}");
+        let title = say!("Could not find {title}", "没有{title}");
         view! { <Empty symbol=Symbol::Users title /> }
     };
     view! {
@@ -80,7 +80,7 @@ fn facts(user: &Value, required_from: Option<Role>) -> AnyView {
     };
     let since = user.pointer("/spec/second_factor/enrolled_at_ms").and_then(Value::as_u64);
     let since = since.map(|at_ms| {
-        pair(either("Second factor since", "第二因素添加于"), clock(at_ms).into_any())
+        pair(either("2FA enabled since", "双因素认证启用于"), clock(at_ms).into_any())
     });
     let labels = match scope_of(user) {
         labels if labels.is_empty() => either("all resources", "全部资源").to_owned(),
@@ -118,7 +118,7 @@ fn Buttons(
                 <Show when=move || has_factor.get()>
                     <Button
                         symbol=Symbol::Remove
-                        text=either("Take second factor away…", "移除第二因素……")
+                        text=either("Reset 2FA…", "重置双因素认证……")
                         press=reset
                     />
                 </Show>
@@ -157,13 +157,13 @@ pub(super) fn ResetDialog(asking: RwSignal<Option<Reset>>) -> impl IntoView {
     };
     let title = Signal::derive(move || {
         let names = asking.with(|it| it.as_ref().map(|it| it.users.join(", ")).unwrap_or_default());
-        say!("Take the second factor of {names} away?", "移除 {names} 的第二因素？")
+        say!("Reset 2FA for {names}?", "重置 {names} 的双因素认证？")
     });
     let open = Memo::new(move |_| asking.with(Option::is_some));
     let failure = move || {
         let problem = problem.get()?;
         let title = match may_be_done(&problem) {
-            true => either("It may be done", "可能已执行"),
+            true => either("Could not confirm the reset", "可能已执行"),
             false => texts().not_saved,
         };
         Some(view! { <Failure title problem /> })
@@ -173,7 +173,7 @@ pub(super) fn ResetDialog(asking: RwSignal<Option<Reset>>) -> impl IntoView {
             <div class="stack">
                 <p>
                     {either(
-                        "Do this if the telephone is lost. Until they add another one, whoever knows the password can sign in.",
+                        "Use this when a user has lost their phone. Until they set up 2FA again, anyone who knows the password can sign in.",
                         "用于手机丢失的情况。在重新添加之前，知道密码的人即可登录。",
                     )}
                 </p>
@@ -182,7 +182,7 @@ pub(super) fn ResetDialog(asking: RwSignal<Option<Reset>>) -> impl IntoView {
                     <Button text=texts().cancel press=dismiss />
                     <Button
                         look=Look::Danger
-                        text=either("Take away", "移除")
+                        text=either("Reset 2FA", "重置")
                         busy
                         press=confirm
                     />

@@ -18,9 +18,9 @@ use crate::writing::Writer;
 words! {
     /// What stands at it.
     Words {
-        by: "Comes from", "来自";
-        next: "Next order", "下次申请";
-        next_try: "Next try", "下次尝试";
+        by: "Source", "来自";
+        next: "Next renewal", "下次申请";
+        next_try: "Next attempt", "下次尝试";
         renew: "Renew now", "立即续期";
         state: "Renewal", "续期";
     }
@@ -54,8 +54,8 @@ fn facts(report: &IssuanceReport) -> AnyView {
     let words = Words::chosen();
     let account = reference(Kind::AcmeAccount, &report.account);
     let state = match report.state {
-        IssuanceState::Current => either("by itself", "自动"),
-        IssuanceState::Due => either("about to be ordered", "即将申请"),
+        IssuanceState::Current => either("automatic", "自动"),
+        IssuanceState::Due => either("due", "即将申请"),
         IssuanceState::Failed => either("failed", "失败"),
         IssuanceState::Ordered => either("ordered", "已申请"),
     };

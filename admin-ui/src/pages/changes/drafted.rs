@@ -17,10 +17,10 @@ words! {
     /// What stands on the card.
     Words {
         changed: "Changed", "已更改";
-        changed_since: "Changed by somebody else since: both changes are put together", "此后被他人更改：双方的更改将合并";
+        changed_since: "Also changed by someone else; the changes will be merged", "此后被他人更改：双方的更改将合并";
         discard: "Discard", "放弃";
-        hint: "Nothing of this is in force yet. It is kept in this tab until you make it or sign out.", "以下内容尚未生效，仅保存在此标签页中，直到您提交或退出登录。";
-        make: "Review and make…", "查看并提交…";
+        hint: "Drafts have no effect until you apply them. They are kept in this browser tab until you apply them or sign out.", "以下内容尚未生效，仅保存在此标签页中，直到您应用或退出登录。";
+        make: "Review and apply…", "查看并应用…";
         new: "New", "新建";
         title: "Drafts", "草稿";
     }
@@ -84,7 +84,7 @@ fn DraftRow(resource: ResourceRef, revision: Option<u64>) -> impl IntoView {
     };
     let labels = [
         say!("Edit {title}", "编辑{title}"),
-        say!("Discard the draft of {title}", "放弃{title}的草稿"),
+        say!("Discard draft of {title}", "放弃{title}的草稿"),
     ];
     let [edit_label, discard_label] = labels;
     view! {
@@ -114,7 +114,7 @@ fn DraftRow(resource: ResourceRef, revision: Option<u64>) -> impl IntoView {
 fn discard(drafts: Drafts, toasts: Toasts, resource: ResourceRef) {
     let Some(drafted) = drafts.remove(&resource) else { return };
     let title = kind::title(resource.kind, &resource.name);
-    let title = say!("The draft of {title} is discarded", "{title}的草稿已放弃");
+    let title = say!("Draft of {title} discarded", "{title}的草稿已放弃");
     let undo = move || drafts.put(resource.clone(), None, drafted.clone());
     toasts.undoable(title, &[], Arc::new(undo));
 }

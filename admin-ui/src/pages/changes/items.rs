@@ -30,9 +30,9 @@ words! {
         deleted: "Deleted", "已删除";
         field: "Field", "字段";
         new: "New", "新建";
-        no_difference: "Nothing differs", "没有差异";
-        secret: "a secret", "机密";
-        take_back: "Only this back…", "仅恢复此项…";
+        no_difference: "No differences", "没有差异";
+        secret: "secret", "机密";
+        take_back: "Restore only this…", "仅恢复此项…";
     }
 }
 
@@ -99,7 +99,7 @@ fn Item(
     let table = (!fields.is_empty()).then(|| {
         let hidden = fields.len().saturating_sub(FIELD_MAX_COUNT);
         let hidden = (hidden > 0).then(|| {
-            let text = say!("{hidden} more fields differ", "另有 {hidden} 个字段不同");
+            let text = say!("{hidden} more fields changed", "另有 {hidden} 个字段不同");
             view! { <p class="quiet small">{text}</p> }
         });
         let rows = fields.into_iter().take(FIELD_MAX_COUNT).map(|field| row(kind, field, names));

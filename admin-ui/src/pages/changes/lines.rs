@@ -23,13 +23,13 @@ words! {
     Words {
         all_resources: "Show all resources", "显示所有资源";
         more: "Show older", "显示更早的记录";
-        nothing: "Nothing was found", "没有找到记录";
-        only_refused: "Only what was refused", "仅显示被拒绝的操作";
-        search_hint: "Search: who, what, why … ( / )", "搜索：人员、内容、原因……（ / ）";
+        nothing: "No matching entries", "没有找到记录";
+        only_refused: "Denied only", "仅显示被拒绝的操作";
+        search_hint: "Search by user, resource or comment ( / )", "搜索：用户、资源、备注……（ / ）";
         undo: "Undo…", "撤销…";
-        unreadable: "The history can't be read", "无法读取历史记录";
-        when: "When", "时间";
-        with_seen: "With members that failed, and addresses that moved", "包括成员故障和地址转移";
+        unreadable: "Could not load the history", "无法读取历史记录";
+        when: "Time range", "时间";
+        with_seen: "Include member failures and failovers", "包括成员故障和故障切换";
     }
 }
 

@@ -27,19 +27,19 @@ words! {
     /// What stands on the page.
     Words {
         all: "All changes", "所有更改";
-        back: "Go back to this…", "恢复到此状态…";
+        back: "Roll back to this change…", "回滚到此更改…";
         compare: "Compare", "比较";
         compare_with: "Compare with", "与其比较";
         differences: "What changed", "更改内容";
-        from: "From", "来源";
+        from: "Source", "来源";
         now: "now", "当前配置";
-        request: "Request", "请求";
+        request: "Request ID", "请求";
         undo: "Undo…", "撤销…";
-        unreadable: "It can't be shown", "无法显示";
-        what: "What", "内容";
-        when: "When", "时间";
-        who: "Who", "人员";
-        why: "Why", "原因";
+        unreadable: "Could not load the change", "无法显示";
+        what: "Action", "操作";
+        when: "Time", "时间";
+        who: "User", "用户";
+        why: "Comment", "备注";
     }
 }
 
@@ -149,7 +149,7 @@ fn Ways(about: About, wanted: RwSignal<Option<Wanted>>, undo: bool) -> impl Into
     });
     let back = move || wanted.set(Some(Wanted::Back { to, resources: Vec::new() }));
     let text = words.back;
-    let label = say!("{text} (as after change {to})", "{text}（更改 {to} 之后的配置）");
+    let label = say!("{text} (to the state after change {to})", "{text}（更改 {to} 之后的配置）");
     view! {
         <div class="button-row">
             {undo}

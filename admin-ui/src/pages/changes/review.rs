@@ -24,19 +24,19 @@ const CHANGED: &str = "configuration_changed";
 words! {
     /// What the dialog says.
     Words {
-        also_lost: "Later changes are lost with it", "以下后续更改也将丢失";
-        always: "No, it stays", "否，直接保留";
-        anyway: "Do it anyway", "仍然执行";
-        changed_again: "Somebody has changed something meanwhile. This is what it would do now.", "期间有人更改了配置。以下为当前的执行结果。";
-        do_it: "Do it", "执行";
-        may_be_done: "It may be done", "可能已执行";
-        meanwhile: "Meanwhile", "在此期间";
-        not_done: "It is not done", "未能执行";
-        not_possible: "It can't be done", "无法执行";
-        note: "Why", "原因";
-        note_hint: "The history shows it.", "将显示在历史记录中。";
-        nothing: "Everything is like that already.", "当前配置已经如此。";
-        within: "Undo it by itself unless somebody confirms it", "若无人确认则自动撤销";
+        also_lost: "These later changes will also be lost", "以下后续更改也将丢失";
+        always: "Never", "否，直接保留";
+        anyway: "Apply anyway", "仍然应用";
+        changed_again: "The configuration changed during your review. This preview has been updated.", "期间有人更改了配置。以下为当前的执行结果。";
+        do_it: "Apply", "应用";
+        may_be_done: "Could not confirm that the changes were applied", "可能已执行";
+        meanwhile: "Concurrent changes", "在此期间";
+        not_done: "Could not apply the changes", "未能执行";
+        not_possible: "These changes can't be applied", "无法执行";
+        note: "Comment", "备注";
+        note_hint: "The comment appears in the change history.", "将显示在历史记录中。";
+        nothing: "The configuration already matches. There is nothing to apply.", "当前配置已经如此。";
+        within: "Roll back automatically unless confirmed", "若无人确认则自动回滚";
     }
 }
 
@@ -156,14 +156,14 @@ impl Review {
 fn title(wanted: &Wanted) -> String {
     match wanted {
         Wanted::Back { to, resources } if resources.is_empty() => {
-            say!("Go back to how it was after change {to}", "恢复到更改 {to} 之后的配置")
+            say!("Roll back to change {to}", "回滚到更改 {to} 之后的配置")
         }
         Wanted::Back { to, resources } => {
             let names: Vec<_> = resources.iter().map(|it| it.name.as_str()).collect();
             let names = names.join(", ");
             say!(
-                "Bring {names} back to how it was after change {to}",
-                "将 {names} 恢复到更改 {to} 之后的状态"
+                "Roll back {names} to change {to}",
+                "将 {names} 回滚到更改 {to} 之后的状态"
             )
         }
         Wanted::Backup { options, .. } => match options.only.as_slice() {
@@ -171,10 +171,10 @@ fn title(wanted: &Wanted) -> String {
                 let name = &resource.name;
                 say!("Restore {name} from the backup", "从备份恢复 {name}")
             }
-            _ => either("Restore the backup", "恢复备份").to_owned(),
+            _ => either("Restore backup", "恢复备份").to_owned(),
         },
-        Wanted::Declaration(_) => either("Import the configuration", "导入配置").to_owned(),
-        Wanted::Drafts => either("Make what is drafted", "提交草稿").to_owned(),
+        Wanted::Declaration(_) => either("Import configuration", "导入配置").to_owned(),
+        Wanted::Drafts => either("Review and apply", "应用草稿").to_owned(),
         Wanted::Undo { change } => say!("Undo change {change}", "撤销更改 {change}"),
     }
 }

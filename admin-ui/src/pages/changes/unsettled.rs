@@ -27,11 +27,11 @@ const SECOND_MS: u32 = 1_000;
 words! {
     /// What stands on the notices.
     Words {
-        also: "Others have changed this since; it would be undone, too:", "以下内容此后已被他人更改，也将一并撤销：";
+        also: "These later changes by other users would also be rolled back:", "以下内容此后已被他人更改，也将一并回滚：";
         details: "What changed", "更改内容";
-        keep: "Keep it", "保留";
+        keep: "Confirm change", "确认更改";
         review: "Review", "查看草稿";
-        undo: "Undo it now", "立即撤销";
+        undo: "Roll back now", "立即回滚";
     }
 }
 
@@ -120,12 +120,12 @@ fn Countdown(waiting: Waiting, now_ms: Signal<u64>) -> impl IntoView {
     let Waiting { change, until_ms } = waiting;
     let (index, actor) = (change.change, who(&change.actor));
     let title = move || match until_ms.saturating_sub(now_ms.get()) {
-        0 => say!("Change {index} by {actor} is being undone", "正在撤销 {actor} 的更改 {index}"),
+        0 => say!("Rolling back change {index} by {actor}", "正在回滚 {actor} 的更改 {index}"),
         left_ms => {
             let left = format::span(texts(), left_ms);
             say!(
-                "Change {index} by {actor} is undone in {left} unless somebody confirms it",
-                "若无人确认，{actor} 的更改 {index} 将在 {left}后撤销"
+                "Change {index} by {actor} will be rolled back in {left} unless confirmed",
+                "若无人确认，{actor} 的更改 {index} 将在 {left}后回滚"
             )
         }
     };
@@ -193,10 +193,10 @@ fn DraftNotice() -> impl IntoView {
     let is_shown = move || count.get() > 0 && here.with(|here| here != "/changes");
     let title = move || match count.get() {
         1 => {
-            either("1 resource is drafted and not made yet", "1 项资源为草稿，尚未提交").to_owned()
+            either("1 draft has not been applied", "1 项草稿尚未应用").to_owned()
         }
         count => {
-            say!("{count} resources are drafted and not made yet", "{count} 项资源为草稿，尚未提交")
+            say!("{count} drafts have not been applied", "{count} 项草稿尚未应用")
         }
     };
     view! {

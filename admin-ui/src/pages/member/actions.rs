@@ -177,7 +177,7 @@ pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
         let member = actions.whom();
         match is_offline.get() {
             true => (t.offline_title)(&member),
-            false => say!("Disable {member}?", "禁用 {member}？"),
+            false => say!("Disable {member}?", "停用 {member}？"),
         }
     });
     let confirm = move || {

@@ -67,7 +67,7 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
         })
     });
     let health = move || members.get().map(|counts| view! { <HealthBar counts /> });
-    let title = say!("Site {name} is there", "站点 {name} 已创建");
+    let title = say!("Site {name} created", "站点 {name} 已创建");
     view! {
         <section class="card stack" aria-labelledby="made-head">
             <h2 id="made-head">{title}</h2>
@@ -76,7 +76,7 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
             <div class="button-row start">
                 <Button
                     symbol=Symbol::Add
-                    text=either("Another site", "再建一个站点")
+                    text=either("Create another site", "再建一个站点")
                     press=move || form.made.set(None)
                 />
             </div>

@@ -17,23 +17,23 @@ words! {
     /// What stands at the fields.
     Words {
         address: "Address", "地址";
-        address_hint: "For example 192.0.2.10.", "例如 192.0.2.10。";
-        certificate_hint: "PEM. One file with certificate and key, as HAProxy has it, or one for each.", "PEM 格式。可以是含证书和私钥的单个文件（如 HAProxy 所用），也可以是多个文件。";
+        address_hint: "For example, 192.0.2.10.", "例如 192.0.2.10。";
+        certificate_hint: "Use PEM format: one combined file, as for HAProxy, or separate certificate and key files.", "PEM 格式。可以是含证书和私钥的单个文件（如 HAProxy 所用），也可以是多个文件。";
         certificate_text: "Certificate and key", "证书和私钥";
-        check: "Check them by", "检查方式";
-        check_path: "Path that answers well", "应正常应答的路径";
+        check: "Health check", "健康检查";
+        check_path: "Health check path", "健康检查路径";
         choose_certificate: "Certificate", "证书";
         choose_pool: "Pool", "服务器池";
         new: "New", "新建";
-        no_redirect: "Port 80 of this address is in use, so that clients without TLS are not led here.", "该地址的 80 端口已被使用，因此不会引导未使用 TLS 的客户端。";
+        no_redirect: "Port 80 is already in use on this address, so HTTP requests will not be redirected to HTTPS.", "该地址的 80 端口已被占用，因此 HTTP 请求不会重定向到 HTTPS。";
         port: "Port", "端口";
         protocol: "Protocol", "协议";
-        redirect: "Lead clients from http:// to it", "把 http:// 的客户端引导至此";
-        server_port: "Port, where a line has none", "未写端口时使用的端口";
+        redirect: "Redirect HTTP to HTTPS", "将 HTTP 重定向到 HTTPS";
+        server_port: "Default port", "默认端口";
         servers: "Servers", "服务器";
-        servers_hint: "One a line: 10.0.0.1:8080. Lines of HAProxy, nginx or a table will do.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
-        site_name: "Letters, digits, “.”, “-” and “_”.", "字母、数字、“.”、“-”和“_”。";
-        where_to: "Where clients come to", "客户端访问的地址";
+        servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste HAProxy or nginx server lines, or a table.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
+        site_name: "Use letters, digits, “.”, “-” and “_”.", "字母、数字、“.”、“-”和“_”。";
+        where_to: "Listen address", "监听地址";
     }
 }
 
@@ -140,17 +140,17 @@ fn default_check(protocol: &str) -> &'static str {
 
 /// The addresses that most sites have: all of the nodes, and those that float between them.
 fn places(declared: Option<&Declared>) -> Vec<(String, String)> {
-    let all = either("All addresses of the nodes", "节点的所有地址").to_owned();
+    let all = either("All node addresses", "节点的所有地址").to_owned();
     let mut places = vec![("0.0.0.0".to_owned(), all)];
     for group in declared.into_iter().flat_map(|declared| &declared.traffic_groups) {
         let name = &group.name;
         places.extend(group.spec.addresses.iter().map(|floating| {
             let address = floating.address.to_string();
-            let text = say!("{address} (moves with {name})", "{address}（随 {name} 迁移）");
+            let text = say!("{address} (VIP in {name})", "{address}（随 {name} 迁移）");
             (address, text)
         }));
     }
-    places.push((OTHER_ADDRESS.to_owned(), either("Another one…", "其他……").to_owned()));
+    places.push((OTHER_ADDRESS.to_owned(), either("Other…", "其他……").to_owned()));
     places
 }
 
@@ -187,9 +187,9 @@ pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
     let by_path = Memo::new(move |_| form.check.with(|check| check == HTTP_CHECK));
     let checks_of = || {
         vec![
-            (HTTP_CHECK.to_owned(), either("An HTTP request", "HTTP 请求").to_owned()),
-            (TCP_CHECK.to_owned(), either("A connection", "建立连接").to_owned()),
-            (NO_CHECK.to_owned(), either("Not at all", "不检查").to_owned()),
+            (HTTP_CHECK.to_owned(), either("HTTP request", "HTTP 请求").to_owned()),
+            (TCP_CHECK.to_owned(), either("TCP connection", "TCP 连接").to_owned()),
+            (NO_CHECK.to_owned(), either("None", "不检查").to_owned()),
         ]
     };
     let pasted = Signal::derive(move || checks.site.with(|site| site.members.clone()));

@@ -15,14 +15,14 @@ use crate::writing::Writer;
 words! {
     /// What the notice and the dialog say.
     Words {
-        afterwards: "Traffic is not interrupted. When a dropped node is back, this command on it restores its place in the traffic groups:", "流量不会中断。被剔除的节点恢复后，在其上执行以下命令即可恢复其在流量组中的位置：";
+        afterwards: "Traffic is not interrupted. When a dropped node comes back, run this command on it to restore its place in the traffic groups:", "流量不会中断。被剔除的节点恢复后，在其上执行以下命令即可恢复其在流量组中的位置：";
         confirm: "Continue alone", "单独继续";
-        may_be_done: "It may have succeeded", "可能已执行";
-        no_quorum: "No other node responds, so the configuration is read-only. Members can still be drained, disabled and enabled.", "其他节点均无应答，配置当前只读。仍可排空、停用和启用成员。";
+        may_be_done: "Could not confirm the result", "可能已执行";
+        no_quorum: "No other node is responding, so the configuration is read-only. Members can still be drained, disabled and enabled.", "其他节点均无响应，配置当前只读。仍可排空、停用和启用成员。";
         not_done: "Nothing was changed", "未做任何更改";
         offer: "Continue alone…", "单独继续……";
         title: "Continue with this node alone?", "仅用本节点继续运行？";
-        warning: "Make sure that they are down, not just unreachable: a node that still runs keeps serving its old configuration and may hold the same addresses.", "请确认这些节点确已停机，而不只是无法访问：仍在运行的节点会继续使用旧配置，并可能持有相同的地址。";
+        warning: "Make sure that they are down, not just unreachable: a node that is still running keeps serving its old configuration and may hold the same addresses.", "请确认这些节点确已停机，而不只是无法访问：仍在运行的节点会继续使用旧配置，并可能持有相同的地址。";
     }
 }
 
@@ -71,7 +71,7 @@ pub(super) fn Dropped(desk: Desk, is_admin: Memo<bool>) -> impl IntoView {
     });
     let notice = move |node: String| {
         let text = say!(
-            "{node} was dropped when the cluster continued alone. To bring it back, run this on it:",
+            "{node} was dropped when the cluster continued alone. To bring it back, run this command on it:",
             "集群单独继续运行时已剔除 {node}。如需恢复，请在该节点上执行："
         );
         let command = Signal::derive(|| "ballastd rejoin\nsystemctl restart ballast\n".to_owned());
@@ -107,7 +107,7 @@ fn Confirming(desk: Desk, asking: RwSignal<bool>) -> impl IntoView {
     });
     let dropped = say!("These nodes will be dropped: {others}.", "将剔除以下节点：{others}。");
     let label =
-        say!("Type the cluster's name ({cluster}) to confirm", "输入集群名称（{cluster}）以确认");
+        say!("Type the cluster name ({cluster}) to confirm", "输入集群名称（{cluster}）以确认");
     let command = Signal::derive(|| "ballastd rejoin\n".to_owned());
     let confirm = move || {
         busy.set(true);

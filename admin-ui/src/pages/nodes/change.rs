@@ -15,15 +15,15 @@ use crate::writing::Writer;
 words! {
     /// What the dialog says.
     Words {
-        change_keys: "Replace the keys", "更换密钥";
-        demote_hint: "Others take its addresses first. Then its process starts again and only votes.", "其地址先由其他节点接管。随后其进程重新启动，仅参与投票。";
-        keys_hint: "Remove the stolen node first. The cluster then gets new keys and a new authority: each node starts again three times, one after the other, and everybody signs in again. Replace your certificates, passwords and tokens yourself: whoever has the machine has read them.", "请先移除被盗的节点。随后集群将获得新密钥和新的证书颁发机构：每个节点依次重启三次，所有人需要重新登录。请自行更换证书、密码和令牌：持有该机器的人可能已读取它们。";
-        leave_hint: "It answers. On the machine itself this lets its clients finish:", "该节点有应答。在该机器上执行以下命令可让客户端正常结束：";
-        may_be_done: "It may be done", "可能已执行";
-        not_done: "It was not done", "未能执行";
-        promote_hint: "Its process starts again, and carries traffic too.", "其进程将重新启动，并同时承载流量。";
-        remove_hint: "The cluster goes on without it for good. To join again, it needs an empty state directory.", "集群将永久不再包含它。若要重新加入，需要空的状态目录。";
-        remove_now: "Remove at once", "立即移除";
+        change_keys: "Rotate keys", "轮换密钥";
+        demote_hint: "Its floating addresses fail over to other nodes first. It then restarts as a witness, which only votes.", "其地址先由其他节点接管。随后其进程重新启动，仅参与投票。";
+        keys_hint: "Use this if a node was stolen or compromised, and remove that node first. The cluster gets new keys and a new certificate authority (CA). Nodes restart one at a time, three times each, and all users must sign in again. Replace your certificates, passwords and tokens yourself: anyone who has the machine can read them.", "请先移除被盗的节点。随后集群将获得新密钥和新的证书颁发机构：每个节点依次重启三次，所有人需要重新登录。请自行更换证书、密码和令牌：持有该机器的人可能已读取它们。";
+        leave_hint: "This node is still running. To let its connections finish, run this command on it instead:", "该节点有响应。在该机器上执行以下命令可让客户端正常结束：";
+        may_be_done: "Could not confirm the result", "可能已执行";
+        not_done: "The operation failed", "未能执行";
+        promote_hint: "The node restarts and begins to carry traffic.", "其进程将重新启动，并同时承载流量。";
+        remove_hint: "The node is permanently removed from the cluster. To join again, it needs an empty state directory.", "集群将永久不再包含它。若要重新加入，需要空的状态目录。";
+        remove_now: "Remove now", "立即移除";
     }
 }
 
@@ -40,15 +40,15 @@ pub(super) enum Change {
 impl Change {
     fn title(&self) -> String {
         match self {
-            Self::Keys => either("Replace the cluster's keys?", "更换集群密钥？").to_owned(),
+            Self::Keys => either("Rotate the cluster keys?", "轮换集群密钥？").to_owned(),
             Self::Forget(node) | Self::Remove(node) => {
                 say!("Remove node {node}?", "移除节点 {node}？")
             }
             Self::Role(node, NodeRole::Traffic) => {
-                say!("Have {node} carry traffic?", "让 {node} 承载流量？")
+                say!("Convert {node} to a traffic node?", "将 {node} 转为流量节点？")
             }
             Self::Role(node, NodeRole::Witness) => {
-                say!("Have {node} only vote?", "让 {node} 仅参与投票？")
+                say!("Convert {node} to a witness?", "将 {node} 转为见证节点？")
             }
         }
     }
@@ -68,7 +68,7 @@ impl Change {
         match self {
             Self::Keys => (Look::Danger, words.change_keys),
             Self::Forget(_) | Self::Remove(_) => (Look::Danger, words.remove_now),
-            Self::Role(..) => (Look::Primary, either("Do it", "执行")),
+            Self::Role(..) => (Look::Primary, either("Convert node", "转换节点")),
         }
     }
 

@@ -21,17 +21,17 @@ words! {
     /// What the dialog says.
     Words {
         address: "Address", "地址";
-        address_hint: "Where the other nodes reach it.", "其他节点访问它的地址。";
-        commands: "Make the commands", "生成命令";
-        name_hint: "Letters, digits, dots and hyphens.", "字母、数字、点和连字符。";
-        no_address: "is no address or host name", "不是有效的地址或主机名";
-        no_name: "is no name", "不是有效的名称";
-        not_made: "There is no token", "未能生成令牌";
-        part: "What it does", "职责";
-        paste: "Install Ballast on the machine. Then paste this there, as root:", "在该机器上安装 Ballast，然后以 root 身份粘贴执行：";
-        replaces_file: "It replaces /etc/ballast/node.toml.", "它会替换 /etc/ballast/node.toml。";
-        taken: "is there already", "已存在";
-        waits: "Not there yet", "尚未加入";
+        address_hint: "Other nodes connect to this address.", "其他节点访问它的地址。";
+        commands: "Generate commands", "生成命令";
+        name_hint: "Use letters, digits, dots and hyphens.", "字母、数字、点和连字符。";
+        no_address: "is not a valid address or host name", "不是有效的地址或主机名";
+        no_name: "is not a valid name", "不是有效的名称";
+        not_made: "Could not create a join token", "未能生成令牌";
+        part: "Role", "角色";
+        paste: "Install Ballast on the machine, then run these commands on it as root:", "在该机器上安装 Ballast，然后以 root 身份粘贴执行：";
+        replaces_file: "This overwrites /etc/ballast/node.toml.", "它会替换 /etc/ballast/node.toml。";
+        taken: "already exists", "已存在";
+        waits: "Waiting for the node to join", "尚未加入";
     }
 }
 
@@ -49,7 +49,7 @@ pub(super) fn JoinDialog(desk: Desk) -> impl IntoView {
     let open = Memo::new(move |_| desk.joining.with(Option::is_some));
     let title = Signal::derive(move || match desk.joining.get() {
         Some(Joiner::InPlaceOf(node)) => say!("Replace node {node}", "替换节点 {node}"),
-        _ => either("Add a node", "添加节点").to_owned(),
+        _ => either("Add node", "添加节点").to_owned(),
     });
     let dismiss = Callback::new(move |()| desk.joining.set(None));
     let content = move || desk.joining.get().map(|joiner| view! { <Form desk joiner /> });
@@ -189,8 +189,8 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
         let left_ms = expires_at_ms.saturating_sub(desk.live.now_ms.get());
         let left = format::span(texts(), left_ms);
         match left_ms {
-            0 => either("The token has expired: begin again", "令牌已过期：请重新开始").to_owned(),
-            _ => say!("Good once, for {left} more", "仅可使用一次，剩余 {left}"),
+            0 => either("The join token has expired. Generate the commands again", "令牌已过期：请重新开始").to_owned(),
+            _ => say!("Single use, expires in {left}", "仅可使用一次，剩余 {left}"),
         }
     };
     // A dead node is there already: what counts is that somebody answers in its name.
@@ -214,10 +214,10 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
             Stage::Awaited => (Tone::Neutral, Symbol::Waiting, words.waits),
             Stage::Joining => {
                 let text =
-                    either("It has joined and copies the configuration", "已加入，正在复制配置");
+                    either("Joined, syncing the configuration", "已加入，正在复制配置");
                 (Tone::Accent, Symbol::Checking, text)
             }
-            Stage::There => (Tone::Good, Symbol::Up, either("It is there", "已就绪")),
+            Stage::There => (Tone::Good, Symbol::Up, either("Ready", "已就绪")),
         };
         view! { <Badge tone symbol text /> }
     };

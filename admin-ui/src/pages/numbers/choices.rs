@@ -19,16 +19,16 @@ const PROPOSED_MAX_COUNT: usize = 50;
 words! {
     /// What stands beside the choices.
     ChoiceWords {
-        closer: "Closer", "放大";
+        closer: "Zoom in", "放大";
         earlier: "Earlier", "更早";
-        faulty: "has a fault", "有故障";
+        faulty: "unhealthy", "有故障";
         later: "Later", "更晚";
-        node: "Measured by", "测量节点";
+        node: "Node", "节点";
         all_nodes: "all nodes", "全部节点";
         of: "Show", "显示";
-        other: "Another one: type its name", "其他：输入名称";
-        time: "Time", "时段";
-        wider: "Wider", "缩小";
+        other: "Search by name", "其他：输入名称";
+        time: "Time range", "时段";
+        wider: "Zoom out", "缩小";
     }
 }
 

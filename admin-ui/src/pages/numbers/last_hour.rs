@@ -14,9 +14,9 @@ const HAPPENED_MAX_COUNT: usize = 5;
 words! {
     /// What stands around the charts.
     Words {
-        not_read: "The measurements can't be read", "无法读取测量数据";
+        not_read: "Could not load metrics", "无法读取监控数据";
         title: "Last hour", "最近一小时";
-        wait: "Nothing was measured yet", "尚无测量数据";
+        wait: "No data yet", "尚无监控数据";
     }
 }
 

@@ -14,7 +14,7 @@ words! {
     TableWords {
         download: "Download as CSV", "下载 CSV";
         time: "Time", "时间";
-        title: "In numbers", "数值";
+        title: "Data table", "数据表";
     }
 }
 

@@ -16,7 +16,7 @@ const UNKNOWN: &str = "–";
 words! {
     /// What stands beside the numbers.
     Words {
-        last_hour: "last hour: 99 % were faster", "最近一小时：99% 的响应更快";
+        last_hour: "99th percentile, last hour", "最近一小时的第 99 百分位";
         p99: "Response time p99", "响应时间 p99";
     }
 }

@@ -60,10 +60,10 @@ impl Findings {
         let t = texts();
         match (self.unserved_count, &self.errors, self.wrong_count()) {
             (1, ..) => {
-                either("1 virtual server turns clients away", "1 个虚拟服务器拒绝客户端").to_owned()
+                either("1 virtual server is unavailable", "1 个虚拟服务器不可用").to_owned()
             }
             (count @ 2.., ..) => {
-                say!("{count} virtual servers turn clients away", "{count} 个虚拟服务器拒绝客户端")
+                say!("{count} virtual servers are unavailable", "{count} 个虚拟服务器不可用")
             }
             (0, Some(errors), _) => errors_text(errors),
             (0, None, 0) if !self.is_writable => t.read_only.to_owned(),
@@ -119,8 +119,8 @@ pub(super) fn draw(past: Past) -> AnyView {
 fn errors_text(errors: &ErrorsLately) -> String {
     let share = &errors.share;
     say!(
-        "{share} of all requests are answered with an error now",
-        "当前 {share} 的请求得到错误应答"
+        "{share} of all requests are returning errors",
+        "当前 {share} 的请求得到错误响应"
     )
 }
 
@@ -129,7 +129,7 @@ fn errors_link(findings: &Findings) -> Option<AnyView> {
     let errors = findings.errors.as_ref()?;
     let text = match findings.unserved_count {
         // It stands above.
-        0 => either("See since when", "查看开始时间").to_owned(),
+        0 => either("See when it started", "查看开始时间").to_owned(),
         _ => errors_text(errors),
     };
     Some(view! { <p><A href="/measurements">{text}</A></p> }.into_any())
@@ -192,7 +192,7 @@ fn turned_away(servers: &[String]) -> Option<AnyView> {
     let more = (more > 0).then(|| say!("and {more} more", "另有 {more} 个"));
     (!servers.is_empty()).then(|| {
         view! {
-            <Badge tone=Tone::Bad symbol=Symbol::Down text=either("Turns clients away", "拒绝客户端") />
+            <Badge tone=Tone::Bad symbol=Symbol::Down text=either("Unavailable", "服务不可用") />
             {servers.iter().take(SERVER_MAX_COUNT).map(link).collect_view()}
             <span class="quiet">{more}</span>
         }

@@ -19,13 +19,13 @@ words! {
     /// What the dialogs say.
     Words {
         add: "Add members", "添加成员";
-        port: "Port, where a line has none", "未写端口时使用的端口";
+        port: "Default port", "默认端口";
         remove: "Remove", "移除";
-        remove_hint: "They get no more requests. Requests under way are finished.", "它们将不再收到请求。进行中的请求会完成。";
+        remove_hint: "They will receive no new requests. Requests in progress will finish.", "它们将不再收到请求。进行中的请求会完成。";
         servers: "Servers", "服务器";
-        servers_hint: "One a line: 10.0.0.1:8080. Lines of HAProxy, nginx or a table will do.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
+        servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste HAProxy or nginx server lines, or a table.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
         weight: "Weight", "权重";
-        weight_hint: "0 to 256, relative to the others. 0 leaves persistent sessions only.", "0 至 256，相对于其他成员。0 只保留已有会话。";
+        weight_hint: "Enter 0 to 256, relative to the other members. At 0, a member serves only persistent sessions.", "0 至 256，相对于其他成员。0 只保留已有会话。";
     }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
     });
     let title = Signal::derive(move || {
         let who = told(members);
-        say!("Weight of {who}", "{who}的权重")
+        say!("Set weight for {who}", "{who}的权重")
     });
     let saved = Callback::new(move |()| weight.set(String::new()));
     view! {

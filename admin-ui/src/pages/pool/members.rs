@@ -29,8 +29,8 @@ words! {
     /// What stands on buttons for several members.
     Words {
         add: "Add members…", "添加成员……";
-        named: "Addresses of a host name can't be changed one by one", "主机名解析出的地址不能单独更改";
-        named_hint: "Change the host name in the pool's form.", "请在服务器池的表单中更改该主机名。";
+        named: "Members discovered through DNS can't be edited individually", "主机名解析出的地址不能单独更改";
+        named_hint: "Edit the pool to change the DNS entry.", "请在服务器池的表单中更改该主机名。";
         remove: "Remove…", "移除……";
         weight: "Weight…", "权重……";
     }

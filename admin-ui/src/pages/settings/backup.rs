@@ -24,16 +24,16 @@ const SCHEDULE: &str = "[backup]\nrecipients = [\"age1…\"]\n";
 words! {
     /// What the card says.
     Words {
-        differs: "is not the same", "两次输入不一致";
-        hint: "Everything, private keys and passwords included, encrypted with a passphrase. Nobody can open it without: keep it elsewhere.", "包括私钥和密码在内的全部内容，以口令加密。没有口令无法打开：请另行保管。";
-        make: "Save a backup", "保存备份";
-        nobody: "No node makes backups by itself", "没有节点自动备份";
+        differs: "Passphrases do not match", "两次输入不一致";
+        hint: "A backup contains everything, including private keys and passwords, and is encrypted with a passphrase. It can't be restored without the passphrase, so store that separately.", "包括私钥和密码在内的全部内容，以口令加密。没有口令无法打开：请另行保管。";
+        make: "Download backup", "下载备份";
+        nobody: "No node has scheduled backups", "没有节点自动备份";
         none: "no backup yet", "尚无备份";
-        off: "makes none", "不自动备份";
+        off: "not scheduled", "不自动备份";
         passphrase: "Passphrase", "口令";
-        repeat: "Repeat the passphrase", "重复口令";
-        schedule: "This in a node's file has it make one a day. Make the key with age-keygen on your own machine.", "在节点文件中加入以下内容，即可每天自动备份。请在自己的机器上用 age-keygen 生成密钥。";
-        short: "must have 12 characters at least", "至少 12 个字符";
+        repeat: "Confirm passphrase", "确认口令";
+        schedule: "For daily backups, add this to a node's node.toml. Generate the key with age-keygen on your own machine.", "在节点配置文件中加入以下内容，即可每天自动备份。请在自己的机器上用 age-keygen 生成密钥。";
+        short: "must be at least 12 characters", "至少 12 个字符";
         title: "Backup", "备份";
     }
 }

@@ -57,7 +57,7 @@ pub(super) async fn content_of(input: FileInput) -> Result<Vec<u8>, String> {
     // Browsers read no file that has changed since it was chosen.
     let content = JsFuture::from(file.array_buffer()).await;
     let content = content.map_err(|_| {
-        say!("{name} can't be read: choose it again", "无法读取 {name}：请重新选择")
+        say!("Could not read {name}. Choose the file again", "无法读取 {name}：请重新选择")
     })?;
     Ok(Uint8Array::new(&content).to_vec())
 }

@@ -19,13 +19,13 @@ const BAR_WIDTH: u64 = 1_000;
 words! {
     /// What stands around the numbers.
     Words {
-        by_others: "No failure was here: members or rules answer with these errors themselves.", "此处没有失败：这些错误是成员或规则自己的应答。";
-        no_answer: "no answer", "无应答";
-        none: "No requests in that time", "该时段没有请求";
-        not_read: "The measurements can't be read", "无法读取测量数据";
-        title: "Answers of the last hour", "最近一小时的应答";
+        by_others: "These errors were returned by members or policy rules, not caused by a load balancer failure.", "此处没有失败：这些错误是成员或规则自己的响应。";
+        no_answer: "no response", "无响应";
+        none: "No requests in this time range", "该时段没有请求";
+        not_read: "Could not load metrics", "无法读取监控数据";
+        title: "Responses in the last hour", "最近一小时的响应";
         watch: "Watch", "查看";
-        why: "Why requests failed", "请求失败的原因";
+        why: "Failure reasons", "请求失败的原因";
     }
 }
 
@@ -52,7 +52,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     let missing = move || {
         let part = |part: MissingPart| {
             let MissingPart { node, why } = part;
-            let text = say!("Without node {node}:", "不含节点 {node}：");
+            let text = say!("No data from node {node}:", "不含节点 {node}：");
             view! { <p class="reason">{text} " " <Foreign text=why /></p> }
         };
         answers.with(|it| it.missing.iter().cloned().map(part).collect_view())
@@ -195,7 +195,7 @@ fn watched(site: Site, wanted: Typed, content: AnyView) -> AnyView {
         return content;
     }
     let press = move |_| site.watch.show(wanted.clone());
-    let title = either("Watch such requests", "查看此类请求");
+    let title = either("Watch these requests", "查看此类请求");
     view! {
         <button type="button" class="head" title=title on:click=press>
             {content}

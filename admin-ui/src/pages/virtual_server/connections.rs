@@ -27,14 +27,14 @@ words! {
         closed: "Closed", "已关闭";
         closing: "Closing", "关闭中";
         established: "Established", "已建立";
-        failed: "Connections could not be listed", "无法列出连接";
+        failed: "Could not list connections", "无法列出连接";
         hint: "Lists the connections on all nodes. Leave the filters empty to see all.", "列出所有节点上的连接。筛选条件留空则显示全部。";
         idle: "Idle (s)", "空闲（秒）";
         incomplete: "The list is incomplete: ", "列表不完整：";
         list: "List connections", "列出连接";
         member: "Member", "成员";
         member_filter: "Member name or address", "成员名称或地址";
-        needs_operator: "Operators can list connections here.", "操作员可以在此列出连接。";
+        needs_operator: "Listing connections requires the operator role.", "操作员可以在此列出连接。";
         node: "Node", "节点";
         none: "No matching connections", "没有匹配的连接";
         opening: "Opening", "建立中";

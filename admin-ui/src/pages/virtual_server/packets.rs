@@ -17,16 +17,16 @@ words! {
     Words {
         bytes: "Bytes", "字节";
         dropped: "Dropped packets", "被丢弃的数据包";
-        flows: "Connections begun", "已建立的连接";
-        ejected: "No handshakes, ejected", "无法握手，已剔除";
-        failing: "No handshakes", "无法握手";
+        flows: "Total connections", "已建立的连接";
+        ejected: "Handshakes failing, ejected", "无法握手，已剔除";
+        failing: "Handshakes failing", "无法握手";
         node: "Node", "节点";
-        nothing_yet: "No node tells of it yet", "尚无节点报告";
-        open: "Open", "打开的";
+        nothing_yet: "No node has reported data yet", "尚无节点报告";
+        open: "Active", "活动连接";
         packets: "Packets", "数据包";
         pool_totals: "Member figures are pool totals: they include all virtual servers that use the pool.", "成员数据为服务器池的总计：包含使用该池的所有虚拟服务器。";
-        served_by: "Served by", "服务方";
-        since: "Since each node started. In modes dr and tunnel answers don't come through the node.", "自各节点启动以来。在模式 dr 和 tunnel 中，应答不经过节点。";
+        served_by: "Forwarded by", "转发方式";
+        since: "Totals are counted since each node started. In dr and tunnel modes (DSR), responses bypass the node.", "自各节点启动以来。在模式 dr 和 tunnel 中，响应不经过节点。";
         title: "Packets", "数据包";
     }
 }

@@ -33,21 +33,21 @@ words! {
         errors: "Errors", "错误";
         failures: "Failures", "失败";
         filter: "Filter", "筛选";
-        hint: "Nothing is recorded, and secrets are left out.", "不会记录任何内容，也不包含机密信息。";
+        hint: "Requests are not stored, and secrets are redacted.", "不会记录任何内容，也不包含机密信息。";
         member: "Member", "成员";
-        needs_operator: "Operators can watch requests here.", "操作员可以在此查看请求。";
-        nothing_yet: "No such request yet", "尚无此类请求";
+        needs_operator: "Watching requests requires the operator role.", "操作员可以在此查看请求。";
+        nothing_yet: "No matching requests yet", "尚无此类请求";
         pause: "Pause", "暂停";
         paused: "Paused", "已暂停";
-        refused: "The node has no room for another reader. Close other pages that watch requests, then try again.", "节点无法再接受更多读者。请关闭其他正在查看请求的页面，然后重试。";
+        refused: "The node has reached its limit of live viewers. Close other pages that show live requests, then try again.", "节点的实时查看数已达上限。请关闭其他正在查看请求的页面，然后重试。";
         request: "Request", "请求";
         show: "Show", "显示";
         time: "Time", "时间";
         title: "Live requests", "实时请求";
-        took: "Took", "耗时";
+        took: "Duration", "耗时";
         watch: "Watch", "开始查看";
-        watch_hint: "Watch, and requests appear here as they are served", "开始查看后，请求会在处理时显示于此";
-        which_rule: "Which rules does it meet?", "它匹配哪些规则？";
+        watch_hint: "Select Watch to see requests as they are served", "开始查看后，请求会在处理时显示于此";
+        which_rule: "Show matching rules", "查看匹配的规则";
     }
 }
 
@@ -302,7 +302,7 @@ fn chosen(watch: Watch) -> Option<AnyView> {
         let mut without = applied.clone();
         without.remove(&by);
         let name = by.name();
-        let label = say!("Without {name} {text}", "去除“{name} {text}”");
+        let label = say!("Remove filter: {name} {text}", "去除“{name} {text}”");
         view! {
             <li>
                 <button
@@ -363,7 +363,7 @@ fn in_common(watch: Watch) -> AnyView {
     view! {
         <Show when=move || names.with(|names| !names.is_empty())>
             <p class="small">
-                {either("What most of the failed requests have in common:", "多数失败请求的共同点：")}
+                {either("Most failed requests share these attributes:", "多数失败请求的共同点：")}
             </p>
         </Show>
         <ul class="chips">
@@ -432,13 +432,13 @@ fn notes(left_out_count: u64, silent: &BTreeMap<String, String>) -> AnyView {
     let left_out = (left_out_count > 0).then(|| {
         let count = format::count(left_out_count);
         let text = say!(
-            "{count} more requests came than can be shown. A filter shows the right ones.",
+            "{count} more requests arrived than can be shown. Add a filter to narrow them down.",
             "另有 {count} 个请求未能显示。请使用筛选查看所需的请求。"
         );
         view! { <p class="hint">{text}</p> }
     });
     let silent = silent.iter().map(|(node, why)| {
-        let text = say!("Requests of node {node} are not shown:", "未显示节点 {node} 的请求：");
+        let text = say!("Requests on node {node} are not shown:", "未显示节点 {node} 的请求：");
         let why = why.clone();
         view! { <p class="reason">{text} " " <span lang="en">{why}</span></p> }
     });

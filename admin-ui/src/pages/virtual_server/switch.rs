@@ -83,7 +83,7 @@ fn consequences(site: Site) -> String {
     let rates = site.live.meter.with(|meter| meter.rates(&subject)).unwrap_or_default();
     let rate = format::rate(rates.requests);
     say!(
-        "Clients can no longer connect, and open connections end after their current request. There are {rate} requests per second now.",
+        "Clients will no longer be able to connect, and open connections will close after their current request. Current traffic is {rate} requests per second.",
         "客户端将无法连接，已有连接在完成当前请求后关闭。当前每秒有 {rate} 个请求。"
     )
 }

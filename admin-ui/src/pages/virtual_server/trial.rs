@@ -24,18 +24,18 @@ use crate::virtual_server::served::Served;
 words! {
     /// What stands around the request.
     Words {
-        address: "Address", "地址";
-        address_hint: "As browsers show it, or the path alone", "浏览器中显示的地址，或仅路径";
-        headers: "Header fields", "请求头";
-        hint: "Says which rules a request meets and who would answer it. Nothing is sent.", "显示请求匹配哪些规则、由谁应答。不会发送任何内容。";
+        address: "URL", "URL";
+        address_hint: "Enter a full URL or just a path.", "请输入完整的 URL 或仅输入路径。";
+        headers: "Headers", "请求头";
+        hint: "Shows which rules match a request and where it would be routed. Nothing is sent.", "显示请求匹配哪些规则、由谁响应。不会发送任何内容。";
         method: "Method", "方法";
-        more: "Header fields, client's address", "请求头、客户端地址";
+        more: "Headers and client address", "请求头、客户端地址";
         no_rules: "No rule matches", "没有匹配的规则";
-        not_told: "The node can't tell", "节点无法给出结果";
-        not_sent: "It could not be sent", "未能发送";
+        not_told: "Could not run the test", "节点无法给出结果";
+        not_sent: "Could not send the request", "未能发送";
         others: "Rules that don't match", "不匹配的规则";
-        send: "Send it, too", "同时发送";
-        source: "Client's address", "客户端地址";
+        send: "Send request", "发送请求";
+        source: "Client address", "客户端地址";
         test: "Test", "测试";
         title: "Test a request", "测试请求";
     }
@@ -317,7 +317,7 @@ fn members(members: Vec<MemberStatus>, chosen: Option<&str>) -> AnyView {
                 <HealthBadge health=member.health />
                 <strong>{member.member}</strong>
                 <span class="quiet small">{busy}</span>
-                {is_chosen.then(|| either("would answer", "将应答"))}
+                {is_chosen.then(|| either("would be selected", "将被选中"))}
             </li>
         }
     };

@@ -17,10 +17,10 @@ words! {
     /// How a virtual server is, in a sentence.
     Words {
         disabled: "Disabled: clients can't connect", "已停用：客户端无法连接";
-        fails: "Many requests fail", "大量请求失败";
-        refuses: "Clients are turned away", "客户端被拒绝";
-        serves: "Clients are served", "正常为客户端提供服务";
-        serves_somehow: "Clients are served, but something needs a look", "正在为客户端提供服务，但有问题需要处理";
+        fails: "High error rate", "错误率高";
+        refuses: "Service unavailable", "服务不可用";
+        serves: "Serving traffic", "正常为客户端提供服务";
+        serves_somehow: "Serving traffic, but needs attention", "正在为客户端提供服务，但有问题需要处理";
         starting: "Starting", "正在启动";
     }
 }
@@ -84,8 +84,8 @@ pub(super) fn draw(site: Site) -> AnyView {
         let line = |diagnostic: Diagnostic| view! { <li><Said diagnostic /></li> };
         let errors = errors.get().map(|ErrorsLately { share, .. }| {
             let text = say!(
-                "{share} of the newest requests were answered with an error",
-                "最近的请求中有 {share} 得到错误应答"
+                "{share} of recent requests returned an error",
+                "最近的请求中有 {share} 得到错误响应"
             );
             view! { <li>{text}</li> }
         });

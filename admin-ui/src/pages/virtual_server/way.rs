@@ -25,18 +25,18 @@ words! {
     /// What stands along the way.
     Words {
         all: "All requests", "所有请求";
-        closed: "The connection is closed", "连接被关闭";
-        copies: "Copies only; its answers are thrown away", "仅接收副本，其应答被丢弃";
-        denied_region: "403 in a denied region", "来自被拒绝区域时返回 403";
+        closed: "Connection closed", "连接被关闭";
+        copies: "Mirrored traffic; responses are discarded", "镜像流量，其响应被丢弃";
+        denied_region: "403 for denied regions", "来自被拒绝地区时返回 403";
         go_on: "Other requests continue", "其他请求继续处理";
         no_token: "401 without a valid token", "没有有效令牌时返回 401";
-        nothing: "No request gets here: the rules decide all of them before", "没有请求到达此处：规则已先行决定全部请求";
-        not_read: "The rules can't be read", "无法读取规则";
-        pool_gone: "There is no such pool", "没有此服务器池";
+        nothing: "Unreachable: earlier rules handle all requests", "没有请求到达此处：规则已先行决定全部请求";
+        not_read: "Could not load the rules", "无法读取规则";
+        pool_gone: "Pool not found", "没有此服务器池";
         rest: "All other requests", "所有其他请求";
-        shared: "Requests of members are those of all virtual servers that use them.", "成员的请求数包含使用它们的所有虚拟服务器的请求。";
-        skipped: "Has no effect", "不起作用";
-        title: "Path of requests", "请求的路径";
+        shared: "Member request counts include all virtual servers that use the member.", "成员的请求数包含使用它们的所有虚拟服务器的请求。";
+        skipped: "No effect", "不起作用";
+        title: "Request path", "请求路径";
     }
 }
 
@@ -125,7 +125,7 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
     };
     let end = match end {
         End::Answer(status) => {
-            let text = say!("Answered here with {status}", "在此直接应答 {status}");
+            let text = say!("Direct response: {status}", "在此直接响应 {status}");
             view! { <div class="way-stop">{text}</div> }.into_any()
         }
         End::Closed => view! { <div class="way-stop">{words.closed}</div> }.into_any(),
@@ -164,11 +164,11 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
 
 fn above_rate(requests: u64, interval_s: u64) -> String {
     match interval_s {
-        1 => say!("429 above {requests} a second", "超过每秒 {requests} 次时返回 429"),
-        60 => say!("429 above {requests} a minute", "超过每分钟 {requests} 次时返回 429"),
-        3_600 => say!("429 above {requests} an hour", "超过每小时 {requests} 次时返回 429"),
+        1 => say!("429 above {requests} per second", "超过每秒 {requests} 次时返回 429"),
+        60 => say!("429 above {requests} per minute", "超过每分钟 {requests} 次时返回 429"),
+        3_600 => say!("429 above {requests} per hour", "超过每小时 {requests} 次时返回 429"),
         _ => say!(
-            "429 above {requests} in {interval_s} s",
+            "429 above {requests} per {interval_s} s",
             "超过每 {interval_s} 秒 {requests} 次时返回 429"
         ),
     }
@@ -178,7 +178,7 @@ fn rule(rule: Rule) -> AnyView {
     let Rule { name, when, percent, covered_by } = rule;
     let never = covered_by.map(|earlier| {
         let text =
-            say!("Never reached: {earlier} decides first", "永远不会执行：{earlier} 已先行决定");
+            say!("Unreachable: {earlier} matches first", "永远不会执行：{earlier} 已先行决定");
         view! { <p class="reason">{text}</p> }
     });
     // What has no policy is a setting of the virtual server.

@@ -6,8 +6,8 @@ pub(super) fn failure(failure: &CheckFailure) -> String {
     match failure {
         CheckFailure::TimedOut { address, awaited, timeout_ms } => {
             let awaited = match awaited {
-                Awaited::AgentLine => "代理的应答",
-                Awaited::Answer => "应答",
+                Awaited::AgentLine => "代理的响应",
+                Awaited::Answer => "响应",
                 Awaited::Connection => "连接",
                 Awaited::Response => "完整响应",
                 Awaited::TlsHandshake => "TLS 握手",
@@ -78,17 +78,17 @@ pub(super) fn failure(failure: &CheckFailure) -> String {
             format!("gRPC 状态 {grpc_status}（{name}），用时 {took_ms} 毫秒：{text:?}")
         }
         CheckFailure::UdpUnanswered { address, after_ms } => {
-            format!("{address} 在 {after_ms} 毫秒内未通过 UDP 应答")
+            format!("{address} 在 {after_ms} 毫秒内未通过 UDP 响应")
         }
         CheckFailure::UdpPortClosed { address, after_ms } => {
             format!("{address} 的 UDP 端口无人监听：{after_ms} 毫秒后收到 ICMP 端口不可达")
         }
         CheckFailure::UdpAnswer { answer_bytes, took_ms, pattern, answer } => format!(
-            "UDP 应答 {answer_bytes} 字节，用时 {took_ms} 毫秒，与 {pattern:?} 不匹配：“{answer}”"
+            "UDP 响应 {answer_bytes} 字节，用时 {took_ms} 毫秒，与 {pattern:?} 不匹配：“{answer}”"
         ),
         CheckFailure::AgentSaysDown { answer } => format!("代理报告：{answer}"),
-        CheckFailure::UnexpectedAnswer { error } => format!("应答不符合要求：{error}"),
-        CheckFailure::MonitorUnusable { error } => format!("监测设置无法使用：{error}"),
+        CheckFailure::UnexpectedAnswer { error } => format!("响应不符合要求：{error}"),
+        CheckFailure::MonitorUnusable { error } => format!("健康检查设置无法使用：{error}"),
     }
 }
 
@@ -104,7 +104,7 @@ pub(super) fn member(problem: &MemberProblem) -> String {
         }
         MemberProblem::Rechecking {} => "已重新启用：健康检查通过之前不接收新客户端".to_owned(),
         MemberProblem::NotProbed { target_max_count } => {
-            format!("未监测：一个节点最多监测 {target_max_count} 个目标")
+            format!("未检查：一个节点最多检查 {target_max_count} 个目标")
         }
     }
 }

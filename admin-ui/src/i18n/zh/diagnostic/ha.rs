@@ -17,7 +17,7 @@ pub(super) fn problem(problem: &HaProblem) -> String {
             format!("流量组 {group} 无持有者：{reasons}")
         }
         HaProblem::OwnerSilent { group, owner } => {
-            format!("流量组 {group}：能听到其持有者 {owner}，但它无应答")
+            format!("流量组 {group}：能听到其持有者 {owner}，但它无响应")
         }
         HaProblem::GroupOwnedTwice { group, owners, hear_each_other } => {
             let why = if *hear_each_other { "" } else { "：它们在网段上互相听不到" };
@@ -46,7 +46,7 @@ pub(super) fn problem(problem: &HaProblem) -> String {
         }
         HaProblem::NodeDegraded { group, node, causes } => {
             let causes: Vec<_> = causes.iter().map(cause).collect();
-            format!("流量组 {group}：{node} 欠佳：{}", causes.join("；"))
+            format!("流量组 {group}：{node} 降级：{}", causes.join("；"))
         }
         HaProblem::NodeHeldDown { node, awaited } => {
             format!("节点 {node} 尚不持有流量组：{awaited}")
@@ -113,7 +113,7 @@ pub(super) fn hindrance(hindrance: &Hindrance) -> String {
         }
         Hindrance::NotInOrder {} => "不在该组的顺序中".to_owned(),
         Hindrance::DeclaredOffline {} => "已离线".to_owned(),
-        Hindrance::NotAnswering {} => "无应答".to_owned(),
+        Hindrance::NotAnswering {} => "无响应".to_owned(),
         Hindrance::GroupNotKnown {} => "尚不知道该组".to_owned(),
         Hindrance::HeldDown { awaited } => format!("正在等待：{awaited}"),
     }
@@ -123,7 +123,7 @@ fn lost(loss: &Loss) -> String {
     match loss {
         Loss::NoAnswer { device, is_ipv6 } => {
             let question = if *is_ipv6 { "邻居发现" } else { "ARP" };
-            format!("在 {device} 上未应答 {question}")
+            format!("在 {device} 上未响应 {question}")
         }
         Loss::NoLink { device } => format!("{device} 无链路"),
         Loss::NoDevice => "节点未指定其设备".to_owned(),

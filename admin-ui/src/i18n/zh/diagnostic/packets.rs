@@ -79,13 +79,13 @@ pub(super) fn problem(problem: &PacketProblem) -> String {
             "服务器池 {pool}：成员 {member} 是节点 {node} 自己的地址，而节点不会把数据包转发给自己；请将该服务迁到其他主机，或使用模式 proxy"
         ),
         PacketProblem::FlowsNearlyFull { node, flow_count, flow_max_count } => format!(
-            "节点 {node} 已记住 {flow_count} 个流，上限 {flow_max_count}：超过后会忘记静默的连接；请在节点文件中调高 flow_max_count"
+            "节点 {node} 已记住 {flow_count} 个流，上限 {flow_max_count}：超过后会忘记静默的连接；请在节点配置文件中调高 flow_max_count"
         ),
         PacketProblem::FlowsNotReceived { node, from } => {
             format!("节点 {node} 尚不知道 {from} 的全部连接：此时若由它接管，部分连接会中断")
         }
         PacketProblem::CookiesOn { virtual_server, nodes } => format!(
-            "虚拟服务器 {virtual_server}：许多客户端发起连接却不应答{}；SYN cookie 使成员不受影响",
+            "虚拟服务器 {virtual_server}：许多客户端发起连接却不响应{}；SYN cookie 使成员不受影响",
             on(nodes)
         ),
     }

@@ -7,16 +7,16 @@ pub(super) fn reason(reason: &TransitionReason) -> String {
         TransitionReason::Able { own_priority } => {
             format!("节点已就绪并在监听，优先级 {own_priority}")
         }
-        TransitionReason::NobodyHeard {} => "在网段上未听到其他节点".to_owned(),
-        TransitionReason::Silence { heard } => format!("持有者静默；最后听到 {}", who(heard)),
+        TransitionReason::NobodyHeard {} => "在网段上未收到其他节点的通告".to_owned(),
+        TransitionReason::Silence { heard } => format!("持有者静默；最近收到通告 {}", who(heard)),
         TransitionReason::Released { heard } => {
-            format!("持有者已释放该组；最后听到 {}", who(heard))
+            format!("持有者已释放该组；最近收到通告 {}", who(heard))
         }
         TransitionReason::PeerProcessGone { heard } => {
-            format!("持有者进程已终止；最后听到 {}", who(heard))
+            format!("持有者进程已终止；最近收到通告 {}", who(heard))
         }
         TransitionReason::PeerDegraded { own_priority, heard } => {
-            format!("持有者欠佳，本节点（优先级 {own_priority}）良好：{}", who(heard))
+            format!("持有者降级，本节点（优先级 {own_priority}）良好：{}", who(heard))
         }
         TransitionReason::PeerLeaving { heard } => {
             format!("持有者正在停止或维护中：{}", who(heard))
@@ -41,16 +41,16 @@ pub(super) fn reason(reason: &TransitionReason) -> String {
         TransitionReason::HealthierPeerActive { own_priority, node } => {
             let node =
                 node.as_ref().map_or("良好的节点".to_owned(), |node| format!("节点 {node} "));
-            format!("自身欠佳（优先级 {own_priority}），由{node}持有")
+            format!("自身降级（优先级 {own_priority}），由{node}持有")
         }
         TransitionReason::SteppedDown {} => "由操作员迁走".to_owned(),
         TransitionReason::Starting {} => "节点正在启动".to_owned(),
         TransitionReason::Offline {} => "节点被强制离线".to_owned(),
         TransitionReason::Maintenance {} => "节点在维护中".to_owned(),
         TransitionReason::DataPlaneDead {} => "数据平面不转发".to_owned(),
-        TransitionReason::InterfaceMissing {} => "设备不存在".to_owned(),
+        TransitionReason::InterfaceMissing {} => "接口不存在".to_owned(),
         TransitionReason::KernelRefused {} => "内核拒绝套接字或地址".to_owned(),
-        TransitionReason::LinkDown {} => "设备无链路".to_owned(),
+        TransitionReason::LinkDown {} => "接口无链路".to_owned(),
         TransitionReason::NoSource {} => "设备已没有自己的地址".to_owned(),
         TransitionReason::Reconfigured {} => "该组更换了 VRID".to_owned(),
         TransitionReason::Shutdown {} => "进程正在结束".to_owned(),

@@ -96,12 +96,17 @@ pub(crate) fn program_flags(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Stri
 
 /// What a program or an example of the workspace prints; built with the suites' features, as all that is not shipped.
 pub(crate) fn printed_by(kind: &str, name: &str) -> Result<String> {
+    process::output(&mut Command::new(built(kind, name)?))
+}
+
+/// Builds a program (`--bin`) or an example (`--example`), and returns its path.
+pub(crate) fn built(kind: &str, name: &str) -> Result<PathBuf> {
     let mut cargo = cargo("build");
     cargo.arg("--quiet").args(HOST_PACKAGES).args(AS_THE_SUITES).args([kind, name]);
     process::run(&mut cargo)?;
     let folder = Profile::Dev.folder();
     let folder = if kind == "--example" { folder.join("examples") } else { folder };
-    process::output(&mut Command::new(folder.join(name)))
+    Ok(folder.join(name))
 }
 
 /// The compiler's flags for what is shipped, `more` among them, as `CARGO_ENCODED_RUSTFLAGS` has them. It tells nobody

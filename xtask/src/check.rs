@@ -15,6 +15,7 @@ mod dependencies;
 mod links;
 mod manual;
 mod monitoring;
+mod reference;
 mod retries;
 mod tidy;
 

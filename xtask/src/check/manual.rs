@@ -1,5 +1,6 @@
-//! Parts of the manual that are made from the code: metrics, alerts, fields of the access log, reasons, limits, and
-//! files that it shows as a whole. With the alerts go the files that Prometheus and Grafana are given.
+//! Parts of the manual that are made from the code: metrics, alerts, fields of the access log, reasons, limits, the
+//! references of fields and commands, and files that it shows as a whole. With the alerts go the files that
+//! Prometheus and Grafana are given.
 //!
 //! The example `manual` of `ballast-telemetry` prints each table between two markers. A page in `docs/` that has
 //! the same markers gets it there; what stands outside of them is never touched.
@@ -9,15 +10,21 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 
+use super::OPENAPI;
 use super::monitoring::Monitoring;
+use super::reference::{commands, fields};
 use crate::build;
 use crate::workspace;
 
 /// Files that pages show: the name of their markers, their language, and where they are.
-const FILES: [(&str, &str, &str); 3] = [
+const FILES: [(&str, &str, &str); 7] = [
     ("node-file", "toml", "node/node.example.toml"),
     ("ansible-inventory", "yaml", "ansible/playbooks/inventory/hosts.yml"),
     ("ansible-deploy", "yaml", "ansible/playbooks/rolling_deploy.yml"),
+    ("payments", "yaml", "docs/examples/payments.yaml"),
+    ("shop-edge", "yaml", "docs/examples/shop-edge.yaml"),
+    ("shop-site", "yaml", "docs/examples/shop-site.yaml"),
+    ("video", "yaml", "docs/examples/video.yaml"),
 ];
 
 /// Fails where something is not what the code says.
@@ -48,6 +55,7 @@ fn stale_pages() -> Result<Vec<(PathBuf, String)>> {
             "<!-- {name}: begin -->\n\n```{language}\n{text}```\n\n<!-- {name}: end -->\n"
         );
     }
+    printed += &references()?;
     let sections = sections(&printed)?;
     let mut placed = vec![false; sections.len()];
     let mut stale = Vec::new();
@@ -68,6 +76,18 @@ fn stale_pages() -> Result<Vec<(PathBuf, String)>> {
     }
     stale.extend(monitoring.stale_files());
     Ok(stale)
+}
+
+/// The configuration reference and the command reference, between their markers.
+fn references() -> Result<String> {
+    let openapi = fs::read_to_string(workspace::root().join(OPENAPI)).context(OPENAPI)?;
+    let fields = fields::markdown(&serde_json::from_str(&openapi)?)?;
+    let mut commands = String::new();
+    for program in ["ballastctl", "ballastd"] {
+        commands += &commands::markdown(&build::built("--bin", program)?)?;
+    }
+    let marked = |(name, text)| format!("<!-- {name}: begin -->\n\n{text}<!-- {name}: end -->\n");
+    Ok([("fields", fields), ("commands", commands)].map(marked).concat())
 }
 
 /// A part of the printed text, markers included.

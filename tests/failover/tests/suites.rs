@@ -4,6 +4,7 @@ mod active_active;
 mod check_network;
 mod clients;
 mod disk;
+mod examples;
 mod hooks;
 mod interop;
 mod isolation;

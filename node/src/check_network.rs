@@ -26,13 +26,13 @@ use known::Known;
 /// What to check.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The node's file
+    /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// A floating address to come, checked as if a traffic group had it; may be given again
+    /// Planned floating address to check as if a traffic group had it; can be repeated
     #[arg(long)]
     address: Vec<IpAddr>,
-    /// Prints a JSON array instead of a table
+    /// Print a JSON array instead of a table
     #[arg(long)]
     json: bool,
 }

@@ -373,7 +373,7 @@ impl utoipa::PartialSchema for Kind {
     fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
         utoipa::openapi::ObjectBuilder::new()
             .schema_type(utoipa::openapi::Type::String)
-            .description(Some("A kind of resource."))
+            .description(Some("Resource kind."))
             .enum_values(Some(Self::ALL.iter().map(|kind| kind.singular())))
             .into()
     }

@@ -161,7 +161,7 @@ macro_rules! drop_reasons {
 
 drop_reasons! {
     NoMember, "no_member",
-        "No member of the pool takes new clients: they are down or disabled, or a `connection_limit` of the members or the virtual server is reached.";
+        "No member accepts new clients: all are down or disabled, or the `connection_limit` of the members or the virtual server is reached.";
     Denied, "denied",
         "The client is in one of `deny_regions`, or in none of `allow_regions`.";
     PacketRate, "packet_rate",
@@ -169,23 +169,23 @@ drop_reasons! {
     FlowRate, "flow_rate",
         "The client opens more connections than `source_limits.connection_rate_per_s` allows.";
     Malformed, "malformed",
-        "No honest sender makes such a packet: its flags exclude each other, or its lengths don't fit.";
+        "The packet is invalid: it has conflicting flags or inconsistent lengths.";
     Fragment, "fragment",
-        "It is a fragment of a packet whose beginning has not come.";
+        "The first fragment of the packet has not arrived.";
     Budget, "budget",
-        "More fragments and ICMP errors came within a second than the node looks at.";
+        "The node's per-second limit on fragments and ICMP errors is exceeded.";
     TooBig, "too_big",
-        "It is too large for the way to its member. The client was told, and sends smaller ones.";
+        "The packet exceeds the MTU toward the member. The client gets an ICMP error and sends smaller packets.";
     NoRoute, "no_route",
-        "The node has no route to the member, or the member does not answer ARP (IPv6: neighbour discovery). Also counts packets whose TTL has expired.";
+        "The node has no route to the member, or the member does not answer ARP (IPv6: neighbor discovery). Also counts packets whose TTL has expired.";
     NoPort, "no_port",
-        "The `source_addresses` have no free port: declare another one.";
+        "The `source_addresses` have no free port. Add another address.";
     BadCookie, "bad_cookie",
-        "It answers a SYN cookie that was never sent, or too long ago.";
+        "The packet acknowledges an invalid or expired SYN cookie.";
     Asking, "asking",
-        "The member has not accepted the connection yet. The client sends the packet again.";
+        "The member has not accepted the connection yet. The client retransmits the packet.";
     NoRoom, "no_room",
-        "The node can remember no more flows.";
+        "The node's flow table is full.";
 }
 
 impl DropReason {

@@ -52,7 +52,7 @@ fn code(text: &str) -> String {
 fn problems() -> Vec<Table> {
     let tables = diagnostic::AREAS.iter().map(|area| Table {
         heading: Some(area.title),
-        columns: &["code", "severity", "what it means", "parameters"],
+        columns: &["Code", "Severity", "Description", "Parameters"],
         rows: area
             .codes()
             .map(|known| {
@@ -68,7 +68,7 @@ fn problems() -> Vec<Table> {
 fn metrics() -> Vec<Table> {
     let tables = families::GROUPS.iter().map(|group| Table {
         heading: Some(group.title),
-        columns: &["metric", "kind", "labels", "meaning"],
+        columns: &["Metric", "Type", "Labels", "Description"],
         rows: group
             .families
             .iter()
@@ -89,17 +89,17 @@ fn access_log() -> Vec<Table> {
     });
     vec![Table {
         heading: None,
-        columns: &["field", "meaning"],
+        columns: &["Field", "Description"],
         rows: plain.chain(phases).collect(),
     }]
 }
 
 fn reasons() -> Vec<Table> {
     let sides = [
-        (Side::Client, "What the client did"),
-        (Side::Configuration, "What the configuration says"),
-        (Side::Member, "What the member did"),
-        (Side::Node, "What this node did"),
+        (Side::Client, "Caused by the client"),
+        (Side::Configuration, "Caused by the configuration"),
+        (Side::Member, "Caused by the member"),
+        (Side::Node, "Caused by the node"),
     ];
     let tables = sides.map(|(side, heading)| {
         let reasons = FailureReason::ALL.iter().filter(|reason| reason.side() == side);
@@ -113,7 +113,7 @@ fn reasons() -> Vec<Table> {
         };
         let mut rows: Vec<_> = reasons.map(row).collect();
         rows.sort();
-        let columns = &["reason", "answer", "what happened", "what to do"];
+        let columns = &["Reason", "Response", "Cause", "What to do"];
         Table { heading: Some(heading), columns, rows }
     });
     tables.into()
@@ -122,7 +122,7 @@ fn reasons() -> Vec<Table> {
 fn limits() -> Vec<Table> {
     let tables = limits::GROUPS.iter().map(|(title, limits)| Table {
         heading: Some(*title),
-        columns: &["what", "limit"],
+        columns: &["Limit", "Value"],
         rows: limits
             .iter()
             .map(|limit| vec![limit.about.trim_end_matches('.').to_owned(), grouped(limit.value)])

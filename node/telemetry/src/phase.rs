@@ -27,17 +27,18 @@ macro_rules! phases {
 }
 
 phases! {
-    /// From the first byte of the request to the end of its header.
+    /// Time from the first byte of the request to the end of its headers.
     Request, "request";
-    /// Waiting for a free slot at a member.
+    /// Time spent queued for a free slot on a member.
     Queue, "queue";
-    /// Connecting to the member. None over a kept connection.
+    /// Time to connect to the member. Absent on a reused connection.
     Connect, "connect";
-    /// The TLS handshake with the member. None over a kept connection.
+    /// Duration of the TLS handshake with the member. Absent on a reused connection.
     Tls, "tls";
-    /// From the end of the request's header to the first byte of the response; `queue`, `connect` and `tls` are part of it.
+    /// Time from the end of the request headers to the first byte of the response. Includes `queue`, `connect` and
+    /// `tls`.
     FirstByte, "first_byte";
-    /// From the first byte of the response to the last.
+    /// Time from the first byte of the response to the last.
     Body, "body";
 }
 

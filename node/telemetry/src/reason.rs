@@ -62,229 +62,231 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// The path has an escaped slash, backslash or zero, a `%` that begins no escape, a backslash or a segment `..`,
-    /// and a rule of the virtual server looks at paths. Members might read such a path differently and so get around
-    /// the rule.
+    /// A rule of the virtual server inspects paths, and the path contains an encoded slash, backslash or NUL, an
+    /// invalid `%` escape, a backslash or a `..` segment. Members might interpret such a path differently, which would
+    /// bypass the rule.
     AmbiguousPath, Client, "ambiguous_path", "400",
-        "Have the client send plain paths. If members need such paths, set `http.allow_ambiguous_paths`.";
-    /// The request is not valid HTTP, or uses a transfer coding that is not supported.
+        "Have the client send normalized paths. If members need such paths, set `http.allow_ambiguous_paths`.";
+    /// The request is not valid HTTP, or uses an unsupported transfer coding.
     BadRequest, Client, "bad_request", "400, 417, 501",
-        "`detail` in the access log names the broken rule.";
-    /// It is ambiguous where the request's body ends: lengths that differ, a length together with chunks, or broken
-    /// chunks. Request smuggling works like this.
+        "Check `detail` in the access log for the rule that was violated.";
+    /// The length of the request body is ambiguous: conflicting lengths, a length combined with chunked encoding, or
+    /// malformed chunks. Request smuggling relies on this.
     BadRequestFraming, Client, "bad_request_framing", "400",
-        "`detail` in the access log says what is wrong. Look at the sender, or at a proxy in front.";
-    /// The client fell silent in the middle of the request's body.
+        "Check `detail` in the access log, then the client or any proxy in front of Ballast.";
+    /// The client stopped sending partway through the request body.
     BodyTimeout, Client, "body_timeout", "408",
-        "A slow network, or an attack. The limit is `http.body_idle_timeout_ms`.";
-    /// The client sent the request's body more slowly than `http.body_min_bytes_per_s`.
+        "Indicates a slow network or an attack. The timeout is `http.body_idle_timeout_ms`.";
+    /// The client sent the request body more slowly than `http.body_min_bytes_per_s`.
     BodyTooSlow, Client, "body_too_slow", "408",
-        "An attack, or an upload that is produced as it is sent: lower the rate for those.";
-    /// The request's body is larger than `http.body_max_bytes`.
+        "Indicates an attack or a streaming upload. Lower the minimum rate for streaming uploads.";
+    /// The request body is larger than `http.body_max_bytes`.
     BodyTooLarge, Client, "body_too_large", "413",
-        "Raise the limit if such bodies are wanted.";
-    /// The rules for client certificates became stricter while the connection was open.
+        "Raise the limit if bodies of this size are expected.";
+    /// The client certificate (mTLS) requirements became stricter while the connection was open.
     ClientCertificate, Client, "client_certificate", "421",
-        "Nothing: clients connect again by themselves.";
-    /// The client closed its side of the connection, and `http.client_half_close` ends such requests.
+        "No action needed. Clients reconnect automatically.";
+    /// The client half-closed the connection, and `http.client_half_close` is set to abort such requests.
     ClientAbort, Client, "client_abort", "–",
-        "Nothing. Set it to `continue` if such clients still want their answer.";
-    /// The client closed the connection before it had its answer.
+        "No action needed. Set it to `continue` if these clients still expect a response.";
+    /// The client closed the connection before it received the response.
     ClientClosed, Client, "client_closed", "–",
-        "Often impatience: look at the times in the access log.";
-    /// The client read its answer more slowly than `http.response_min_bytes_per_s`.
+        "Often the client gave up waiting. Check the timings in the access log.";
+    /// The client read the response more slowly than `http.response_min_bytes_per_s`.
     ClientTooSlow, Client, "client_too_slow", "–",
-        "An attack, or a very slow network.";
-    /// The client stopped reading its answer.
+        "Indicates an attack or a very slow network.";
+    /// The client stopped reading the response.
     ClientWriteTimeout, Client, "client_write_timeout", "–",
-        "A slow network, or an attack. The limit is `http.body_idle_timeout_ms`.";
-    /// A client of a TLS passthrough did not begin with a ClientHello, or not in time.
+        "Indicates a slow network or an attack. The timeout is `http.body_idle_timeout_ms`.";
+    /// A TLS passthrough client did not start with a `ClientHello`, or did not send it in time.
     ClientHello, Client, "client_hello", "closed",
-        "Look for clients that speak no TLS, such as somebody's health checks.";
-    /// The time that the client itself allowed (`grpc-timeout`) is over.
+        "Look for clients that do not use TLS, such as external health checks.";
+    /// The client's own deadline (`grpc-timeout`) expired.
     DeadlineExceeded, Client, "deadline_exceeded", "504",
-        "Look at why the member takes so long, or have the client allow more.";
-    /// The request's header was not complete within `http.header_timeout_ms`.
+        "Find out why the member is slow, or raise the client's deadline.";
+    /// The request headers were not complete within `http.header_timeout_ms`.
     HeaderTimeout, Client, "header_timeout", "408",
-        "A slow network, or an attack (slowloris).";
-    /// The request's header is larger than `http.header_max_bytes`.
+        "Indicates a slow network or an attack (Slowloris).";
+    /// The request headers are larger than `http.header_max_bytes`.
     HeaderTooLarge, Client, "header_too_large", "431",
-        "Often cookies. Raise the limit if members accept such headers.";
-    /// An HTTP/2 client sent more CONTINUATION frames than any header needs.
+        "Often caused by cookies. Raise the limit if members accept headers of this size.";
+    /// An HTTP/2 client sent more CONTINUATION frames than any header block needs.
     Http2ContinuationFlood, Client, "http2_continuation_flood", "closed",
-        "An attack: block the source.";
-    /// An HTTP/2 client sent more SETTINGS, PING, PRIORITY or WINDOW_UPDATE frames than `http.http2_limits` allows.
+        "This is an attack. Block the source.";
+    /// An HTTP/2 client sent more `SETTINGS`, `PING`, `PRIORITY` or `WINDOW_UPDATE` frames than `http.http2_limits`
+    /// allows.
     Http2ControlFlood, Client, "http2_control_flood", "closed",
-        "An attack, or a client that pings too often.";
-    /// An HTTP/2 client kept sending DATA frames without data.
+        "Indicates an attack, or a client that pings too often.";
+    /// An HTTP/2 client kept sending empty DATA frames.
     Http2EmptyData, Client, "http2_empty_data", "closed",
-        "An attack: block the source.";
-    /// An HTTP/2 client sent a small header block that unpacks to a huge one.
+        "This is an attack. Block the source.";
+    /// An HTTP/2 client sent a small header block that decompresses to a huge one (HPACK bomb).
     Http2HeaderBomb, Client, "http2_header_bomb", "closed",
-        "An attack: block the source.";
-    /// An HTTP/2 client broke the rules of the protocol.
+        "This is an attack. Block the source.";
+    /// An HTTP/2 client violated the protocol.
     Http2Protocol, Client, "http2_protocol", "closed",
-        "Look at the client.";
-    /// An HTTP/2 client cancelled more requests than it may (rapid reset, CVE-2023-44487).
+        "Check the client.";
+    /// An HTTP/2 client canceled more requests than allowed (rapid reset, CVE-2023-44487).
     Http2ResetFlood, Client, "http2_reset_flood", "closed",
-        "An attack, or a very impatient client.";
-    /// The HTTP/2 connection has as many requests in flight as it may.
+        "Indicates an attack, or a client that cancels very aggressively.";
+    /// The HTTP/2 connection has reached its limit of concurrent requests.
     Http2StreamLimit, Client, "http2_stream_limit", "reset",
-        "Nothing: the client tries again by itself. Or raise `stream_max_count`.";
-    /// An HTTP/2 client does not read what is ready for it.
+        "No action needed: the client retries automatically. You can also raise `stream_max_count`.";
+    /// An HTTP/2 client is not reading the data that is waiting for it.
     Http2WindowStall, Client, "http2_window_stall", "closed",
-        "A slow network, or an attack.";
-    /// No byte went either way for `tcp.idle_timeout_ms`, on a WebSocket for `http.tunnel_idle_timeout_ms`, or in a
-    /// gRPC call for `http.response_idle_timeout_ms`.
+        "Indicates a slow network or an attack.";
+    /// No data was sent in either direction for `tcp.idle_timeout_ms` (for a WebSocket, `http.tunnel_idle_timeout_ms`;
+    /// for a gRPC call, `http.response_idle_timeout_ms`).
     IdleTimeout, Client, "idle_timeout", "closed",
-        "Have the client send pings, or raise the limit.";
+        "Have the client send pings, or raise the timeout.";
     /// The method is not supported (`CONNECT`).
     MethodNotAllowed, Client, "method_not_allowed", "501",
-        "Ballast is no forward proxy.";
-    /// The request is for a host whose TLS settings (`tls.by_name`) differ from those that the connection began with.
+        "Ballast is not a forward proxy.";
+    /// The request is for a host whose TLS settings (`tls.by_name`) differ from those the connection was established
+    /// with.
     MisdirectedHost, Client, "misdirected_host", "421",
-        "Browsers ask again over a new connection. Other clients must ask for the same name by TLS (SNI) as in `Host`.";
-    /// A trusted source sent no valid PROXY protocol header, or not in time.
+        "Browsers retry on a new connection. Other clients must send the same name in SNI and in `Host`.";
+    /// A trusted source did not send a valid PROXY protocol header in time.
     ProxyProtocol, Client, "proxy_protocol", "closed",
-        "Turn the PROXY protocol on at the proxy in front.";
-    /// The client asks more often than a policy allows. `Retry-After` says when it may ask again.
+        "Enable the PROXY protocol on the proxy in front of Ballast.";
+    /// The client exceeded a policy's rate limit. `Retry-After` says when it can retry.
     RateLimited, Client, "rate_limited", "429",
         "Slow the client down, or raise the limit.";
     /// The TLS handshake with the client failed.
     TlsHandshake, Client, "tls_handshake", "alert",
-        "`detail` in the access log says why, such as no trusted certificate, an old version or an unknown name.";
-    /// The token is valid but lacks a claim or a scope that the policy demands.
+        "Check `detail` in the access log. Causes include no trusted certificate, an old TLS version and an unknown \
+         server name.";
+    /// The JWT is valid but lacks a claim or scope that the policy requires.
     TokenInsufficient, Client, "jwt_insufficient", "403",
-        "Issue a token that has it.";
-    /// The token is missing, expired or not genuine. `WWW-Authenticate` says which.
+        "Issue a token with the required claim or scope.";
+    /// The JWT is missing, expired or fails verification. `WWW-Authenticate` says which.
     TokenRejected, Client, "jwt_rejected", "401",
-        "Sign in again. Compare the issuer and the audience.";
-    /// The request has more header fields than `http.header_max_count`.
+        "Sign in again. Check that the issuer and audience match.";
+    /// The request has more headers than `http.header_max_count`.
     TooManyHeaders, Client, "too_many_headers", "431",
-        "Raise the limit if members accept so many.";
-    /// The request's target is longer than `http.uri_max_bytes`.
+        "Raise the limit if members accept that many.";
+    /// The request target is longer than `http.uri_max_bytes`.
     UriTooLong, Client, "uri_too_long", "414",
-        "Send the data in a body, or raise the limit.";
-    /// The request uses an unknown major version of HTTP.
+        "Send the data in the request body, or raise the limit.";
+    /// The request uses an unknown HTTP major version.
     VersionNotSupported, Client, "version_not_supported", "505",
-        "Look at the client.";
+        "Check the client.";
 
-    /// The pool has as many requests in flight as its `circuit_breaker` allows.
+    /// The pool has reached the limit on in-flight requests set by its `circuit_breaker`.
     CircuitOpen, Configuration, "circuit_open", "503",
-        "Find out why members take so long, or raise the limit.";
-    /// The pool has as many requests in flight as `adaptive_concurrency` found it can handle.
+        "Find out why members are slow, or raise the limit.";
+    /// The pool has reached the limit on in-flight requests determined by `adaptive_concurrency`.
     ConcurrencyLimit, Configuration, "concurrency_limit", "503",
         "Add members.";
-    /// The virtual server has as many connections as its `connection_limit` allows.
+    /// The virtual server has reached its `connection_limit`.
     ConnectionLimit, Configuration, "connection_limit", "closed, 503",
-        "Raise the limit, or look for clients that keep too many.";
+        "Raise the limit, or look for clients that hold too many connections.";
     /// The connection reached `tcp.lifetime_max_ms`.
     LifetimeEnd, Configuration, "lifetime_end", "closed",
-        "Nothing: clients connect again.";
-    /// The member's drain deadline passed, it was forced offline, or a UDP session left a member that is down or
-    /// deleted.
+        "No action needed. Clients reconnect.";
+    /// The member's drain deadline passed, the member was forced offline, or a UDP session left a member that is down
+    /// or deleted.
     MemberOffline, Configuration, "member_offline", "503, closed",
-        "Nothing, if that was intended.";
-    /// The pool has no member that can serve: it is empty, or all members are disabled or down.
+        "No action needed if this was intended.";
+    /// The pool has no available member: it is empty, or all members are disabled or down.
     NoMember, Configuration, "no_member", "503",
-        "`ballastctl status` says why.";
-    /// The pool's own TLS settings can't be used, such as its client certificate.
+        "Run `ballastctl status` to see the cause.";
+    /// The pool's own TLS settings, such as its client certificate, are unusable.
     PoolTlsUnusable, Configuration, "pool_tls_unusable", "503",
-        "`ballastctl status` says why.";
-    /// The client is not among the `trusted_sources` that may use the PROXY protocol.
+        "Run `ballastctl status` to see the cause.";
+    /// The client is not one of the `trusted_sources` that may use the PROXY protocol.
     ProxyProtocolUntrusted, Configuration, "proxy_protocol_untrusted", "closed",
-        "Add the proxy in front to `trusted_sources`.";
-    /// The request came back to the virtual server that had forwarded it: a member leads to the virtual server
-    /// itself.
+        "Add the proxy in front of Ballast to `trusted_sources`.";
+    /// The request looped back to the virtual server that forwarded it, because a member points to that virtual server.
     RequestLoop, Configuration, "request_loop", "508",
-        "Look at the addresses of the pool's members, and at what their names resolve to.";
-    /// The client's address has as many connections as `source_limits` allows.
+        "Check the addresses of the pool's members, and what their host names resolve to.";
+    /// The client address has reached the connection limit in `source_limits`.
     SourceConnectionLimit, Configuration, "source_connection_limit", "closed, 503",
         "Raise the limit if many clients share that address.";
-    /// The client's address opens connections faster than `source_limits` allows.
+    /// The client address is opening connections faster than `source_limits` allows.
     SourceRateLimit, Configuration, "source_rate_limit", "closed, 503",
         "Raise the limit if many clients share that address.";
     /// All members are at their `connection_limit`, and the queue is full.
     QueueFull, Configuration, "queue_full", "503",
-        "Add members, or raise `connection_limit` or the queue.";
-    /// No member had a free slot for as long as a request may wait.
+        "Add members, or raise `connection_limit` or the queue size.";
+    /// The request timed out in the queue before any member had a free slot.
     QueueTimeout, Configuration, "queue_timeout", "503",
         "Add members, or raise `connection_limit`.";
-    /// The pool sends WebSockets over HTTP/2 only (`http2.websockets`), and the member does not support that (RFC
-    /// 8441).
+    /// The pool sends WebSocket connections over HTTP/2 only (`http2.websockets`), and the member does not support this
+    /// (RFC 8441).
     UpstreamNoExtendedConnect, Configuration, "upstream_no_extended_connect", "502",
         "Set `http2.websockets` to `auto`.";
-    /// No route of the TLS passthrough fits the name that the client asks for.
+    /// No TLS passthrough route matches the server name (SNI) that the client sent.
     UnknownServerName, Configuration, "unknown_server_name", "closed",
         "Add a route, or set `unmatched` to `pool`.";
-    /// A policy denies clients of that region.
+    /// A policy denies clients from this region.
     PolicyDenied, Configuration, "policy_denied", "403",
-        "`ballastctl explain` names the rule.";
-    /// The keys of the JWT provider could not be fetched yet.
+        "Run `ballastctl explain` to find the rule.";
+    /// The JWT provider's keys have not been fetched yet.
     TokenKeysMissing, Configuration, "jwt_keys_missing", "503",
-        "`ballastctl status` says why. Each traffic node must reach the provider's `jwks_url`.";
+        "Run `ballastctl status` to see the cause. Every traffic node must be able to reach the provider's `jwks_url`.";
     /// The virtual server was disabled or deleted while the connection was open.
     VirtualServerDisabled, Configuration, "virtual_server_disabled", "closed",
-        "Nothing, if that was intended.";
+        "No action needed if this was intended.";
 
-    /// Nothing listens at the member's port.
+    /// Nothing is listening on the member's port.
     ConnectRefused, Member, "connect_refused", "502",
         "Start the service, or correct the port.";
     /// The member did not accept the connection within `connect_timeout_ms`.
     ConnectTimeout, Member, "connect_timeout", "504",
-        "A firewall that drops packets, or a member that is overloaded.";
+        "Check for a firewall that drops packets, or an overloaded member.";
     /// Monitors marked the member down, and the pool has `on_member_down: reset`.
     MemberDown, Member, "member_down", "502, reset",
-        "`ballastctl status` says why the member is down.";
-    /// The network reports that the member can't be reached.
+        "Run `ballastctl status` to see why the member is down.";
+    /// The network reports that the member is unreachable.
     ConnectFailed, Member, "connect_failed", "502",
-        "Look at routes, firewalls and addresses.";
-    /// The member fell silent in the middle of its answer.
+        "Check routes, firewalls and addresses.";
+    /// The member stopped sending partway through the response.
     ResponseBodyTimeout, Member, "response_body_timeout", "–",
-        "Look at the member's log. For streams, raise `http.response_idle_timeout_ms`.";
-    /// The member did not begin to answer within `http.response_timeout_ms`.
+        "Check the member's log. For streaming responses, raise `http.response_idle_timeout_ms`.";
+    /// The member did not start its response within `http.response_timeout_ms`.
     ResponseTimeout, Member, "response_timeout", "504",
-        "Look at the member's log, or allow such requests more time by a policy.";
-    /// The member's certificate can't be used, for another reason than those below.
+        "Check the member's log, or use a policy to give these requests a longer timeout.";
+    /// The member's certificate was rejected for a reason that no other `upstream_tls_*` code covers.
     UpstreamTlsCertificate, Member, "upstream_tls_certificate", "502",
-        "`last_error` of the member says why.";
-    /// The member's certificate has expired or is not valid yet.
+        "Check the member's `last_error`.";
+    /// The member's certificate has expired or is not yet valid.
     UpstreamTlsExpired, Member, "upstream_tls_expired", "502",
         "Renew the certificate, or correct the clock.";
     /// The TLS handshake with the member failed.
     UpstreamTlsHandshake, Member, "upstream_tls_handshake", "502",
-        "Does the member speak TLS at that port? Compare versions and cipher suites.";
-    /// The member's certificate is for other names.
+        "Check that the member serves TLS on that port, and compare TLS versions and cipher suites.";
+    /// The member's certificate does not match the expected name.
     UpstreamTlsName, Member, "upstream_tls_name", "502",
         "Set the pool's `tls.server_name`.";
-    /// The member refused the TLS connection, often because it wants a client certificate.
+    /// The member rejected the TLS connection, often because it requires a client certificate.
     UpstreamTlsRefused, Member, "upstream_tls_refused", "502",
         "Set the pool's `tls.client_certificate`.";
-    /// The member's certificate is from an authority that the pool does not trust.
+    /// The member's certificate was issued by a certificate authority (CA) that the pool does not trust.
     UpstreamTlsUnknownCa, Member, "upstream_tls_unknown_ca", "502",
-        "Add the authority to the pool's `tls.ca_pem`.";
-    /// The member closed the connection before its answer was complete.
+        "Add the CA certificate to the pool's `tls.ca_pem`.";
+    /// The member closed the connection before the response was complete.
     UpstreamClosedEarly, Member, "upstream_closed_early", "502",
-        "Look at the member's log for a crash, a restart or a limit.";
-    /// The member's answer is not valid HTTP, or it is ambiguous where it ends.
+        "Check the member's log for a crash, a restart or a limit being hit.";
+    /// The member's response is not valid HTTP, or its length is ambiguous.
     UpstreamProtocol, Member, "upstream_protocol", "502",
-        "`detail` in the access log and `last_error` of the member name the broken rule.";
-    /// The member's status made Ballast try again, and no other member was left.
-    UpstreamStatus, Member, "upstream_status", "the member's",
-        "Look at the member's log.";
+        "Check `detail` in the access log or the member's `last_error` for the rule that was violated.";
+    /// The member's status code triggered a retry, but no other member was left to try.
+    UpstreamStatus, Member, "upstream_status", "the member's status",
+        "Check the member's log.";
 
-    /// A bug in Ballast.
+    /// Ballast encountered a bug.
     Internal, Node, "internal", "500",
-        "Please report it, with the node's log.";
-    /// The node is out of descriptors, memory, ports or streams.
+        "Please report it, and include the node's log.";
+    /// The node is out of file descriptors, memory, ports or streams.
     Overload, Node, "overload", "503, closed",
-        "`ballastctl status` says of what. Raise it, or add a node.";
-    /// The node runs short of resources, and virtual servers of higher `priority` come first.
+        "Run `ballastctl status` to see which. Raise that limit, or add a node.";
+    /// The node is overloaded and is shedding load in favor of virtual servers with a higher `priority`.
     Shed, Node, "shed", "503, closed",
         "Add a node.";
-    /// The node is stopping, or the floating address has left it.
+    /// The node is shutting down, or the floating address has moved to another node.
     Shutdown, Node, "shutdown", "503, closed",
-        "Nothing: clients connect again, to another node.";
+        "No action needed. Clients reconnect to another node.";
 }
 
 impl FailureReason {

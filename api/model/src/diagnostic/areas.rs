@@ -22,17 +22,17 @@ impl Area {
 
 /// Every code.
 pub const AREAS: &[Area] = &[
-    Area { title: "The cluster and its nodes", codes: &[ClusterProblem::CODES] },
-    Area { title: "The audit trail", codes: &[AuditProblem::CODES] },
+    Area { title: "Cluster and nodes", codes: &[ClusterProblem::CODES] },
+    Area { title: "Audit trail", codes: &[AuditProblem::CODES] },
     Area { title: "Virtual servers and pools", codes: &[ServingProblem::CODES, Shortage::CODES] },
-    Area { title: "Packets that the kernel forwards", codes: &[PacketProblem::CODES] },
+    Area { title: "Kernel modes", codes: &[PacketProblem::CODES] },
     Area { title: "Certificates", codes: &[CertificateFault::CODES, IssuanceProblem::CODES] },
     Area { title: "Identity providers", codes: &[super::IdentityProblem::CODES] },
     Area { title: "Health checks", codes: &[CheckFailure::CODES, MemberProblem::CODES] },
     Area { title: "Traffic groups", codes: &[HaProblem::CODES, HaFault::CODES] },
     Area {
-        title: "Why a node can't own a traffic group, or is less fit for it",
+        title: "Why a node is ineligible or degraded in a traffic group",
         codes: &[Hindrance::CODES],
     },
-    Area { title: "Why a traffic group moved, or did not", codes: &[TransitionReason::CODES] },
+    Area { title: "Why a traffic group did or did not move", codes: &[TransitionReason::CODES] },
 ];

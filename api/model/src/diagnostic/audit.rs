@@ -10,7 +10,7 @@ diagnoses! {
     /// What is wrong with the export of the audit trail to syslog.
     #[non_exhaustive]
     AuditProblem {
-        /// The leader can't send the audit trail to the syslog receiver.
+        /// The leader cannot send the audit trail to the syslog receiver.
         ExportFailing(Warning, "audit_export_failing") {
             node: String,
             receiver: String,

@@ -10,19 +10,19 @@ use crate::config::Kind;
 diagnoses! {
     /// What is wrong with a certificate; its sentence begins with the certificate's name.
     CertificateFault {
-        /// Its time is over: clients refuse it.
+        /// The certificate has expired, so clients reject it.
         Expired(Critical, "certificate_expired") { expired_before_s: i64 }
-        /// Its time has not begun: clients refuse it.
+        /// The certificate is not yet valid, so clients reject it.
         NotYetValid(Critical, "certificate_not_yet_valid") { valid_in_s: i64 }
-        /// Its end is nearer than its `expiry_warning_days`.
+        /// The certificate expires within its `expiry_warning_days`.
         Expiring(Warning, "certificate_expiring") { expires_in_s: i64 }
-        /// Certificates are missing between it and a trusted authority.
+        /// The chain is missing intermediate certificates between the certificate and a trusted CA.
         ChainIncomplete(Warning, "certificate_chain_incomplete") {}
-        /// The certificates of its chain are not in order.
+        /// The certificates in the chain are in the wrong order.
         ChainUnordered(Warning, "certificate_chain_unordered") { error: String }
-        /// It demands a staple, and there is none.
+        /// The certificate requires OCSP stapling (Must-Staple), but there is no response to staple.
         StapleMissing(Warning, "certificate_staple_missing") {}
-        /// No answer of OCSP could be had to staple.
+        /// An OCSP response could not be fetched for stapling.
         OcspFailed(Warning, "certificate_ocsp_failed") { error: String }
     }
 }

@@ -10,21 +10,21 @@ use crate::words::counted;
 diagnoses! {
     /// Why a health check failed.
     CheckFailure {
-        /// Something did not come within the monitor's `timeout_ms`.
+        /// The health check did not complete within the monitor's `timeout_ms`.
         TimedOut(Warning, "check_timed_out") { address: String, awaited: Awaited, timeout_ms: u64 }
-        /// The pool's TLS settings can't be used.
+        /// The pool's TLS settings are unusable.
         TlsUnusable(Warning, "check_tls_unusable") { error: String }
-        /// Nobody listens at the member's port.
+        /// Nothing is listening on the member's port.
         ConnectionRefused(Warning, "connection_refused") { address: String }
         /// The member reset the connection.
         ConnectionReset(Warning, "connection_reset") { address: String, after_ms: Option<u64> }
-        /// No connection could be made.
+        /// The connection could not be established.
         ConnectionFailed(Warning, "connection_failed") { address: String, error: String }
-        /// The network has no way to the member.
+        /// There is no route to the member.
         Unreachable(Warning, "address_unreachable") { address: String, error: String }
         /// The member closed the connection before its response was complete.
         ConnectionClosed(Warning, "connection_closed") { address: String, received: Received }
-        /// The connection failed before there was a response.
+        /// The connection failed before a response arrived.
         NoResponse(Warning, "no_response") { address: String, error: String }
         /// The TLS handshake failed.
         TlsFailed(Warning, "tls_failed") { address: String, error: String }
@@ -34,7 +34,7 @@ diagnoses! {
             took_ms: u64,
             date: String,
         }
-        /// The member's certificate lasts for fewer days than the monitor's `fail_days`.
+        /// The member's certificate expires in fewer days than the monitor's `fail_days`.
         CertificateExpiring(Warning, "member_certificate_expiring") {
             tls_version: String,
             took_ms: u64,
@@ -42,28 +42,28 @@ diagnoses! {
             left_days: i64,
             wanted_days: u32,
         }
-        /// The status is none that the monitor expects.
+        /// The status code is not one that the monitor expects.
         HttpStatus(Warning, "http_status_unexpected") {
             status: u16,
             took_ms: u64,
             expected: Vec<String>,
         }
-        /// The body lacks the text that the monitor expects.
+        /// The response body does not contain the text that the monitor expects.
         HttpBody(Warning, "http_body_unexpected") {
             status: u16,
             took_ms: u64,
             text: String,
             read_bytes: usize,
         }
-        /// The member answers, and not by the protocol that it should speak.
+        /// The member responded, but not with the expected protocol.
         OtherProtocol(Warning, "protocol_not_spoken") {
             address: String,
             protocol: String,
             error: String,
         }
-        /// Clients would not get such a response.
+        /// The response is one that Ballast would not forward to clients.
         NotPassedOn(Warning, "response_not_passed_on") { address: String, error: String }
-        /// The gRPC health service says that the service does not serve.
+        /// The gRPC health service reports that the service is not serving.
         GrpcNotServing(Warning, "grpc_not_serving") {
             service: String,
             serving_status: String,
@@ -73,29 +73,29 @@ diagnoses! {
         GrpcServiceUnknown(Warning, "grpc_service_unknown") { service: String, took_ms: u64 }
         /// The member has no gRPC health service.
         GrpcHealthMissing(Warning, "grpc_health_missing") { took_ms: u64 }
-        /// The gRPC health service answered with an error.
+        /// The gRPC health service returned an error.
         GrpcFailed(Warning, "grpc_failed") {
             grpc_status: u32,
             name: String,
             took_ms: u64,
             text: String,
         }
-        /// No answer came by UDP.
+        /// No UDP response was received.
         UdpUnanswered(Warning, "udp_unanswered") { address: String, after_ms: u64 }
-        /// Nobody listens at the member's UDP port.
+        /// Nothing is listening on the member's UDP port.
         UdpPortClosed(Warning, "udp_port_closed") { address: String, after_ms: u64 }
-        /// The answer by UDP is not what the monitor expects.
+        /// The UDP response does not match what the monitor expects.
         UdpAnswer(Warning, "udp_answer_unexpected") {
             answer_bytes: usize,
             took_ms: u64,
             pattern: String,
             answer: String,
         }
-        /// The member's agent says that the member is down or in maintenance.
+        /// The member's agent reports that the member is down or in maintenance.
         AgentSaysDown(Warning, "agent_says_down") { answer: String }
-        /// The answer is not as it should be in another way.
+        /// The response is unexpected in some other way.
         UnexpectedAnswer(Warning, "answer_unexpected") { error: String }
-        /// The monitor's settings can't be used with this member.
+        /// The monitor's settings cannot be used with this member.
         MonitorUnusable(Warning, "monitor_unusable") { error: String }
     }
 }
@@ -103,13 +103,13 @@ diagnoses! {
 diagnoses! {
     /// What keeps a member from getting requests besides its checks.
     MemberProblem {
-        /// The member served badly, and is left out for a while.
+        /// The member is temporarily ejected by passive health checks.
         Ejected(Warning, "member_ejected") { error: String, until_ms: u64 }
-        /// The member was down, and has not passed enough checks yet.
+        /// The member was down and has not yet passed enough health checks.
         Recovering(Warning, "member_recovering") { passed_count: u32, needed_count: u32 }
-        /// The member was re-enabled, and gets no new clients until new health checks pass.
+        /// The member was re-enabled and gets no new clients until it passes new health checks.
         Rechecking(Info, "member_rechecking") {}
-        /// The node has too many targets to probe this one.
+        /// The member is not checked because the node has reached its limit of health check targets.
         NotProbed(Warning, "member_not_probed") { target_max_count: usize }
     }
 }

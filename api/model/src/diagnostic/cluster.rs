@@ -9,7 +9,7 @@ use crate::words::counted;
 diagnoses! {
     /// What is wrong with the cluster or one of its nodes.
     ClusterProblem {
-        /// Too few voting nodes answer: the configuration can't be changed.
+        /// Too few voting nodes are responding, so the configuration is read-only.
         QuorumLost(Critical, "quorum_lost") {
             answering_count: usize,
             voter_count: usize,
@@ -21,13 +21,15 @@ diagnoses! {
         }
         /// The nodes are electing a leader.
         NoLeader(Warning, "no_leader") {}
-        /// The node that was asked is not part of the majority, which works without it.
+        /// The queried node is not part of the majority, which is operating without it.
         OutsideMajority(Warning, "outside_majority") { writable_nodes: Vec<String> }
-        /// A node has lacked committed entries for some seconds. It is degraded, and hands its traffic groups over.
+        /// A node has been missing committed entries for several seconds. It is degraded and hands over its traffic
+        /// groups.
         NodeStale(Warning, "node_stale") { node: String, applied_index: u64, missing_index: u64 }
         /// A node was dropped when the cluster continued alone, and has not rejoined.
         NodeDropped(Warning, "node_dropped") { node: String }
-        /// A member's state was changed without a quorum: on one node only, until it is merged into the log.
+        /// A member's state was changed without a quorum. The change applies to one node only until it is merged into
+        /// the Raft log.
         MemberChangePending(Warning, "member_change_pending") {
             node: String,
             pool: String,
@@ -35,26 +37,26 @@ diagnoses! {
             admin_state: String,
             actor: String,
         }
-        /// The file system of a node's state directory is full.
+        /// The file system that holds a node's state directory is full.
         DiskFull(Critical, "disk_full") { node: String }
-        /// The file system of a node's state directory is nearly full.
+        /// The file system that holds a node's state directory is nearly full.
         DiskNearlyFull(Warning, "disk_nearly_full") { node: String, free_bytes: u64 }
-        /// A copy of a node's state directory runs somewhere else.
+        /// Another process was started from a copy of a node's state directory.
         NodeCopied(Critical, "node_copied") {
             node: Option<String>,
             node_id: u64,
             address: String,
             heard_before_s: u64,
         }
-        /// A node answers, and lacks the newest entries of the log.
+        /// A node is responding but is missing the latest Raft log entries.
         VoterLagging(Warning, "voter_lagging") { node: Option<String>, node_id: u64 }
-        /// A node does not answer.
+        /// A node is not responding.
         NodeSilent(Warning, "node_silent") { node: String, error: String }
-        /// A node has not applied the newest entries of the log.
+        /// A node has not applied the latest Raft log entries.
         NodeBehind(Warning, "node_behind") { node: String, entry_count: u64 }
-        /// Part of a node can't carry out the configuration.
+        /// A plane (a component of a node) cannot apply the configuration.
         PlaneFailed(Warning, "plane_failed") { node: String, plane: String, error: String }
-        /// Part of a node still carries out an older configuration.
+        /// A plane (a component of a node) is still running an older configuration.
         PlaneBehind(Warning, "plane_behind") {
             node: String,
             plane: String,
@@ -67,16 +69,16 @@ diagnoses! {
             slow_node: String,
             apart_ms: i64,
         }
-        /// A change waits to be confirmed, and is undone otherwise.
+        /// A change is awaiting confirmation and will be rolled back without it (confirmed commit).
         ChangeUnconfirmed(Info, "change_unconfirmed") {
             change: u64,
             actor: String,
             resource_count: usize,
             left_s: i64,
         }
-        /// Nobody has confirmed a change in time, and it can't be undone.
+        /// A change was not confirmed in time and cannot be rolled back.
         ChangeNotUndone(Warning, "change_not_undone") { change: u64, actor: String, error: String }
-        /// A change was undone, since nobody had confirmed it.
+        /// A change was rolled back because it was not confirmed.
         ChangeUndone(Warning, "change_undone") {
             change: u64,
             actor: String,
@@ -85,9 +87,9 @@ diagnoses! {
             overwritten: Vec<String>,
             left: Vec<String>,
         }
-        /// A certificate's private key could be read by everybody who may read the configuration.
+        /// A certificate's private key was exposed to everyone with read access to the configuration.
         KeyExposed(Warning, "certificate_key_exposed") { certificate: String }
-        /// People sign in with a directory that is asked without TLS.
+        /// Users sign in through an LDAP directory that is queried without TLS.
         DirectoryExposed(Warning, "directory_exposed") { provider: String }
         /// There are more problems than are listed.
         MoreProblems(Info, "more_problems") { more_count: usize }

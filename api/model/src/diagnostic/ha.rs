@@ -11,48 +11,48 @@ use crate::ha::TrackedKind;
 diagnoses! {
     /// What is wrong with a traffic group, or with a node as far as it may own some.
     HaProblem {
-        /// No node has the group's addresses.
+        /// No node owns the group's floating addresses.
         GroupUnowned(Critical, "group_unowned") { group: String, nodes: Vec<NodeHindrance> }
-        /// The owner is heard on the network, and does not answer the cluster.
+        /// The owner is sending VRRP advertisements but is not responding to the cluster.
         OwnerSilent(Warning, "group_owner_silent") { group: String, owner: String }
-        /// Several nodes have the group's addresses.
+        /// Multiple nodes own the group's floating addresses (split brain).
         GroupOwnedTwice(Critical, "group_owned_twice") {
             group: String,
             owners: Vec<String>,
             hear_each_other: bool,
         }
-        /// No other node could take the group over.
+        /// No other node is able to take over the group.
         NoStandby(Warning, "group_without_standby") {
             group: String,
             owner: String,
             #[serde(default)]
             excluded_nodes: Vec<String>,
         }
-        /// A node could not take the group over.
+        /// A standby node is unable to take over the group.
         StandbyUnable(Warning, "standby_unable") { group: String, node: String, cause: Diagnostic }
         /// Another router uses the group's VRID.
         VridClash(Warning, "group_vrid_clash") { group: String, node: String, cause: Diagnostic }
-        /// A node would take the group over, and something keeps it from that.
+        /// A node is ready to take over the group, but the takeover is blocked.
         TakeoverWaits(Warning, "takeover_waits") { group: String, node: String, cause: Diagnostic }
-        /// Another node reports to own the group, and the owner does not hear it.
+        /// Another node reports that it owns the group, but the owner is not receiving its advertisements.
         OtherOwnerNotHeard(Critical, "other_owner_not_heard") {
             group: String,
             node: String,
             other: String,
         }
-        /// Something that the group tracks has failed for a node.
+        /// A gateway, network or pool that the group tracks has failed on a node.
         NodeDegraded(Warning, "node_degraded") {
             group: String,
             node: String,
             causes: Vec<Diagnostic>,
         }
-        /// A node has just started, and takes no group yet.
+        /// A node has just started and is not taking any groups yet.
         NodeHeldDown(Warning, "node_held_down") { node: String, awaited: String }
-        /// A node does not hear another one over the cluster's connection.
+        /// A node is not receiving heartbeats from another node over the cluster connection.
         HeartbeatLost(Warning, "heartbeat_lost") { node: String, other: String }
-        /// Something does not work on a node.
+        /// A node has a high availability error, described by `cause`.
         NodeFault(Warning, "node_ha_fault") { node: String, cause: Diagnostic }
-        /// A failover hook fails on the node that owns the group: traffic may still go to the previous owner.
+        /// A failover hook is failing on the group's owner, so traffic may still go to the previous owner.
         GainedHookFailed(Critical, "gained_hook_failed") {
             group: String,
             node: String,
@@ -60,7 +60,7 @@ diagnoses! {
             attempt_count: u64,
             error: String,
         }
-        /// A failover hook fails on a node that lost the group.
+        /// A failover hook is failing on a node that lost the group.
         LostHookFailed(Warning, "lost_hook_failed") {
             group: String,
             node: String,
@@ -68,7 +68,7 @@ diagnoses! {
             attempt_count: u64,
             error: String,
         }
-        /// The API is reachable on floating addresses, and `node.toml` does not say whether it should be.
+        /// The API is reachable on floating addresses, and `node.toml` does not say whether that is intended.
         ApiOnFloatingAddresses(Warning, "api_on_floating_addresses") { node: String }
     }
 }
@@ -76,20 +76,20 @@ diagnoses! {
 diagnoses! {
     /// What does not work on a node that may own traffic groups.
     HaFault {
-        /// The thread that speaks VRRP does not run.
+        /// The VRRP thread is not running.
         ThreadDown(Critical, "vrrp_thread_down") { error: String }
-        /// The thread that speaks VRRP has failed a short time ago.
+        /// The VRRP thread failed recently and was restarted.
         ThreadRestarted(Warning, "vrrp_thread_restarted") { failure_count: u64, error: String }
-        /// The thread that speaks VRRP has no real-time priority.
+        /// The VRRP thread does not have real-time priority.
         NotRealtime(Warning, "vrrp_not_realtime") { error: String }
-        /// A gateway can't be asked.
+        /// A tracked gateway cannot be probed.
         GatewayNotWatched(Warning, "gateway_not_watched") { gateway: String, error: String }
-        /// More gateways are tracked than a node asks.
+        /// More gateways are tracked than a node can probe.
         GatewaysNotWatched(Warning, "gateways_not_watched") {
             gateway_count: usize,
             watched_count: usize,
         }
-        /// The kernel refuses an address, a device or a socket.
+        /// The kernel rejected an operation on an address, interface or socket.
         KernelRefused(Warning, "ha_not_carried_out") { error: String }
     }
 }
@@ -99,41 +99,41 @@ diagnoses! {
     Hindrance {
         /// The node is forced offline.
         NodeOffline(Warning, "node_offline") {}
-        /// The node's data plane does not forward.
+        /// The node's data plane is not forwarding traffic.
         NotForwarding(Warning, "not_forwarding") { error: String }
         /// The node is starting.
         NodeStarting(Warning, "node_starting") { awaited: String }
         /// The node is stopping.
         NodeStopping(Warning, "node_stopping") {}
-        /// The node can't run the group with its devices and addresses.
+        /// The node cannot run the group with the interfaces and addresses that it has.
         NotRunnable(Warning, "group_not_runnable") { error: String }
-        /// No interface of the node is on the network of one of the group's addresses.
+        /// The node has no interface on the network of one of the group's addresses.
         NoInterface(Warning, "address_without_interface") { address: String, error: String }
         /// One of the group's interfaces has no link.
         NoLink(Warning, "device_without_link") { device: String }
-        /// The group's device has no address of its own.
+        /// The group's interface has no IP address of its own.
         NoAddress(Warning, "device_without_address") { device: String }
-        /// Something that the group tracks has failed.
+        /// A gateway, network or pool that the group tracks has failed.
         TrackedLost(Warning, "tracked_lost") { kind: TrackedKind, name: String, loss: Loss }
-        /// The node has not heard from the cluster since it started.
+        /// The node has had no contact with the cluster since it started, so its configuration may be out of date.
         ConfigurationOld(Warning, "configuration_may_be_old") {}
         /// The node is in maintenance.
         InMaintenance(Warning, "node_in_maintenance") {}
         /// Another router uses the group's VRID.
         VridTaken(Warning, "vrid_taken") { by: String }
-        /// Too many groups came back to the node lately.
+        /// Takeovers are paused because too many groups recently returned to the node.
         TakeoverPaused(Warning, "takeover_paused") { takeover_count: usize }
-        /// The owner is not heard, and reports that it serves.
+        /// No advertisements arrive from the owner, but it reports that it is still serving.
         OwnerNotHeard(Warning, "owner_not_heard") { owner: String }
-        /// The group's order does not name the node.
+        /// The node is not in the group's node order.
         NotInOrder(Warning, "not_in_order") {}
-        /// The node is declared to be offline.
+        /// The node is configured as offline.
         DeclaredOffline(Warning, "declared_offline") {}
-        /// The node does not answer.
+        /// The node is not responding.
         NotAnswering(Warning, "not_answering") {}
-        /// The node has not heard of the group yet.
+        /// The node has not received the group's configuration yet.
         GroupNotKnown(Warning, "group_not_known") {}
-        /// The node waits for something before it takes its first group.
+        /// The node is waiting for a startup condition before it takes its first group.
         HeldDown(Warning, "held_down") { awaited: String }
     }
 }

@@ -9,15 +9,15 @@ diagnoses! {
     /// A weakness in how people sign in with an identity provider.
     #[non_exhaustive]
     IdentityProblem {
-        /// LDAP groups are given by short names and there is no `group_base`, so they match anywhere in the directory.
+        /// LDAP groups are specified by short name without a `group_base`, so they match anywhere in the directory.
         GroupsUnanchored(Warning, "ldap_groups_unanchored") { provider: String, groups: Vec<String> }
         /// An OpenID Connect issuer uses `http://`.
         IssuerExposed(Warning, "issuer_exposed") { provider: String }
-        /// A public issuer has a `default_role`, so accounts outside your organization may get it.
+        /// A public issuer has a `default_role`, so accounts outside your organization may be granted that role.
         OpenToAnyAccount(Warning, "sign_in_open_to_any_account") { provider: String }
-        /// 2FA is required, but LDAP users with such a role sign in with a password alone.
+        /// 2FA is required for a role, but LDAP users with that role sign in with only a password.
         SecondFactorNotEnforced(Warning, "second_factor_not_enforced") { provider: String }
-        /// 2FA is required, and for OpenID Connect users it is up to their provider.
+        /// 2FA is required, but for OpenID Connect users, enforcing it is up to their provider.
         SecondFactorDelegated(Info, "second_factor_delegated") { provider: String }
     }
 }

@@ -8,20 +8,20 @@ use crate::config::Kind;
 diagnoses! {
     /// What is wrong with a certificate that the cluster gets by itself.
     IssuanceProblem {
-        /// The authority has given no certificate yet, and refuses or can't be reached.
+        /// No certificate has been issued yet, and the CA rejects the order or is unreachable.
         NotObtained(Warning, "certificate_not_obtained") {
             certificate: String,
             error: String,
             next_try_in_s: i64,
         }
-        /// A certificate should have been renewed long ago, or can't be had for the names that are declared now.
+        /// A certificate is long overdue for renewal, or cannot be issued for the currently configured names.
         NotRenewed(Warning, "certificate_not_renewed") {
             certificate: String,
             ends_in_s: i64,
             error: String,
             next_try_in_s: i64,
         }
-        /// The cluster is getting the first certificate.
+        /// The first certificate is being ordered.
         Awaited(Info, "certificate_awaited") { certificate: String }
     }
 }

@@ -10,20 +10,21 @@ use crate::config::Kind;
 diagnoses! {
     /// What keeps the kernel of nodes from forwarding packets as it should.
     PacketProblem {
-        /// Virtual servers can't be reached through a node, as its kernel can't forward their packets.
+        /// Virtual servers are unreachable through a node because its kernel cannot forward their packets.
         NotForwarded(Critical, "packets_not_forwarded") {
             virtual_servers: Vec<String>,
             nodes: Vec<String>,
             error: String,
         }
-        /// Addresses that members see instead of clients' have no port left: new clients are turned away.
+        /// The source NAT (SNAT) addresses have run out of ports, so new clients are rejected.
         PortsUsedUp(Critical, "source_ports_used_up") { virtual_server: String, nodes: Vec<String> }
-        /// A virtual server, or every available member of its pool, is at its `connection_limit`: new clients time out.
+        /// A virtual server, or every available member of its pool, is at its `connection_limit`, so new clients time
+        /// out.
         AtConnectionLimit(Critical, "connection_limit_reached") {
             virtual_server: String,
             nodes: Vec<String>,
         }
-        /// Members receive SYNs and complete no TCP handshake, whatever their monitors report.
+        /// Members receive SYNs but complete no TCP handshakes, regardless of what their monitors report.
         HandshakesFailing(Critical, "member_handshakes_failing") {
             virtual_server: String,
             pool: String,
@@ -42,15 +43,15 @@ diagnoses! {
         }
         /// A node would not route for members in mode `nat`, although another node does.
         ForwardingDiffers(Warning, "forwarding_differs") { node: String, sysctl: String }
-        /// A network device loses packets of the XDP program.
+        /// A network interface is losing packets handled by the XDP program.
         DeviceLosesPackets(Warning, "device_loses_packets") { node: String, error: String }
-        /// A node's workers serve virtual servers whose packets its kernel should forward.
+        /// A node is handling virtual servers in user space that its kernel should be forwarding.
         ServedByWorkers(Warning, "served_by_workers") {
             virtual_servers: Vec<String>,
             nodes: Vec<String>,
             error: String,
         }
-        /// A router stands between a node and a member that should be reached without one.
+        /// A member is behind a router, but must be on the same layer 2 network as the node.
         MemberOffLink(Warning, "member_off_link") {
             pool: String,
             member: String,
@@ -58,15 +59,15 @@ diagnoses! {
         }
         /// A member's address belongs to a node that forwards packets for its pool.
         MemberIsNode(Warning, "member_is_node") { pool: String, member: String, node: String }
-        /// A node can hardly remember more flows.
+        /// A node's flow table is nearly full.
         FlowsNearlyFull(Warning, "flows_nearly_full") {
             node: String,
             flow_count: u64,
             flow_max_count: u64,
         }
-        /// A node lacks flows of another one, whose connections it could not go on with.
+        /// A node is missing some of another node's flows, so those connections would break on failover.
         FlowsNotReceived(Warning, "flows_not_received") { node: String, from: String }
-        /// So many clients have not answered that new ones must prove that they are there.
+        /// SYN cookies are active because too many clients have not completed their handshakes.
         CookiesOn(Info, "syn_cookies_on") { virtual_server: String, nodes: Vec<String> }
     }
 }

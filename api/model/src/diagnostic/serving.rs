@@ -14,7 +14,7 @@ const NAME_MAX_COUNT: usize = 5;
 diagnoses! {
     /// What keeps clients from being served, or will.
     ServingProblem {
-        /// Virtual servers turn clients away.
+        /// Virtual servers are rejecting clients.
         Unserved(Critical, "virtual_server_unserved") {
             virtual_servers: Vec<String>,
             clients: Clients,
@@ -29,20 +29,20 @@ diagnoses! {
             response_count: u64,
             nodes: Vec<String>,
         }
-        /// A node does not listen on an address of a virtual server.
+        /// A node is not listening on one of a virtual server's addresses.
         NotListening(Critical, "not_listening") {
             virtual_server: String,
             node: String,
             address: String,
             error: String,
         }
-        /// A list of revoked certificates is out of date: clients are refused.
+        /// A certificate revocation list (CRL) has expired, so clients with certificates from its CA are rejected.
         RevocationListEnded(Critical, "revocation_list_ended") {
             virtual_server: String,
             date: String,
             ended_before_s: i64,
         }
-        /// A list of revoked certificates will be out of date.
+        /// A certificate revocation list (CRL) is about to expire.
         RevocationListEnding(Warning, "revocation_list_ending") {
             virtual_server: String,
             date: String,
@@ -56,7 +56,7 @@ diagnoses! {
             nodes: Vec<String>,
             cause: Diagnostic,
         }
-        /// A member fails whatever it is sent, and no monitor says that it is down.
+        /// Every request or connection sent to a member fails, but no monitor has marked it down.
         MemberFailing(Warning, "member_failing") {
             pool: String,
             member: String,
@@ -64,16 +64,17 @@ diagnoses! {
             is_monitored: bool,
             nodes: Vec<String>,
         }
-        /// A pool's members are checked anew, for its monitors change.
+        /// A change alters how a pool is monitored or replaces all of its members, so their health is unknown until the
+        /// first checks complete.
         HealthUnknown(Info, "health_unknown") { pool: String, monitors: Vec<String> }
-        /// The keys of a JWT provider can't be fetched.
+        /// A JWT provider's keys cannot be fetched.
         JwtKeysNotFetched(Warning, "jwt_keys_not_fetched") {
             provider: String,
             node: String,
             key_count: usize,
             error: String,
         }
-        /// A member's host name can't be resolved.
+        /// A member's host name cannot be resolved.
         HostNotResolved(Warning, "host_not_resolved") {
             pool: String,
             node: String,
@@ -81,7 +82,7 @@ diagnoses! {
             address_count: usize,
             error: String,
         }
-        /// A host name has more addresses than may be members.
+        /// A host name resolves to more addresses than `address_max_count` allows.
         HostAddressesLeftOut(Warning, "host_addresses_left_out") {
             pool: String,
             node: String,
@@ -97,17 +98,17 @@ diagnoses! {
     Shortage {
         /// The pool has no members.
         PoolEmpty(Critical, "pool_empty") { pool: String }
-        /// The pool's members are host names that bring no address.
+        /// The pool's members are host names that resolve to no addresses.
         PoolUnresolved(Critical, "pool_unresolved") { pool: String }
         /// All enabled members of the pool are down.
         PoolDown(Critical, "pool_down") { pool: String }
-        /// No member of the pool may take new clients.
+        /// No member of the pool is allowed to take new clients.
         PoolDisabled(Critical, "pool_disabled") {
             pool: String,
             states: Vec<Withheld>,
             agent: Option<String>,
         }
-        /// There are no keys to check tokens with.
+        /// The JWT provider has no keys to verify tokens with.
         JwtKeysMissing(Critical, "jwt_keys_missing") { provider: String }
     }
 }

@@ -9,40 +9,40 @@ use super::Diagnosis;
 diagnoses! {
     /// Why a node's part in a traffic group changed; the last five changed nothing, and say why.
     TransitionReason {
-        /// The node has become able to own the group.
+        /// The node became eligible to own the group.
         Able(Info, "able") { own_priority: u8 }
-        /// No other router of the group was heard.
+        /// No advertisements were received from any other router in the group.
         NobodyHeard(Info, "nobody_heard") {}
-        /// The owner fell silent.
+        /// The owner stopped sending advertisements.
         Silence(Warning, "silence") { heard: Option<Heard> }
         /// The owner released the group.
         Released(Info, "released") { heard: Option<Heard> }
-        /// The owner's process has ended.
+        /// The owner's process exited.
         PeerProcessGone(Warning, "peer_process_gone") { heard: Option<Heard> }
         /// The owner is degraded, and this node is not.
         PeerDegraded(Warning, "peer_degraded") { own_priority: u8, heard: Option<Heard> }
-        /// The owner stops or is in maintenance.
+        /// The owner is stopping or is in maintenance.
         PeerLeaving(Info, "peer_leaving") { heard: Option<Heard> }
-        /// This node is preferred, and has been well for the failback delay.
+        /// This node is preferred and has been healthy for the failback delay.
         Failback(Info, "failback") { own_priority: u8, heard: Option<Heard> }
-        /// An operator moved the group here.
+        /// An operator moved the group to this node.
         TakenOver(Info, "taken_over") {}
-        /// The process before this one handed the group over.
+        /// The previous process handed the group over to this one.
         Resumed(Info, "resumed") {}
         /// A router with a higher priority owns the group.
         HigherPriority(Info, "higher_priority") { own_priority: u8, heard: Option<Heard> }
         /// A router with the same priority and a higher address owns the group.
         TieLost(Info, "tie_lost") { own_priority: u8, heard: Option<Heard> }
-        /// This node had lost the cluster, and another one owns the group.
+        /// This node was cut off from the cluster, and another node owns the group.
         CutOff(Warning, "cut_off") { heard: Option<Heard> }
-        /// This node was so late that others may have taken over.
+        /// This node stalled for so long that another node may have taken over.
         LateTick(Warning, "late_tick") { late_ms: u64 }
-        /// This node is degraded, and a healthy one owns the group.
+        /// This node is degraded, and a healthy node owns the group.
         HealthierPeerActive(Warning, "healthier_peer_active") {
             own_priority: u8,
             node: Option<String>,
         }
-        /// An operator moved the group away.
+        /// An operator moved the group off this node.
         SteppedDown(Info, "stepped_down") {}
         /// The node is starting.
         Starting(Info, "starting") {}
@@ -50,29 +50,29 @@ diagnoses! {
         Offline(Info, "offline") {}
         /// The node is in maintenance.
         Maintenance(Info, "maintenance") {}
-        /// The node's data plane does not forward.
+        /// The node's data plane is not forwarding traffic.
         DataPlaneDead(Warning, "data_plane_dead") {}
-        /// The group's device is not there.
+        /// The group's interface does not exist.
         InterfaceMissing(Warning, "interface_missing") {}
-        /// The kernel refuses a socket or an address.
+        /// The kernel rejected an operation on a socket or address.
         KernelRefused(Warning, "kernel_refused") {}
-        /// The group's device has no link.
+        /// The group's interface has no link.
         LinkDown(Warning, "link_down") {}
-        /// The group's device has no address of its own.
+        /// The group's interface has no IP address of its own.
         NoSource(Warning, "no_source") {}
-        /// The group was declared anew with another VRID or other kinds of addresses.
+        /// The group was reconfigured with a different VRID or different address families.
         Reconfigured(Info, "reconfigured") {}
-        /// The node's process ends.
+        /// The node's process is exiting.
         Shutdown(Info, "shutdown") {}
-        /// The owner is not heard, and reports that it serves.
+        /// No advertisements arrive from the owner, but it reports that it is still serving.
         TakeoverVetoed(Warning, "takeover_vetoed") { node: String }
-        /// Another node owns the group too, and neither hears the other.
+        /// Another node also owns the group, and neither receives the other's advertisements.
         ActiveTwice(Critical, "active_twice") { node: String }
-        /// Too many groups came back to this node lately.
+        /// Takeovers are paused because too many groups recently returned to this node.
         Braked(Warning, "braked") { reason: String }
-        /// Another router uses the group's VRID: this node does not join.
+        /// Another router uses the group's VRID, so this node does not join the group.
         VridInUse(Warning, "vrid_in_use") { by: String }
-        /// Another router uses the group's VRID, and this node had joined before.
+        /// Another router uses the group's VRID, and this node had already joined the group.
         VridClash(Warning, "vrid_clash") { by: String }
     }
 }

@@ -63,7 +63,7 @@ pub(crate) const RECORDS: &[Record] = &[Record {
         r#"  rate(ballast_virtual_server_phase_duration_seconds_bucket{phase="first_byte"}[5m])"#,
         ")) >= 0",
     ],
-    reason: "BallastSlow compares it with the day before. The comparison drops what is no number: no requests, no sample.",
+    reason: "BallastSlow compares this with the previous day. `>= 0` drops NaN, so idle periods have no samples.",
 }];
 
 /// All of them, what clients notice first.
@@ -77,10 +77,10 @@ pub(crate) const ALERTS: &[Alert] = &[
             ") == 0",
         ],
         hold: "1m",
-        reason: "A restart takes seconds, which is one scrape at most.",
-        summary: "No traffic node answers Prometheus",
-        advice: "Clients are probably turned away. See on the nodes whether ballastd runs (`systemctl status ballast`). \
-                 If it does, see to the network, and to the scrape's token and authority.",
+        reason: "A restart takes seconds and misses one scrape at most.",
+        summary: "Prometheus cannot scrape any traffic node",
+        advice: "Clients are probably not being served. Check that ballastd is running on the nodes (`systemctl status \
+                 ballast`). If it is, check the network and the scrape job's token and CA certificate.",
         page: "cluster.md#what-survives-what",
     },
     Alert {
@@ -94,11 +94,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             ") > 0.1",
         ],
         hold: "2m",
-        reason: "Six clients a minute are no single accident. Reasons that are the client's fault, or that a rule \
-                 wants, don't count.",
-        summary: "Virtual server {{ $labels.virtual_server }} turns clients away: {{ $labels.reason }}",
-        advice: "The table of reasons says what this one means and what to do. `ballastctl status` names the members, \
-                 limits or nodes that cause it. For the kernel modes, the reasons are in packets.md.",
+        reason: "Six rejected clients a minute is more than an isolated failure. Failures caused by the client or \
+                 intended by a rule are not counted.",
+        summary: "Virtual server {{ $labels.virtual_server }} is rejecting clients: {{ $labels.reason }}",
+        advice: "Look up the reason in reasons.md, or in packets.md for the kernel modes. `ballastctl status` shows \
+                 the members, limits or nodes responsible.",
         page: "reasons.md",
     },
     Alert {
@@ -109,11 +109,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             "  and on (job, cluster, pool) ballast_member_enabled == 1",
         ],
         hold: "1m",
-        reason: "After a start, members are checked within seconds. Pools whose members are all disabled don't count: \
-                 that was wanted.",
-        summary: "Pool {{ $labels.pool }} has no member that can serve",
-        advice: "Virtual servers that need it turn clients away. `ballastctl status` says for each member what its last \
-                 check found.",
+        reason: "Members are checked within seconds of startup. Pools whose members are all disabled are excluded, \
+                 because that is intentional.",
+        summary: "Pool {{ $labels.pool }} has no available members",
+        advice: "Virtual servers that depend on this pool are rejecting clients. `ballastctl status` shows each \
+                 member's last health check result.",
         page: "troubleshooting.md#a-member-is-down",
     },
     Alert {
@@ -121,10 +121,10 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Critical,
         query: &[r#"ballast_listeners{state="failed"} > 0"#],
         hold: "2m",
-        reason: "Addresses that come up late at boot are there by then.",
-        summary: "Node {{ $labels.instance }} does not listen on all addresses of its virtual servers",
-        advice: "Clients of these addresses are refused. `ballastctl status` names the address and the cause, often \
-                 another program on the port.",
+        reason: "This allows time for addresses that come up late during boot.",
+        summary: "Node {{ $labels.instance }} is not listening on some virtual server addresses",
+        advice: "Connections to these addresses are refused. `ballastctl status` shows the address and the cause, \
+                 which is often another process using the port.",
         page: "troubleshooting.md",
     },
     Alert {
@@ -134,10 +134,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             "max by (job, cluster, virtual_server) (ballast_packet_handshake_failing_members) > 0",
         ],
         hold: "2m",
-        reason: "One completed handshake clears a member, so a single client with a broken route does not last this long.",
-        summary: "Members of virtual server {{ $labels.virtual_server }} complete no TCP handshakes",
-        advice: "Their clients time out, although monitors may pass. `ballastctl status` names the members and the \
-                 likely cause: a wrong gateway, a missing address on `lo`, or `rp_filter`.",
+        reason: "One completed handshake clears a member, so a single client with a broken route does not trigger the \
+                 alert.",
+        summary: "Members of virtual server {{ $labels.virtual_server }} are not completing TCP handshakes",
+        advice: "Clients sent to these members time out, even if health checks pass. `ballastctl status` shows the \
+                 members and the likely cause: a wrong gateway, a missing address on `lo`, or `rp_filter`.",
         page: "packets.md#members-that-complete-no-handshakes",
     },
     Alert {
@@ -145,10 +146,10 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Critical,
         query: &[r#"ballast_packet_sysctl{state="switched_off"} == 1"#],
         hold: "1m",
-        reason: "The node restores what it can within a second. What remains needs an operator.",
+        reason: "The node restores what it can within a second. Anything that remains needs an operator.",
         summary: "{{ $labels.sysctl }} is off on node {{ $labels.instance }}",
-        advice: "The node cannot forward, and hands over its traffic groups if another node is fit. Set the sysctl to 1, \
-                 and check /etc/sysctl.d for what turned it off.",
+        advice: "The node cannot forward packets, and hands over its traffic groups if another node is healthy. Set \
+                 the sysctl to 1, and check /etc/sysctl.d for the setting that turned it off.",
         page: "packets.md#forwarding-sysctls",
     },
     Alert {
@@ -159,10 +160,10 @@ pub(crate) const ALERTS: &[Alert] = &[
             r#"  and on (job, cluster, sysctl) ballast_packet_sysctl{state="on"} == 1"#,
         ],
         hold: "10m",
-        reason: "Nodes are configured one after the other.",
-        summary: "{{ $labels.sysctl }} is off on node {{ $labels.instance }} and on elsewhere",
-        advice: "While this node is their gateway, members in mode nat cannot reach other networks. Set the sysctl to 1, \
-                 also in /etc/sysctl.d.",
+        reason: "This allows time to configure the nodes one at a time.",
+        summary: "{{ $labels.sysctl }} is off on node {{ $labels.instance }} but enabled on other nodes",
+        advice: "While this node is their gateway, members in mode `nat` cannot reach other networks. Set the sysctl \
+                 to 1, and persist it in /etc/sysctl.d.",
         page: "packets.md#forwarding-sysctls",
     },
     Alert {
@@ -171,8 +172,8 @@ pub(crate) const ALERTS: &[Alert] = &[
         query: &["ballast_packet_device_errors > 0"],
         hold: "5m",
         reason: "A node that can fix this by switching to generic XDP does so within a minute.",
-        summary: "A network device of node {{ $labels.instance }} loses packets of the XDP program",
-        advice: "`ballastctl status` names the device and the setting to change.",
+        summary: "A network interface on node {{ $labels.instance }} is losing packets handled by the XDP program",
+        advice: "`ballastctl status` shows the interface and the setting to change.",
         page: "packets.md#kernel-and-devices",
     },
     Alert {
@@ -180,10 +181,11 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Critical,
         query: &[r#"sum by (job, cluster, group) (ballast_ha_group_state{state="active"}) == 0"#],
         hold: "1m",
-        reason: "Nodes are not scraped at the same moment: while a group moves, it may seem unowned for one interval.",
-        summary: "No node has the addresses of traffic group {{ $labels.group }}",
-        advice: "Clients can't reach them, unless a node that Prometheus does not reach has them. `ballastctl ha status` \
-                 says what keeps each node from owning the group.",
+        reason: "Nodes are scraped at different times, so during a failover a group can appear to have no owner for \
+                 one interval.",
+        summary: "No node owns the floating addresses of traffic group {{ $labels.group }}",
+        advice: "The addresses are unreachable, unless their owner is a node that Prometheus cannot scrape. \
+                 `ballastctl ha status` shows why each node cannot own the group.",
         page: "high-availability.md#what-goes-wrong",
     },
     Alert {
@@ -191,10 +193,11 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Critical,
         query: &[r#"sum by (job, cluster, group) (ballast_ha_group_state{state="active"}) > 1"#],
         hold: "1m",
-        reason: "Nodes are not scraped at the same moment: while a group moves, it may seem owned twice for one interval.",
-        summary: "Several nodes have the addresses of traffic group {{ $labels.group }}",
-        advice: "Connections break at random. The owners do not hear each other: see to the network between them, and \
-                 to switches that drop multicast.",
+        reason: "Nodes are scraped at different times, so during a failover a group can appear to have two owners for \
+                 one interval.",
+        summary: "Multiple nodes own the floating addresses of traffic group {{ $labels.group }}",
+        advice: "Connections fail at random (split brain). The owners are not receiving each other's advertisements. \
+                 Check the network between them, and look for switches that drop multicast.",
         page: "high-availability.md#networks-without-multicast",
     },
     Alert {
@@ -203,7 +206,8 @@ pub(crate) const ALERTS: &[Alert] = &[
         query: &[r#"ballast_ha_hook_failing{event="gained"} == 1"#],
         hold: "1m",
         reason: "The node has retried several times by then.",
-        summary: "The failover hook of traffic group {{ $labels.group }} fails on its owner {{ $labels.instance }}",
+        summary: "The failover hook of traffic group {{ $labels.group }} is failing on its owner {{ $labels.instance \
+                  }}",
         advice: "In a cloud, traffic still goes to the previous owner. `ballastctl ha status` shows the hook's error.",
         page: "clouds.md#failover-hooks",
     },
@@ -212,10 +216,10 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Critical,
         query: &["max by (job, cluster) (ballast_raft_has_quorum) == 0"],
         hold: "1m",
-        reason: "The election of a leader takes 2 s at most.",
-        summary: "Too few nodes reach each other: the configuration can't be changed",
-        advice: "Traffic goes on. `ballastctl status` names the nodes that are missing: start them, or see to the network \
-                 between them.",
+        reason: "A leader election takes 2 s at most.",
+        summary: "The cluster has lost quorum: the configuration is read-only",
+        advice: "Traffic continues to flow. `ballastctl status` lists the missing nodes. Start them, or check the \
+                 network between the nodes.",
         page: "cluster.md#what-survives-what",
     },
     Alert {
@@ -223,10 +227,10 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Critical,
         query: &["ballast_state_dir_full == 1"],
         hold: "1m",
-        reason: "A file that is written and removed again fills a disk only briefly.",
-        summary: "The disk with the state directory of node {{ $labels.instance }} is full",
-        advice: "The node serves its last configuration and can't store changes; a pair has no quorum meanwhile. Free at \
-                 least 16 MiB, and it recovers automatically.",
+        reason: "A temporary file fills a disk only briefly.",
+        summary: "The disk that holds the state directory of node {{ $labels.instance }} is full",
+        advice: "The node keeps serving its last configuration but cannot store changes, which leaves a two-node \
+                 cluster without a quorum. Free at least 16 MiB, and the node recovers automatically.",
         page: "cluster.md#a-disk-is-full",
     },
     Alert {
@@ -251,11 +255,12 @@ pub(crate) const ALERTS: &[Alert] = &[
             "  and max by (job, cluster, certificate) (ballast_certificate_expiring) == 1",
         ],
         hold: "5m",
-        reason: "A day is left to act. The short time spares who has just renewed it. Certificates that never last longer \
-                 than a day don't count before their renewal is overdue.",
-        summary: "Certificate {{ $labels.certificate }} ends within a day, or has ended",
-        advice: "Clients refuse it from then on. Renew it and store the new one under the same name; connections stay. Of \
-                 one that renews itself, `ballastctl certificate status` says why it does not.",
+        reason: "This leaves a day to act. The short delay avoids an alert just after a renewal. Certificates that are \
+                 valid for a day or less are excluded until their renewal is overdue.",
+        summary: "Certificate {{ $labels.certificate }} expires within a day or has expired",
+        advice: "Clients reject an expired certificate. Renew it and upload the new one under the same name; existing \
+                 connections stay open. For an ACME certificate, `ballastctl certificate status` shows why it has not \
+                 been renewed.",
         page: "tls.md#certificates",
     },
     Alert {
@@ -263,12 +268,12 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["max by (job, cluster, certificate) (ballast_certificate_expiring) == 1"],
         hold: "1h",
-        reason: "It begins `expiry_warning_days` before the end, which each certificate sets for itself (30 by default). One \
-                 that renews itself counts once that is overdue.",
-        summary: "Certificate {{ $labels.certificate }} has to be renewed",
-        advice: "Renew it and store the new one under the same name. Where certificates live for days only, set a \
-                 smaller `expiry_warning_days`. Of one that renews itself, `ballastctl certificate status` says why it \
-                 does not.",
+        reason: "The alert starts `expiry_warning_days` before expiry, which is set per certificate (default 30). An \
+                 ACME certificate counts once its renewal is overdue.",
+        summary: "Certificate {{ $labels.certificate }} needs to be renewed",
+        advice: "Renew it and upload the new one under the same name. For certificates that are valid for only a few \
+                 days, lower `expiry_warning_days`. For an ACME certificate, `ballastctl certificate status` shows why \
+                 it has not been renewed.",
         page: "tls.md#certificates",
     },
     Alert {
@@ -276,9 +281,9 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["max by (job, cluster, certificate) (ballast_certificate_order_failed) == 1"],
         hold: "5m",
-        reason: "The first retry comes after a minute, so a single transient error does not alert.",
+        reason: "The first retry comes after a minute, so a single transient error does not trigger the alert.",
         summary: "The ACME order for certificate {{ $labels.certificate }} has failed",
-        advice: "The present certificate, if any, stays in use, but does not cover names that were added since. \
+        advice: "The current certificate, if any, stays in use, but does not cover names added since it was issued. \
                  `ballastctl certificate status` shows the CA's error and the time of the next attempt.",
         page: "certificates.md#when-it-fails",
     },
@@ -293,10 +298,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             r#"    sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class="5xx"}[2m])) > 0.15"#,
         ],
         hold: "1m",
-        reason: "The threshold of the status problem virtual_server_failing: nine responses in ten, and ten errors a minute.",
-        summary: "Nearly all responses of virtual server {{ $labels.virtual_server }} are errors (5xx)",
-        advice: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members, even if their health \
-                 checks pass: roll back the last release.",
+        reason: "This matches the threshold of the status problem `virtual_server_failing`: 90% of responses, and ten \
+                 errors a minute.",
+        summary: "Nearly all responses from virtual server {{ $labels.virtual_server }} are 5xx errors",
+        advice: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members, even if their \
+                 health checks pass. In that case, roll back the last release.",
         page: "members.md#errors-although-monitors-pass",
     },
     Alert {
@@ -310,10 +316,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             r#"    sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total{class="5xx"}[5m])) > 0.1"#,
         ],
         hold: "10m",
-        reason: "One request in twenty is more than a deploy costs. Below six errors a minute, a share says nothing.",
-        summary: "Virtual server {{ $labels.virtual_server }} answers more than 5 % of its requests with errors (5xx)",
-        advice: "Watch them with `ballastctl tail --status 5xx`: without a reason they are the members' own answers, \
-                 else the reason says what to do.",
+        reason: "A 5% error rate is more than a deployment normally causes. Below six errors a minute, the percentage \
+                 is not meaningful.",
+        summary: "More than 5% of responses from virtual server {{ $labels.virtual_server }} are 5xx errors",
+        advice: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members. For the others, \
+                 look up the reason.",
         page: "reasons.md",
     },
     Alert {
@@ -327,11 +334,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             "    sum by (job, cluster, virtual_server) (rate(ballast_virtual_server_requests_total[5m])) > 1",
         ],
         hold: "10m",
-        reason: "What is slow differs between applications, so each is compared with its own day before. Four times is \
-                 two buckets of the histogram.",
-        summary: "Virtual server {{ $labels.virtual_server }} takes four times as long to answer as the day before",
-        advice: "The slowest tenth of its requests waits for more than half a second. The times of each phase show \
-                 whether members are slow, full or hard to reach.",
+        reason: "Normal latency varies by application, so each virtual server is compared with its own previous day. A \
+                 factor of four is two histogram buckets.",
+        summary: "Virtual server {{ $labels.virtual_server }} is responding four times slower than on the previous day",
+        advice: "The slowest 10% of requests wait more than half a second. The phase timings show whether members are \
+                 slow, saturated or hard to reach.",
         page: "troubleshooting.md#everything-is-slow",
     },
     Alert {
@@ -342,10 +349,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             "  and on (job, cluster, pool, member) ballast_member_enabled == 1",
         ],
         hold: "5m",
-        reason: "A restart or a deploy is over by then. Members that are disabled or drained don't count: somebody works \
-                 on them.",
+        reason: "This allows time for a restart or deployment. Disabled and drained members are excluded, because they \
+                 are under maintenance.",
         summary: "Member {{ $labels.member }} of pool {{ $labels.pool }} is down",
-        advice: "The others serve for it. `ballastctl status` says what its last check found, and which nodes see it.",
+        advice: "The remaining members take its traffic. `ballastctl status` shows its last health check result and \
+                 which nodes see it as down.",
         page: "troubleshooting.md#a-member-is-down",
     },
     Alert {
@@ -353,11 +361,11 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["up == 0 and on (job, instance) last_over_time(ballast_build_info[7d])"],
         hold: "2m",
-        reason: "Restarts and upgrades are over by then. A target counts as a node for a week after its last answer, \
-                 whatever the job is called.",
-        summary: "Node {{ $labels.instance }} does not answer Prometheus",
-        advice: "The others serve for it, until one more fails. If `ballastctl status` reaches the node, see to the \
-                 scrape: its token, its authority, a firewall.",
+        reason: "This allows time for a restart or upgrade. A target counts as a node for a week after its last \
+                 successful scrape, regardless of the job name.",
+        summary: "Prometheus cannot scrape node {{ $labels.instance }}",
+        advice: "The remaining nodes cover for it, but another failure may cause an outage. If `ballastctl status` can \
+                 reach the node, check the scrape job's token and CA certificate, and any firewall.",
         page: "cluster.md#replace-a-dead-node",
     },
     Alert {
@@ -369,10 +377,10 @@ pub(crate) const ALERTS: &[Alert] = &[
             "or max by (job, cluster, group) (ballast_ha_group_without_standby) == 1",
         ],
         hold: "1h",
-        reason: "Planned work on a node is over by then. A cluster with one traffic node has no standby by design.",
-        summary: "No node could take over traffic group {{ $labels.group }}",
-        advice: "If its owner fails, its addresses are gone. `ballastctl ha status` says what keeps the other nodes from \
-                 it, often a maintenance that nobody has ended.",
+        reason: "This allows time for planned maintenance. A cluster with one traffic node has no standby by design.",
+        summary: "Traffic group {{ $labels.group }} has no standby",
+        advice: "If the owner fails, the group's addresses become unreachable. `ballastctl ha status` shows why the \
+                 other nodes cannot take over. Often a node was left in maintenance.",
         page: "high-availability.md#work-on-a-node",
     },
     Alert {
@@ -380,9 +388,9 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["ballast_ha_interface_faults > 0"],
         hold: "2m",
-        reason: "A link that is renegotiated is back by then.",
+        reason: "This allows time for a link to renegotiate.",
         summary: "An interface of traffic group {{ $labels.group }} is down or missing on {{ $labels.instance }}",
-        advice: "The node can't serve all of the group's networks. `ballastctl ha status` names the interface.",
+        advice: "The node cannot serve all of the group's networks. `ballastctl ha status` shows the interface.",
         page: "high-availability.md#several-interfaces",
     },
     Alert {
@@ -394,9 +402,9 @@ pub(crate) const ALERTS: &[Alert] = &[
         ],
         hold: "5m",
         reason: "A node that has just started or joined has caught up by then.",
-        summary: "Node {{ $labels.instance }} learns of no change, and the others do",
-        advice: "It serves by the configuration that it has. Its disk is full or fails, or it does not reach the other \
-                 nodes; its log says which.",
+        summary: "Node {{ $labels.instance }} is not receiving changes, although the cluster has a quorum",
+        advice: "The node keeps serving its last configuration. Its disk is full or failing, or it cannot reach the \
+                 other nodes. Its log shows which.",
         page: "cluster.md#what-survives-what",
     },
     Alert {
@@ -405,8 +413,9 @@ pub(crate) const ALERTS: &[Alert] = &[
         query: &["ballast_raft_stale == 1"],
         hold: "1m",
         reason: "A node that has just started or joined has caught up by then.",
-        summary: "Node {{ $labels.instance }} serves a stale configuration",
-        advice: "It hands its traffic groups to an up-to-date node. Check its disk and its link to the leader.",
+        summary: "Node {{ $labels.instance }} is serving a stale configuration",
+        advice: "The node hands its traffic groups over to an up-to-date node. Check its disk and its link to the \
+                 leader.",
         page: "cluster.md#what-survives-what",
     },
     Alert {
@@ -414,9 +423,9 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["ballast_pending_member_changes > 0"],
         hold: "10m",
-        reason: "A peer that only reboots is back by then.",
-        summary: "Member changes on node {{ $labels.instance }} wait for a quorum",
-        advice: "They are in effect on that node only. Bring the other nodes back, or run `ballastctl cluster \
+        reason: "This allows time for a peer to reboot.",
+        summary: "Member changes on node {{ $labels.instance }} are waiting for a quorum",
+        advice: "The changes are in effect on that node only. Bring the other nodes back, or run `ballastctl cluster \
                  continue-alone`.",
         page: "cluster.md#two-nodes",
     },
@@ -429,9 +438,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             "    max by (job, cluster) (ballast_raft_applied_index offset 1m)",
         ],
         hold: "5m",
-        reason: "It compares with what another node had a minute before, so that a steady stream of changes is no lag.",
-        summary: "Node {{ $labels.instance }} carries out an old configuration",
-        advice: "Its clients get what was declared before. `ballastctl status` says what holds it up.",
+        reason: "The node is compared with what other nodes had applied a minute earlier, so a steady stream of \
+                 changes does not count as lag.",
+        summary: "Node {{ $labels.instance }} has not applied the latest configuration",
+        advice: "Its clients are served with an earlier configuration. `ballastctl status` shows what is blocking the \
+                 node.",
         page: "troubleshooting.md",
     },
     Alert {
@@ -439,9 +450,9 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &[r#"ballast_plane_error{plane!="backup"} == 1"#],
         hold: "5m",
-        reason: "What mends itself, such as a device that comes up late, has done so by then.",
-        summary: "Node {{ $labels.instance }} can't do all of its work: {{ $labels.plane }}",
-        advice: "The rest works. `ballastctl status` says what fails, and why.",
+        reason: "This allows time for transient errors to clear, such as an interface that comes up late.",
+        summary: "A component of node {{ $labels.instance }} is failing: {{ $labels.plane }}",
+        advice: "The rest of the node is working. `ballastctl status` shows what is failing and why.",
         page: "troubleshooting.md",
     },
     Alert {
@@ -449,10 +460,10 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &[r#"ballast_plane_error{plane="backup"} == 1"#],
         hold: "1h",
-        reason: "The node tries again each minute.",
-        summary: "Node {{ $labels.instance }} can't make the backup that is due",
-        advice: "Earlier ones stay. `ballastctl status` says why: often the directory is full, or the service may not write \
-                 there.",
+        reason: "The node retries every minute.",
+        summary: "A scheduled backup is failing on node {{ $labels.instance }}",
+        advice: "Earlier backups are kept. `ballastctl status` shows the cause. Often the directory is full or not \
+                 writable by the service.",
         page: "backup.md#by-schedule-and-around-upgrades",
     },
     Alert {
@@ -463,8 +474,8 @@ pub(crate) const ALERTS: &[Alert] = &[
             "  or max by (job, cluster) (ballast_audit_export_lag_seconds) > 60",
         ],
         hold: "5m",
-        reason: "A restart of the receiver or a change of leader is over by then.",
-        summary: "The audit trail does not reach syslog",
+        reason: "This allows time for a receiver restart or a leader change.",
+        summary: "The audit trail is not reaching syslog",
         advice: "Pending entries are sent when the receiver is back, as long as they are among the last 1,000 changes. \
                  `ballastctl status` shows the error. Check that every node has `audit.syslog` set.",
         page: "history.md#export",
@@ -474,10 +485,10 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["max by (job, cluster) (ballast_audit_export_entries_lost) == 1"],
         hold: "1m",
-        reason: "The entries are gone for good, so waiting does not help.",
+        reason: "The entries are permanently lost, so waiting does not help.",
         summary: "Audit entries were removed before they reached syslog",
-        advice: "`ballastctl status` shows their indexes. Save the nodes' own logs for that time, which still list the \
-                 requests. The alert ends after a day.",
+        advice: "`ballastctl status` shows their indexes. Save the node logs for that period, which still list the \
+                 requests. The alert clears after a day.",
         page: "history.md#export",
     },
     Alert {
@@ -485,10 +496,10 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["ballast_state_dir_free_bytes < 512 * 1024 * 1024"],
         hold: "10m",
-        reason: "The log, the history and a new snapshot beside the old one may take some 200 MiB.",
-        summary: "The disk with the state directory of node {{ $labels.instance }} is nearly full",
-        advice: "Without room, the node learns of no change, and other nodes take its addresses. Make room: old logs and \
-                 backups come first.",
+        reason: "The Raft log, the history and a new snapshot alongside the old one can take about 200 MiB.",
+        summary: "The disk that holds the state directory of node {{ $labels.instance }} is nearly full",
+        advice: "If the disk fills up, the node stops receiving changes and other nodes take over its addresses. Free \
+                 some space, starting with old logs and backups.",
         page: "cluster.md#what-survives-what",
     },
     Alert {
@@ -500,10 +511,11 @@ pub(crate) const ALERTS: &[Alert] = &[
             "  > 2",
         ],
         hold: "10m",
-        reason: "The status warns from 1 s on. Here the time that a scrape takes counts as difference.",
-        summary: "The clocks of the nodes differ by more than 2 s",
-        advice: "Sessions and certificates go by each node's clock, and logs can't be read side by side. Let all nodes ask \
-                 the same time servers (NTP).",
+        reason: "The status warns at 1 s. This threshold is higher because the scrape duration adds to the measured \
+                 skew.",
+        summary: "Node clocks differ by more than 2 s",
+        advice: "Session and certificate validity depend on each node's clock, and skew makes logs hard to correlate. \
+                 Sync all nodes with the same NTP servers.",
         page: "cluster.md#what-survives-what",
     },
     Alert {
@@ -511,9 +523,9 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["ballast_pressure_percent > 80"],
         hold: "5m",
-        reason: "Above 80 %, the node refuses new connections, those of low priority first.",
-        summary: "Node {{ $labels.instance }} runs short of {{ $labels.resource }}",
-        advice: "Add a node, or give this one more: `LimitNOFILE` for descriptors, memory for the machine.",
+        reason: "Above 80%, the node rejects new connections, lowest priority first.",
+        summary: "Node {{ $labels.instance }} is running low on {{ $labels.resource }}",
+        advice: "Add a node, or give this one more resources: raise `LimitNOFILE` for file descriptors, or add memory.",
         page: "troubleshooting.md#everything-is-slow",
     },
     Alert {
@@ -521,9 +533,9 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["increase(ballast_worker_panics_total[1h]) > 0"],
         hold: "0m",
-        reason: "It must never happen.",
+        reason: "This should never happen.",
         summary: "Node {{ $labels.instance }} has lost connections to a bug in Ballast",
-        advice: "Please report it, with the node's log.",
+        advice: "Please report the bug, and include the node's log.",
         page: "backup.md#support-bundle",
     },
 ];

@@ -46,7 +46,7 @@ pub(crate) fn file() -> Result<String, String> {
     }
     let document = json!({
         "annotations": { "list": [] },
-        "description": "Clients, pools, addresses and nodes of Ballast clusters, what is wrong first.",
+        "description": "Problems, traffic, pools, floating addresses and nodes of Ballast clusters.",
         "editable": true,
         "graphTooltip": 1,
         "id": null,

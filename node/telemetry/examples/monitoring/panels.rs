@@ -61,7 +61,7 @@ const fn lines(
 /// All of it.
 pub(crate) const ROWS: &[Row] = &[
     Row {
-        title: "What is wrong",
+        title: "Problems",
         panels: &[
             Panel {
                 title: "Alerts",
@@ -75,7 +75,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             },
             number(
-                "Clients turned away",
+                "Rejected clients",
                 "reqps",
                 Alarm::From(0.1),
                 &[(
@@ -84,7 +84,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             number(
-                "Pools without a member",
+                "Pools down",
                 "none",
                 Alarm::From(1.0),
                 &[(
@@ -102,7 +102,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             number(
-                "Groups without one owner",
+                "Unowned or split groups",
                 "none",
                 Alarm::From(1.0),
                 &[(
@@ -111,7 +111,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             number(
-                "Nodes that answer",
+                "Nodes up",
                 "none",
                 Alarm::Below(1.0),
                 &[(r#"count(ballast_build_info{cluster=~"$cluster"}) or vector(0)"#, "")],
@@ -126,13 +126,13 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             number(
-                "Parts of nodes that fail",
+                "Failing components",
                 "none",
                 Alarm::From(1.0),
                 &[(r#"count(ballast_plane_error{cluster=~"$cluster"} == 1) or vector(0)"#, "")],
             ),
             number(
-                "Next certificate ends in",
+                "Next certificate expiry",
                 "s",
                 Alarm::Below(86_400.0),
                 &[(
@@ -162,25 +162,25 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Time to the first byte of the response",
+                "Time to first byte",
                 "s",
                 &[
                     (
                         r#"histogram_quantile(0.5, sum by (le) (rate(ballast_virtual_server_phase_duration_seconds_bucket{cluster=~"$cluster", virtual_server=~"$virtual_server", phase="first_byte"}[$__rate_interval])))"#,
-                        "half of the requests",
+                        "p50",
                     ),
                     (
                         r#"histogram_quantile(0.9, sum by (le) (rate(ballast_virtual_server_phase_duration_seconds_bucket{cluster=~"$cluster", virtual_server=~"$virtual_server", phase="first_byte"}[$__rate_interval])))"#,
-                        "90 %",
+                        "p90",
                     ),
                     (
                         r#"histogram_quantile(0.99, sum by (le) (rate(ballast_virtual_server_phase_duration_seconds_bucket{cluster=~"$cluster", virtual_server=~"$virtual_server", phase="first_byte"}[$__rate_interval])))"#,
-                        "99 %",
+                        "p99",
                     ),
                 ],
             ),
             lines(
-                "Errors (5xx), as a share of responses",
+                "Error rate (5xx)",
                 "percentunit",
                 &[(
                     r#"sum by (virtual_server) (rate(ballast_virtual_server_requests_total{cluster=~"$cluster", virtual_server=~"$virtual_server", class="5xx"}[$__rate_interval])) / sum by (virtual_server) (rate(ballast_virtual_server_requests_total{cluster=~"$cluster", virtual_server=~"$virtual_server", class!="none"}[$__rate_interval]))"#,
@@ -196,7 +196,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Bytes from and to clients",
+                "Client throughput",
                 "Bps",
                 &[
                     (
@@ -215,7 +215,7 @@ pub(crate) const ROWS: &[Row] = &[
         title: "Pools and members",
         panels: &[
             lines(
-                "Members that can serve, at the node that sees fewest",
+                "Available members (minimum across nodes)",
                 "none",
                 &[(
                     r#"min by (pool) (ballast_pool_available_members{cluster=~"$cluster", pool=~"$pool"})"#,
@@ -231,7 +231,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Time to connect, 90 %",
+                "Connect time (p90)",
                 "s",
                 &[(
                     r#"histogram_quantile(0.9, sum by (pool, le) (rate(ballast_pool_connect_duration_seconds_bucket{cluster=~"$cluster", pool=~"$pool"}[$__rate_interval])))"#,
@@ -239,7 +239,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Requests that wait for a free slot",
+                "Queued requests",
                 "none",
                 &[(
                     r#"sum by (pool) (ballast_pool_queued{cluster=~"$cluster", pool=~"$pool"})"#,
@@ -247,7 +247,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Requests sent again, by cause",
+                "Retries by cause",
                 "reqps",
                 &[(
                     r#"sum by (pool, cause) (rate(ballast_pool_retries_total{cluster=~"$cluster", pool=~"$pool"}[$__rate_interval]))"#,
@@ -265,10 +265,10 @@ pub(crate) const ROWS: &[Row] = &[
         ],
     },
     Row {
-        title: "Cluster and addresses",
+        title: "Cluster and floating addresses",
         panels: &[
             lines(
-                "Owners of traffic groups",
+                "Traffic group owners",
                 "none",
                 &[(
                     r#"ballast_ha_group_state{cluster=~"$cluster", state="active"} == 1"#,
@@ -276,7 +276,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Entries of the log that a node lacks",
+                "Replication lag (log entries)",
                 "none",
                 &[(
                     r#"-(ballast_raft_applied_index{cluster=~"$cluster"} - on (job, cluster) group_left () max by (job, cluster) (ballast_raft_applied_index))"#,
@@ -284,7 +284,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Clocks beside that of Prometheus",
+                "Clock offset from Prometheus",
                 "s",
                 &[(
                     r#"ballast_clock_timestamp_seconds{cluster=~"$cluster"} - timestamp(ballast_clock_timestamp_seconds{cluster=~"$cluster"})"#,
@@ -313,7 +313,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Descriptors and memory in use",
+                "File descriptor and memory usage",
                 "percent",
                 &[(
                     r#"ballast_pressure_percent{cluster=~"$cluster", instance=~"$instance"}"#,
@@ -321,7 +321,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Lateness of the slowest worker",
+                "Worker lag (slowest worker)",
                 "s",
                 &[(
                     r#"ballast_worker_lag_seconds{cluster=~"$cluster", instance=~"$instance"}"#,
@@ -329,7 +329,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Free room for the state directory",
+                "Free disk space (state directory)",
                 "percentunit",
                 &[(
                     r#"ballast_state_dir_free_bytes{cluster=~"$cluster", instance=~"$instance"} / ballast_state_dir_size_bytes"#,
@@ -337,7 +337,7 @@ pub(crate) const ROWS: &[Row] = &[
                 )],
             ),
             lines(
-                "Records that were lost",
+                "Dropped log records and spans",
                 "none",
                 &[
                     (

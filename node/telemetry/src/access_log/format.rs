@@ -98,53 +98,53 @@ macro_rules! plain {
 }
 
 plain! {
-    /// When the request began, by RFC 3339 in UTC.
+    /// Start time of the request, in RFC 3339 format (UTC).
     Time, "time";
-    /// The same in ms since the Unix epoch. Text formats only.
+    /// Start time of the request, in ms since the Unix epoch. Text formats only.
     TimeMs, "time_ms";
-    /// The virtual server.
+    /// Name of the virtual server.
     VirtualServer, "virtual_server";
-    /// The client's address and port.
+    /// Client IP address and port.
     Client, "client";
-    /// The client's address. Text formats only.
+    /// Client IP address. Text formats only.
     ClientAddress, "client_address";
-    /// The client's port. Text formats only.
+    /// Client port. Text formats only.
     ClientPort, "client_port";
-    /// The identifier of the request (`X-Request-ID`).
+    /// Request ID (`X-Request-ID`).
     RequestId, "request_id";
-    /// The trace that the request belongs to, if it is recorded.
+    /// Trace ID, if the request's trace is recorded.
     TraceId, "trace_id";
-    /// The client's version of TLS: `1.2` or `1.3`.
+    /// TLS version of the client connection: `1.2` or `1.3`.
     TlsVersion, "tls_version";
-    /// The method.
+    /// Request method.
     Method, "method";
-    /// The target as the client sent it.
+    /// Request target, as sent by the client.
     Uri, "uri";
-    /// The host as the client sent it. Without a request: the server name that the client asked for by TLS.
+    /// Host, as sent by the client. If there was no request, the TLS server name (SNI).
     Host, "host";
     /// `http/1.0`, `http/1.1` or `http/2`.
     Protocol, "protocol";
-    /// The status of the response.
+    /// Response status code.
     Status, "status";
-    /// The status of a gRPC call. Its `status` is 200 however the call ends.
+    /// Status of a gRPC call. The HTTP `status` is 200 regardless of how the call ends.
     GrpcStatus, "grpc_status";
-    /// Why the request failed, if it did.
+    /// Failure reason, if the request failed.
     Reason, "reason";
-    /// What exactly failed, such as the rule of HTTP that was broken or why a TLS handshake failed.
+    /// Details of the failure, such as the HTTP rule that was violated or why a TLS handshake failed.
     Detail, "detail";
-    /// The rule that refused the request, or else the last one that matched.
+    /// The rule that rejected the request, or otherwise the last rule that matched.
     Rule, "rule";
-    /// The pool.
+    /// Name of the pool.
     Pool, "pool";
-    /// The member that served the request, or was asked last.
+    /// The member that served the request, or the last one tried.
     Member, "member";
-    /// How many members were asked.
+    /// Number of members tried.
     Attempts, "attempts";
     /// Bytes received from the client.
     ReceivedBytes, "received_bytes";
     /// Bytes sent to the client.
     SentBytes, "sent_bytes";
-    /// From the first byte of the request to the last byte of the response, in µs.
+    /// Time from the first byte of the request to the last byte of the response, in µs.
     TotalUs, "total_us";
 }
 

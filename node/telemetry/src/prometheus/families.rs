@@ -50,130 +50,137 @@ macro_rules! families {
 
 families! {
     "Virtual servers" {
-        /// Client connections that are open now.
+        /// Open client connections.
         VIRTUAL_SERVER_CONNECTIONS = Gauge "ballast_virtual_server_connections" ["virtual_server"];
-        /// Client connections that were accepted.
+        /// Accepted client connections.
         VIRTUAL_SERVER_CONNECTIONS_TOTAL = Counter "ballast_virtual_server_connections_total" ["virtual_server"];
-        /// Requests by class of their status (`2xx`); `none` for those without a response and for TCP connections.
+        /// Requests by status class, such as `2xx`. The class is `none` for requests without a response and for TCP
+        /// connections.
         VIRTUAL_SERVER_REQUESTS_TOTAL = Counter "ballast_virtual_server_requests_total" ["virtual_server", "class"];
-        /// Requests and connections that failed, by reason. A reason that never occurred has no series.
+        /// Failed requests and connections, by reason. A series appears once its reason has occurred.
         VIRTUAL_SERVER_FAILURES_TOTAL = Counter "ballast_virtual_server_failures_total" ["virtual_server", "reason"];
         /// Time from the first byte of a request to the last byte of its response.
         VIRTUAL_SERVER_REQUEST_DURATION = Histogram "ballast_virtual_server_request_duration_seconds" ["virtual_server"];
-        /// Time of each phase of requests. A phase that no request had has no series.
+        /// Duration of each request phase. A series appears once a request has gone through its phase.
         VIRTUAL_SERVER_PHASE_DURATION = Histogram "ballast_virtual_server_phase_duration_seconds" ["virtual_server", "phase"];
         /// Bytes received from clients.
         VIRTUAL_SERVER_RECEIVED_BYTES_TOTAL = Counter "ballast_virtual_server_received_bytes_total" ["virtual_server"];
         /// Bytes sent to clients.
         VIRTUAL_SERVER_SENT_BYTES_TOTAL = Counter "ballast_virtual_server_sent_bytes_total" ["virtual_server"];
-        /// TLS handshakes that succeeded: `full`, or `resumed` from an earlier session.
+        /// Successful TLS handshakes: `full`, or `resumed` from an earlier session.
         VIRTUAL_SERVER_TLS_HANDSHAKES_TOTAL = Counter "ballast_virtual_server_tls_handshakes_total" ["virtual_server", "kind"];
-        /// Client connections that spoke HTTP/2.
+        /// Client connections that used HTTP/2.
         VIRTUAL_SERVER_HTTP2_CONNECTIONS_TOTAL = Counter "ballast_virtual_server_http2_connections_total" ["virtual_server"];
-        /// Requests over HTTP/2. They are also among all requests.
+        /// HTTP/2 requests. They are also included in the total request count.
         VIRTUAL_SERVER_HTTP2_REQUESTS_TOTAL = Counter "ballast_virtual_server_http2_requests_total" ["virtual_server"];
-        /// Virtual servers. Only the first 10,000 have series of their own.
+        /// Number of virtual servers. Only the first 10,000 have their own series.
         VIRTUAL_SERVERS = Gauge "ballast_virtual_servers" [];
-        /// Addresses and ports of virtual servers: `listening`, or `failed` to.
+        /// Virtual server listeners (address and port), by state: `listening` or `failed`.
         LISTENERS = Gauge "ballast_listeners" ["state"];
-        /// Client connections that a limit refused.
+        /// Client connections rejected by a limit.
         REFUSED_CONNECTIONS_TOTAL = Counter "ballast_refused_connections_total" [];
-        /// Client connections that could not be accepted for want of descriptors or memory.
+        /// Client connections that could not be accepted because the node was out of file descriptors or memory.
         ACCEPT_ERRORS_TOTAL = Counter "ballast_accept_errors_total" [];
-        /// Client connections accepted without the limits per source, as too many sources were known.
+        /// Client connections accepted without per-source limits because the table of sources was full.
         UNTRACKED_SOURCES_TOTAL = Counter "ballast_untracked_sources_total" [];
     }
 
-    "Packets that the kernel forwards" {
-        /// 1 where the kernel can forward packets of virtual servers with mode `nat`, `dr` or `tunnel`; 0 also without any.
+    "Kernel modes" {
+        /// 1 if the kernel can forward packets for virtual servers in mode `nat`, `dr` or `tunnel`. 0 if it cannot, or
+        /// if there are no such virtual servers.
         PACKET_AVAILABLE = Gauge "ballast_packet_available" [];
-        /// 1 for the state of a forwarding sysctl that virtual servers depend on: `on`, `off` (it always was) or `switched_off`.
+        /// 1 for the current state of a forwarding sysctl that virtual servers depend on: `on`, `off` (was never on) or
+        /// `switched_off`.
         PACKET_SYSCTL = Gauge "ballast_packet_sysctl" ["sysctl", "state"];
-        /// Network devices that have the XDP program and lose packets, because of receive offloads or a driver's limits.
+        /// Network interfaces with the XDP program attached that lose packets because of receive offloads or driver
+        /// limits.
         PACKET_DEVICE_ERRORS = Gauge "ballast_packet_device_errors" [];
-        /// 1 for who serves a virtual server on this node: `kernel`, `workers` (in user space) or `nobody`.
+        /// 1 for the component that handles a virtual server on this node: `kernel`, `workers` (user space) or
+        /// `nobody`.
         PACKET_SERVED = Gauge "ballast_packet_served" ["virtual_server", "by"];
-        /// Packets from clients that went to members (`in`), and back (`out`).
+        /// Packets forwarded from clients to members (`in`) and from members to clients (`out`).
         PACKET_FORWARDED_TOTAL = Counter "ballast_packet_forwarded_total" ["virtual_server", "direction"];
-        /// Bytes of them, IP headers included.
+        /// Bytes forwarded between clients and members, including IP headers.
         PACKET_FORWARDED_BYTES_TOTAL = Counter "ballast_packet_forwarded_bytes_total" ["virtual_server", "direction"];
-        /// Flows that began: connections of TCP, and what a client sends by UDP from one port.
+        /// New flows. A flow is a TCP connection, or the UDP traffic from one client port.
         PACKET_FLOWS_TOTAL = Counter "ballast_packet_flows_total" ["virtual_server"];
-        /// Flows in flight through this node, without the copies that a standby keeps.
+        /// Active flows through this node, excluding the copies that a standby keeps.
         PACKET_OPEN_FLOWS = Gauge "ballast_packet_open_flows" ["virtual_server"];
-        /// 1 while new clients must answer a SYN cookie before a member hears of them.
+        /// 1 while SYN cookies are active: new clients must complete the handshake before they reach a member.
         PACKET_SYN_COOKIES = Gauge "ballast_packet_syn_cookies" ["virtual_server"];
-        /// Packets that were dropped, by reason. A reason that never occurred has no series.
+        /// Dropped packets, by reason. A series appears once its reason has occurred.
         PACKET_DROPPED_TOTAL = Counter "ballast_packet_dropped_total" ["virtual_server", "reason"];
-        /// Members that receive SYNs of a virtual server and complete no TCP handshake.
+        /// Members that receive SYNs from a virtual server but complete no TCP handshakes.
         PACKET_HANDSHAKE_FAILING_MEMBERS = Gauge "ballast_packet_handshake_failing_members" ["virtual_server"];
-        /// 1 while a member receives SYNs of a virtual server and completes no TCP handshake.
+        /// 1 while a member receives SYNs from a virtual server but completes no TCP handshakes.
         PACKET_MEMBER_HANDSHAKES_FAILING = Gauge "ballast_packet_member_handshakes_failing" ["virtual_server", "pool", "member"];
-        /// Packets that went to a member, from all virtual servers that use its pool. Only the first 10,000 members have series of their own.
+        /// Packets forwarded to a member by all virtual servers that use its pool. Only the first 10,000 members have
+        /// their own series.
         PACKET_MEMBER_FORWARDED_TOTAL = Counter "ballast_packet_member_forwarded_total" ["virtual_server", "pool", "member"];
-        /// Bytes of them, IP headers included.
+        /// Bytes forwarded to a member, including IP headers.
         PACKET_MEMBER_FORWARDED_BYTES_TOTAL = Counter "ballast_packet_member_forwarded_bytes_total" ["virtual_server", "pool", "member"];
-        /// Flows of a member that began.
+        /// New flows to a member.
         PACKET_MEMBER_FLOWS_TOTAL = Counter "ballast_packet_member_flows_total" ["virtual_server", "pool", "member"];
-        /// Flows of a member in flight through this node.
+        /// Active flows to a member through this node.
         PACKET_MEMBER_OPEN_FLOWS = Gauge "ballast_packet_member_open_flows" ["virtual_server", "pool", "member"];
-        /// Flows that the kernel remembers. NAT has two for each connection.
+        /// Entries in the kernel's flow table. NAT uses two per connection.
         PACKET_REMEMBERED_FLOWS = Gauge "ballast_packet_remembered_flows" [];
-        /// How many it can remember (`kernel.flow_max_count` in the node's file).
+        /// Capacity of the flow table (`kernel.flow_max_count` in `node.toml`).
         PACKET_REMEMBERED_FLOWS_MAX = Gauge "ballast_packet_remembered_flows_max" [];
-        /// Flows that another node has yet to be told of, so that they outlive this one.
+        /// Flows waiting to be synced to a peer so that they survive a failure of this node.
         PACKET_FLOWS_PENDING = Gauge "ballast_packet_flows_pending" ["peer"];
-        /// Flows that another node was told of, ends included.
+        /// Flows synced to a peer, including flows that ended.
         PACKET_FLOWS_TOLD_TOTAL = Counter "ballast_packet_flows_told_total" ["peer"];
-        /// How often another node was told of all flows.
+        /// Full transfers of the flow table to a peer.
         PACKET_FLOWS_FULL_TRANSFERS_TOTAL = Counter "ballast_packet_flows_full_transfers_total" ["peer"];
-        /// Flows that other nodes told of, ends included.
+        /// Flows received from peers, including flows that ended.
         PACKET_FLOWS_HEARD_TOTAL = Counter "ballast_packet_flows_heard_total" [];
-        /// Those of them that were news to this node.
+        /// Flows received from peers that were new to this node.
         PACKET_FLOWS_TAKEN_TOTAL = Counter "ballast_packet_flows_taken_total" [];
-        /// Those whose virtual server or member was not known here in time.
+        /// Flows received from peers whose virtual server or member this node did not learn about in time.
         PACKET_FLOWS_UNKNOWN_TOTAL = Counter "ballast_packet_flows_unknown_total" [];
-        /// Those that the kernel had no room for.
+        /// Flows received from peers that did not fit in the kernel's flow table.
         PACKET_FLOWS_NO_ROOM_TOTAL = Counter "ballast_packet_flows_no_room_total" [];
-        /// Messages about flows that were not understood.
+        /// Flow sync messages that could not be parsed.
         PACKET_FLOWS_REFUSED_TOTAL = Counter "ballast_packet_flows_refused_total" [];
     }
 
     "Pools" {
-        /// Requests by class of their status; `none` for those without a response, TCP connections and UDP sessions.
+        /// Requests by status class. The class is `none` for requests without a response, TCP connections and UDP
+        /// sessions.
         POOL_REQUESTS_TOTAL = Counter "ballast_pool_requests_total" ["pool", "class"];
-        /// Requests and connections that failed, by reason. A reason that never occurred has no series.
+        /// Failed requests and connections, by reason. A series appears once its reason has occurred.
         POOL_FAILURES_TOTAL = Counter "ballast_pool_failures_total" ["pool", "reason"];
         /// Requests and connections in flight to members.
         POOL_IN_FLIGHT = Gauge "ballast_pool_in_flight" ["pool"];
-        /// Members that take requests now.
+        /// Members that can currently take requests.
         POOL_AVAILABLE_MEMBERS = Gauge "ballast_pool_available_members" ["pool"];
-        /// Requests that wait for a free slot at a member.
+        /// Requests queued for a free slot on a member.
         POOL_QUEUED = Gauge "ballast_pool_queued" ["pool"];
-        /// How long requests waited for a free slot. Requests that did not wait are not counted.
+        /// Time that requests spent queued for a free slot. Requests that were not queued are not counted.
         POOL_QUEUE_DURATION = Histogram "ballast_pool_queue_duration_seconds" ["pool"];
-        /// How long connecting to members took, without TLS. Requests over a kept connection are not counted.
+        /// Time to connect to a member, excluding TLS. Requests on a reused connection are not counted.
         POOL_CONNECT_DURATION = Histogram "ballast_pool_connect_duration_seconds" ["pool"];
-        /// Requests that were sent again, by cause. A cause that never occurred has no series.
+        /// Retries, by cause. A series appears once its cause has occurred.
         POOL_RETRIES_TOTAL = Counter "ballast_pool_retries_total" ["pool", "cause"];
-        /// Requests that were not sent again because the budget of retries was spent.
+        /// Requests that were not retried because the retry budget was exhausted.
         POOL_RETRIES_REFUSED_TOTAL = Counter "ballast_pool_retries_refused_total" ["pool"];
-        /// Members that are ejected now.
+        /// Members that are currently ejected.
         POOL_EJECTED_MEMBERS = Gauge "ballast_pool_ejected_members" ["pool"];
-        /// Ejections of members, by cause.
+        /// Member ejections, by cause.
         POOL_EJECTIONS_TOTAL = Counter "ballast_pool_ejections_total" ["pool", "cause"];
-        /// 1 while a limit of the circuit breaker is reached, else 0.
+        /// 1 while a circuit breaker limit is reached, otherwise 0.
         POOL_CIRCUIT_OPEN = Gauge "ballast_pool_circuit_open" ["pool", "limit"];
-        /// What the circuit breaker refused, by the limit that was reached.
+        /// Rejections by the circuit breaker, by the limit that was reached.
         POOL_CIRCUIT_REFUSED_TOTAL = Counter "ballast_pool_circuit_refused_total" ["pool", "limit"];
-        /// Requests that adaptive concurrency allows in flight.
+        /// Current limit on in-flight requests, as set by adaptive concurrency.
         POOL_CONCURRENCY_LIMIT = Gauge "ballast_pool_concurrency_limit" ["pool"];
-        /// Pools. Only the first 10,000 have series of their own.
+        /// Number of pools. Only the first 10,000 have their own series.
         POOLS = Gauge "ballast_pools" [];
     }
 
     "Members" {
-        /// 1 if the monitors let the member take requests, else 0.
+        /// 1 if the member's monitors allow it to take requests, otherwise 0.
         MEMBER_UP = Gauge "ballast_member_up" ["pool", "member"];
         /// 1 if the member is enabled, 0 if it is disabled, drained or forced offline.
         MEMBER_ENABLED = Gauge "ballast_member_enabled" ["pool", "member"];
@@ -181,222 +188,232 @@ families! {
         MEMBER_IN_FLIGHT = Gauge "ballast_member_in_flight" ["pool", "member"];
         /// Requests and connections sent to the member.
         MEMBER_REQUESTS_TOTAL = Counter "ballast_member_requests_total" ["pool", "member"];
-        /// Requests and connections that failed on the member's side.
+        /// Requests and connections that failed because of the member.
         MEMBER_FAILURES_TOTAL = Counter "ballast_member_failures_total" ["pool", "member"];
-        /// How often monitors found the member to have come up, and to have gone down.
+        /// Number of times that monitors marked the member up or down.
         MEMBER_HEALTH_CHANGES_TOTAL = Counter "ballast_member_health_changes_total" ["pool", "member", "to"];
-        /// Requests by class of their status. Only for pools with `member_metrics`.
+        /// Requests by status class. Only for pools with `member_metrics`.
         MEMBER_RESPONSES_TOTAL = Counter "ballast_member_responses_total" ["pool", "member", "class"];
-        /// Failures by reason, at the member that was asked last. Only for pools with `member_metrics`.
+        /// Failures by reason, attributed to the last member tried. Only for pools with `member_metrics`.
         MEMBER_FAILURES_BY_REASON_TOTAL = Counter "ballast_member_failures_by_reason_total" ["pool", "member", "reason"];
-        /// How long connecting took, without TLS. Only for pools with `member_metrics`.
+        /// Time to connect to the member, excluding TLS. Only for pools with `member_metrics`.
         MEMBER_CONNECT_DURATION = Histogram "ballast_member_connect_duration_seconds" ["pool", "member"];
-        /// Members. Only the first 10,000 have series of their own.
+        /// Number of members. Only the first 10,000 have their own series.
         MEMBERS = Gauge "ballast_members" [];
     }
 
-    "Members named by host name" {
-        /// Addresses of the host name that are members.
+    "DNS service discovery" {
+        /// Resolved addresses of the host name that are pool members.
         DNS_ADDRESSES = Gauge "ballast_dns_addresses" ["pool", "host", "port"];
-        /// Addresses that are no longer in the answer and are being drained.
+        /// Addresses that are draining because they have disappeared from the DNS response.
         DNS_LEAVING = Gauge "ballast_dns_leaving" ["pool", "host", "port"];
-        /// 1 while the name can't be resolved and the last good answer is used, else 0.
+        /// 1 while the name cannot be resolved and the last successful response is in use, otherwise 0.
         DNS_STALE = Gauge "ballast_dns_stale" ["pool", "host", "port"];
-        /// Good answers of name servers.
+        /// Successful DNS queries.
         DNS_ANSWERS_TOTAL = Counter "ballast_dns_answers_total" ["pool", "host", "port"];
-        /// Questions to name servers that got no good answer.
+        /// Failed DNS queries.
         DNS_FAILURES_TOTAL = Counter "ballast_dns_failures_total" ["pool", "host", "port"];
     }
 
     "Policies" {
-        /// Requests that a rate limit let through.
+        /// Requests allowed by a rate limit.
         RATE_LIMIT_PASSED_TOTAL = Counter "ballast_rate_limit_passed_total" [];
-        /// Requests that a rate limit refused.
+        /// Requests rejected by a rate limit.
         RATE_LIMIT_REFUSED_TOTAL = Counter "ballast_rate_limit_refused_total" [];
-        /// Keys of rate limits that were forgotten too early because the table was full.
+        /// Rate limit keys evicted early because the table was full.
         RATE_LIMIT_FORGOTTEN_TOTAL = Counter "ballast_rate_limit_forgotten_total" [];
-        /// Copies of requests that a mirror pool took.
+        /// Mirrored requests that a mirror pool accepted.
         MIRROR_SENT_TOTAL = Counter "ballast_mirror_sent_total" [];
-        /// Copies that were not made: too many at once, or too large a body.
+        /// Requests that were not mirrored because too many copies were in flight or the body was too large.
         MIRROR_DROPPED_TOTAL = Counter "ballast_mirror_dropped_total" [];
-        /// Copies that no member of the mirror pool took.
+        /// Mirrored requests that no member of the mirror pool accepted.
         MIRROR_FAILED_TOTAL = Counter "ballast_mirror_failed_total" [];
     }
 
     "Buffering for slow clients" {
-        /// Memory that buffered requests and responses take, in all workers.
+        /// Memory used by buffered requests and responses, across all workers.
         BUFFERING_HELD_BYTES = Gauge "ballast_buffering_held_bytes" [];
-        /// Requests whose body was complete before a member was chosen.
+        /// Requests whose body was fully buffered before a member was selected.
         BUFFERING_WHOLE_REQUESTS_TOTAL = Counter "ballast_buffering_whole_requests_total" [];
-        /// Requests that were too large to buffer and were passed on as they came.
+        /// Requests that were streamed because they were too large to buffer.
         BUFFERING_LARGE_REQUESTS_TOTAL = Counter "ballast_buffering_large_requests_total" [];
-        /// Responses whose member was free before the client had read everything.
+        /// Responses for which the member was released before the client had finished reading.
         BUFFERING_EARLY_RELEASES_TOTAL = Counter "ballast_buffering_early_releases_total" [];
-        /// Messages that were not buffered because the memory for it was used up.
+        /// Requests and responses that were not buffered because buffer memory was exhausted.
         BUFFERING_REFUSED_TOTAL = Counter "ballast_buffering_refused_total" [];
     }
 
-    "Persistence, and what nodes tell each other" {
-        /// Clients that a pool remembers.
+    "Persistence and state sync" {
+        /// Clients in the pool's persistence table.
         PERSISTENCE_ENTRIES = Gauge "ballast_persistence_entries" ["pool"];
-        /// Clients that a pool forgot too early because its table was full.
+        /// Persistence entries evicted early because the pool's table was full.
         PERSISTENCE_EVICTIONS_TOTAL = Counter "ballast_persistence_evictions_total" ["pool"];
-        /// Age of the oldest news that another node has not heard yet.
+        /// Age of the oldest update that a peer has not yet received.
         SHARE_LAG = Gauge "ballast_share_lag_seconds" ["peer"];
-        /// Entries that wait to be sent to another node.
+        /// Entries waiting to be sent to a peer.
         SHARE_PENDING = Gauge "ballast_share_pending" ["peer"];
-        /// Messages that another node confirmed.
+        /// Sync messages acknowledged by a peer.
         SHARE_SENT_MESSAGES_TOTAL = Counter "ballast_share_sent_messages_total" ["peer"];
-        /// Entries in those messages.
+        /// Entries in the sync messages that a peer acknowledged.
         SHARE_SENT_ENTRIES_TOTAL = Counter "ballast_share_sent_entries_total" ["peer"];
-        /// Entries that another node was not told: too many, or too late.
+        /// Entries that were not sent to a peer because there were too many or they were too old.
         SHARE_DROPPED_TOTAL = Counter "ballast_share_dropped_total" ["peer"];
-        /// How often another node was sent everything.
+        /// Full state transfers to a peer.
         SHARE_FULL_TRANSFERS_TOTAL = Counter "ballast_share_full_transfers_total" ["peer"];
-        /// Messages received from other nodes.
+        /// Sync messages received from peers.
         SHARE_RECEIVED_MESSAGES_TOTAL = Counter "ballast_share_received_messages_total" [];
-        /// Clients in those messages.
+        /// Persistence entries received from peers.
         SHARE_RECEIVED_ENTRIES_TOTAL = Counter "ballast_share_received_entries_total" [];
-        /// Clients in them that were news to this node.
+        /// Persistence entries received from peers that were new to this node.
         SHARE_APPLIED_ENTRIES_TOTAL = Counter "ballast_share_applied_entries_total" [];
-        /// Clients in them of pools that this node does not know.
+        /// Persistence entries received from peers for pools that this node does not know.
         SHARE_UNKNOWN_ENTRIES_TOTAL = Counter "ballast_share_unknown_entries_total" [];
-        /// Keys of rate limits in them whose use was counted here.
+        /// Rate limit keys received from peers whose usage was counted on this node.
         SHARE_ABSORBED_LIMITS_TOTAL = Counter "ballast_share_absorbed_limits_total" [];
-        /// Messages of other nodes that could not be read.
+        /// Sync messages from peers that could not be parsed.
         SHARE_REFUSED_MESSAGES_TOTAL = Counter "ballast_share_refused_messages_total" [];
     }
 
     "Certificates" {
-        /// When a certificate in use expires, since the Unix epoch. Only the 1,000 that expire first have series.
+        /// Expiry of a certificate in use, as a Unix timestamp. Only the 1,000 certificates that expire first have a
+        /// series.
         CERTIFICATE_NOT_AFTER = Gauge "ballast_certificate_not_after_timestamp_seconds" ["certificate"];
-        /// 1 while a certificate's end is nearer than its `expiry_warning_days`, or past, or its renewal by ACME is overdue, else 0.
+        /// 1 if a certificate expires within its `expiry_warning_days`, has expired, or is overdue for ACME renewal,
+        /// otherwise 0.
         CERTIFICATE_EXPIRING = Gauge "ballast_certificate_expiring" ["certificate"];
-        /// 1 while a certificate is due to be issued or renewed by ACME and the last attempt has failed, else 0. Only 1,000 have series, the failed ones first.
+        /// 1 while a certificate is due for ACME issuance or renewal and the last attempt failed, otherwise 0. Only
+        /// 1,000 certificates have a series, failed ones first.
         CERTIFICATE_ORDER_FAILED = Gauge "ballast_certificate_order_failed" ["certificate"];
-        /// 1 while a virtual server that terminates TLS has no certificate yet, so that every handshake fails, else 0.
+        /// 1 while a virtual server that terminates TLS has no certificate yet, so that every handshake fails,
+        /// otherwise 0.
         VIRTUAL_SERVER_CERTIFICATE_MISSING = Gauge "ballast_virtual_server_certificate_missing" ["virtual_server"];
-        /// When the stapled OCSP response expires, since the Unix epoch.
+        /// Expiry of the stapled OCSP response, as a Unix timestamp.
         CERTIFICATE_STAPLE_UNTIL = Gauge "ballast_certificate_staple_until_timestamp_seconds" ["certificate"];
         /// Certificates in use, by state: `valid`, `expiring`, `expired` or `not_yet_valid`.
         CERTIFICATES = Gauge "ballast_certificates" ["state"];
-        /// When a virtual server's list of revoked certificates was made, since the Unix epoch; of several, the one that ends first.
+        /// Issue time of a virtual server's certificate revocation list (CRL), as a Unix timestamp. If there are
+        /// several CRLs, this refers to the one that expires first.
         REVOCATION_LIST_MADE = Gauge "ballast_revocation_list_made_timestamp_seconds" ["virtual_server"];
-        /// Until when that list is good, since the Unix epoch. Afterwards, clients of its authority are refused. Only the 1,000 that end first have series.
+        /// Expiry of a virtual server's earliest-expiring CRL, as a Unix timestamp. After that, clients with
+        /// certificates from its CA are rejected. Only the 1,000 that expire first have a series.
         REVOCATION_LIST_UNTIL = Gauge "ballast_revocation_list_until_timestamp_seconds" ["virtual_server"];
     }
 
     "Audit export" {
-        /// 1 while this node is the leader and can't send the audit trail to syslog, else 0. These families have samples only on nodes with `audit.syslog`.
+        /// 1 while this node is the leader and cannot send the audit trail to syslog, otherwise 0. The audit export
+        /// metrics have samples only on nodes with `audit.syslog`.
         AUDIT_EXPORT_FAILING = Gauge "ballast_audit_export_failing" [];
-        /// Audit entries that are not known to have been sent to syslog. Followers learn of progress up to 30 s later than the leader.
+        /// Audit entries not yet known to have been sent to syslog. Followers lag the leader by up to 30 s.
         AUDIT_EXPORT_PENDING = Gauge "ballast_audit_export_pending_entries" [];
-        /// Age of the oldest of these entries; 0 if there is none.
+        /// Age of the oldest pending audit entry, or 0 if there is none.
         AUDIT_EXPORT_LAG = Gauge "ballast_audit_export_lag_seconds" [];
-        /// 1 for a day after this node, as the leader, found that audit entries were removed before they reached syslog, else 0.
+        /// 1 for a day after this node, as the leader, found that audit entries were removed before they reached
+        /// syslog, otherwise 0.
         AUDIT_EXPORT_LOST = Gauge "ballast_audit_export_entries_lost" [];
     }
 
     "High availability" {
-        /// 1 for the state that this node has in a traffic group, 0 for the others.
+        /// 1 for this node's current state in a traffic group, 0 for the other states.
         HA_GROUP_STATE = Gauge "ballast_ha_group_state" ["group", "state"];
         /// VRRP priority of this node in a traffic group.
         HA_GROUP_PRIORITY = Gauge "ballast_ha_group_priority" ["group"];
-        /// 1 on the owner of a traffic group while the cluster has other traffic nodes and none of them could take over.
+        /// 1 on the owner of a traffic group if the cluster has other traffic nodes but none of them could take over.
         HA_GROUP_WITHOUT_STANDBY = Gauge "ballast_ha_group_without_standby" ["group"];
         /// Interfaces of a traffic group that have no link on this node, plus addresses that have no interface.
         HA_INTERFACE_FAULTS = Gauge "ballast_ha_interface_faults" ["group"];
-        /// 1 while the last run of a failover hook has failed, else 0.
+        /// 1 if the last run of a failover hook failed, otherwise 0.
         HA_HOOK_FAILING = Gauge "ballast_ha_hook_failing" ["group", "hook", "event"];
         /// Failed runs of a failover hook.
         HA_HOOK_FAILURES_TOTAL = Counter "ballast_ha_hook_failures_total" ["group", "hook"];
-        /// 1 while a tracked gateway, network or pool has failed and lowers the priority, else 0.
+        /// 1 while a tracked gateway, network or pool has failed and lowers the priority, otherwise 0.
         HA_TRACKED_FAILED = Gauge "ballast_ha_tracked_failed" ["group", "kind", "name"];
-        /// Changes of this node's state in a traffic group.
+        /// State transitions of this node in a traffic group.
         HA_TRANSITIONS_TOTAL = Counter "ballast_ha_transitions_total" ["group"];
         /// VRRP advertisements sent.
         HA_ADVERTS_SENT_TOTAL = Counter "ballast_ha_adverts_sent_total" ["group"];
-        /// VRRP advertisements received and understood.
+        /// Valid VRRP advertisements received.
         HA_ADVERTS_RECEIVED_TOTAL = Counter "ballast_ha_adverts_received_total" ["group"];
-        /// VRRP advertisements that were ignored, by reason.
+        /// Ignored VRRP advertisements, by reason.
         HA_ADVERTS_DROPPED_TOTAL = Counter "ballast_ha_adverts_dropped_total" ["group", "reason"];
-        /// Gratuitous ARPs and unsolicited neighbour advertisements sent.
+        /// Gratuitous ARPs and unsolicited neighbor advertisements sent.
         HA_ANNOUNCEMENTS_TOTAL = Counter "ballast_ha_announcements_total" ["group"];
-        /// Addresses and packets that the kernel refused.
+        /// Address changes and packets that the kernel rejected.
         HA_KERNEL_FAILURES_TOTAL = Counter "ballast_ha_kernel_failures_total" ["group"];
-        /// VRRP messages of routers that belong to no traffic group of this node.
+        /// VRRP messages from routers that belong to none of this node's traffic groups.
         HA_UNKNOWN_VRID_TOTAL = Counter "ballast_ha_unknown_vrid_total" [];
-        /// The longest delay of the VRRP thread since the process started.
+        /// Longest delay of the VRRP thread since the process started.
         HA_LATENESS_MAX = Gauge "ballast_ha_lateness_max_seconds" [];
-        /// How often the VRRP thread failed and was started again.
+        /// Restarts of the VRRP thread after a failure.
         HA_THREAD_FAILURES_TOTAL = Counter "ballast_ha_thread_failures_total" [];
-        /// How often the machine's devices and addresses were listed.
+        /// Number of times that the host's interfaces and addresses were listed.
         HA_DEVICE_LOOKUPS_TOTAL = Counter "ballast_ha_device_lookups_total" [];
     }
 
     "Cluster" {
-        /// 1 while a majority of the nodes answers, so that the configuration can be changed, else 0.
+        /// 1 while the cluster has a quorum (a majority of nodes responds) and the configuration can be changed,
+        /// otherwise 0.
         RAFT_HAS_QUORUM = Gauge "ballast_raft_has_quorum" [];
-        /// 1 while the node has lacked committed entries for some seconds, else 0.
+        /// 1 if the node has been missing committed entries for several seconds, otherwise 0.
         RAFT_STALE = Gauge "ballast_raft_stale" [];
-        /// Member state changes that were made on this node without a quorum and are not in the log yet.
+        /// Member state changes made on this node without a quorum that are not yet in the Raft log.
         PENDING_MEMBER_CHANGES = Gauge "ballast_pending_member_changes" [];
-        /// Processes that an upgrade or reload has replaced and that still have connections.
+        /// Old processes that still have connections after an upgrade or reload.
         OLD_PROCESSES = Gauge "ballast_old_processes" [];
-        /// 1 on the node that leads, else 0.
+        /// 1 on the leader, otherwise 0.
         RAFT_IS_LEADER = Gauge "ballast_raft_is_leader" [];
-        /// The Raft term.
+        /// Current Raft term.
         RAFT_TERM = Gauge "ballast_raft_term" [];
-        /// Nodes that vote.
+        /// Number of voting nodes.
         RAFT_VOTERS = Gauge "ballast_raft_voters" [];
-        /// The last entry in this node's log.
+        /// Index of the last entry in this node's Raft log.
         RAFT_LAST_LOG_INDEX = Gauge "ballast_raft_last_log_index" [];
-        /// The last entry that this node has applied.
+        /// Index of the last entry that this node has applied.
         RAFT_APPLIED_INDEX = Gauge "ballast_raft_applied_index" [];
-        /// The index of the configuration that a part of the node works with.
+        /// Index of the configuration that a plane (a component of the node) has applied.
         PLANE_APPLIED_INDEX = Gauge "ballast_plane_applied_index" ["plane"];
-        /// 1 while a part of the node can't do all of its work, else 0. The status says why.
+        /// 1 while a plane (a component of the node) has an error, otherwise 0. The status shows the cause.
         PLANE_ERROR = Gauge "ballast_plane_error" ["plane"];
     }
 
-    "The node" {
-        /// Version, role and name of the node. The value is 1.
+    "Node" {
+        /// Version, role and name of the node. The value is always 1.
         BUILD_INFO = Gauge "ballast_build_info" ["version", "role", "node"];
-        /// The node's clock, since the Unix epoch.
+        /// The node's clock, as a Unix timestamp.
         CLOCK = Gauge "ballast_clock_timestamp_seconds" [];
-        /// Room that is free on the file system of the node's `state_dir`.
+        /// Free space on the file system that holds the node's `state_dir`.
         STATE_DIR_FREE = Gauge "ballast_state_dir_free_bytes" [];
-        /// Size of that file system.
+        /// Size of the file system that holds the node's `state_dir`.
         STATE_DIR_SIZE = Gauge "ballast_state_dir_size_bytes" [];
-        /// 1 while that file system is too full to store changes, else 0.
+        /// 1 while the file system that holds `state_dir` is too full to store changes, otherwise 0.
         STATE_DIR_FULL = Gauge "ballast_state_dir_full" [];
-        /// How much of the node's `descriptors` and `memory` is in use. Above 80, new connections are refused by priority.
+        /// Percentage of the node's `descriptors` or `memory` in use. Above 80, new connections are rejected, lowest
+        /// priority first.
         PRESSURE = Gauge "ballast_pressure_percent" ["resource"];
-        /// How late the slowest worker thread serves a connection that is ready, smoothed.
+        /// Smoothed delay before the slowest worker thread handles a ready connection.
         WORKER_LAG = Gauge "ballast_worker_lag_seconds" [];
-        /// Client connections lost to a bug in Ballast. Please report it.
+        /// Client connections lost to a bug in Ballast. Please report any occurrence.
         WORKER_PANICS_TOTAL = Counter "ballast_worker_panics_total" [];
         /// Records written to the access log.
         ACCESS_LOG_RECORDS_TOTAL = Counter "ballast_access_log_records_total" [];
-        /// Records of the access log that were dropped because they could not be written, or not fast enough.
+        /// Access log records dropped because writing failed or could not keep up.
         ACCESS_LOG_DROPPED_TOTAL = Counter "ballast_access_log_dropped_total" [];
-        /// Lines of the node's own log that were dropped because nobody read them fast enough.
+        /// Node log lines dropped because the reader could not keep up.
         LOG_DROPPED_TOTAL = Counter "ballast_log_dropped_total" [];
-        /// Trace spans that the collector accepted.
+        /// Trace spans accepted by the collector.
         SPANS_EXPORTED_TOTAL = Counter "ballast_spans_exported_total" [];
-        /// Trace spans that were lost: too many at once, or the collector did not accept them.
+        /// Trace spans dropped because there were too many at once or the collector did not accept them.
         SPANS_DROPPED_TOTAL = Counter "ballast_spans_dropped_total" [];
-        /// CPU time, user and system.
+        /// Total user and system CPU time.
         PROCESS_CPU_TOTAL = Counter "process_cpu_seconds_total" [];
-        /// Resident memory.
+        /// Resident memory size.
         PROCESS_RESIDENT_MEMORY = Gauge "process_resident_memory_bytes" [];
         /// Open file descriptors.
         PROCESS_OPEN_FDS = Gauge "process_open_fds" [];
-        /// Most file descriptors that may be open.
+        /// Maximum number of open file descriptors.
         PROCESS_MAX_FDS = Gauge "process_max_fds" [];
-        /// Threads.
+        /// Number of threads.
         PROCESS_THREADS = Gauge "process_threads" [];
-        /// When the process started, since the Unix epoch.
+        /// Start time of the process, as a Unix timestamp.
         PROCESS_START_TIME = Gauge "process_start_time_seconds" [];
     }
 }

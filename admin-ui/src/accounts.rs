@@ -43,9 +43,7 @@ impl Guard {
     /// In words, what needs a look first.
     pub(crate) fn cell(self) -> Cell {
         let (state, text) = match self {
-            Self::Missing => {
-                (State::Warning, either("2FA setup required", "须设置双因素认证"))
-            }
+            Self::Missing => (State::Warning, either("2FA setup required", "须设置双因素认证")),
             Self::Password => (State::Good, either("Password only", "仅密码")),
             Self::Factor => (State::Good, either("Password and 2FA", "密码和双因素认证")),
             Self::Disabled => (State::Off, either("Sign-in disabled", "不能登录")),

@@ -37,7 +37,10 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
         Kind::JwtProvider => (
             ["JWT provider", "JWT 签发方"],
             ["JWT providers", "JWT 签发方"],
-            ["A JWT provider issues the tokens that policies validate.", "签发策略要求请求携带的令牌。"],
+            [
+                "A JWT provider issues the tokens that policies validate.",
+                "签发策略要求请求携带的令牌。",
+            ],
         ),
         Kind::Monitor => (
             ["monitor", "健康检查"],
@@ -97,7 +100,10 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
         Kind::VirtualServer => (
             ["virtual server", "虚拟服务器"],
             ["Virtual servers", "虚拟服务器"],
-            ["A virtual server is the address and port that clients connect to.", "虚拟服务器是客户端连接的入口。"],
+            [
+                "A virtual server is the address and port that clients connect to.",
+                "虚拟服务器是客户端连接的入口。",
+            ],
         ),
     }
 }

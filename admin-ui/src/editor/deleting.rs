@@ -147,14 +147,22 @@ fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
 /// What deleting it breaks.
 fn loss(kind: Kind) -> &'static str {
     match kind {
-        Kind::IdentityProvider => either("Its users will no longer be able to sign in.", "其用户将无法再登录。"),
-        Kind::Token => either("API clients that use this token will lose access.", "使用它的程序将被拒绝。"),
+        Kind::IdentityProvider => {
+            either("Its users will no longer be able to sign in.", "其用户将无法再登录。")
+        }
+        Kind::Token => {
+            either("API clients that use this token will lose access.", "使用它的程序将被拒绝。")
+        }
         Kind::TrafficGroup => either(
             "Its floating addresses will be removed from the network, and clients that use them will be disconnected.",
             "其地址将从网络中消失：使用这些地址的客户端会断开。",
         ),
-        Kind::User => either("This user will no longer be able to sign in.", "该用户将无法再登录。"),
-        Kind::VirtualServer => either("Clients will no longer be able to connect.", "客户端将无法再连接。"),
+        Kind::User => {
+            either("This user will no longer be able to sign in.", "该用户将无法再登录。")
+        }
+        Kind::VirtualServer => {
+            either("Clients will no longer be able to connect.", "客户端将无法再连接。")
+        }
         _ => either("A resource that is in use can't be deleted.", "正在使用的资源无法删除。"),
     }
 }

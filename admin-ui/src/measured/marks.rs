@@ -95,8 +95,7 @@ fn happening(mark: &Mark) -> Happening {
             (What::Changed, text, note, None, About::Change(*index).path())
         }
         MarkBody::Ha { node, group, reason } => {
-            let text =
-                say!("{node} took over {group}", "{node} 接管了 {group} 的地址");
+            let text = say!("{node} took over {group}", "{node} 接管了 {group} 的地址");
             let seen = (node, reference(Kind::TrafficGroup, group));
             (What::Moved, text, reason.clone(), Some(seen), kind::list_path(Kind::TrafficGroup))
         }
@@ -106,9 +105,7 @@ fn happening(mark: &Mark) -> Happening {
                     What::Down,
                     say!("{member} of {pool} went down", "{pool} 的 {member} 发生故障"),
                 ),
-                _ => {
-                    (What::Up, say!("{member} of {pool} recovered", "{pool} 的 {member} 已恢复"))
-                }
+                _ => (What::Up, say!("{member} of {pool} recovered", "{pool} 的 {member} 已恢复")),
             };
             let seen = (node, reference(Kind::Pool, pool));
             (what, text, reason.clone(), Some(seen), kind::path(Kind::Pool, pool))

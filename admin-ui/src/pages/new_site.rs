@@ -294,7 +294,9 @@ impl Checks {
             }
             Part::Name => either("is required", "必填"),
             Part::Address => either("requires an address and a port", "需要地址和端口"),
-            Part::Certificate => either("requires a certificate and its private key", "需要证书及其私钥"),
+            Part::Certificate => {
+                either("requires a certificate and its private key", "需要证书及其私钥")
+            }
             Part::Members if self.site.with(|site| site.members.faults.is_empty()) => {
                 either("requires at least one server", "至少需要一台服务器")
             }

@@ -230,8 +230,12 @@ fn Actions(
     let remove = move || desk.changing.set(Some(Change::Remove(name.get_value())));
     let other_role = move || {
         let (role, text) = match known.get()?.0 {
-            NodeRole::Traffic => (NodeRole::Witness, either("Convert to witness…", "转为见证节点……")),
-            NodeRole::Witness => (NodeRole::Traffic, either("Convert to traffic node…", "转为流量节点……")),
+            NodeRole::Traffic => {
+                (NodeRole::Witness, either("Convert to witness…", "转为见证节点……"))
+            }
+            NodeRole::Witness => {
+                (NodeRole::Traffic, either("Convert to traffic node…", "转为流量节点……"))
+            }
         };
         let press = move || desk.changing.set(Some(Change::Role(name.get_value(), role)));
         Some(view! { <Button text label=label(text) press /> })

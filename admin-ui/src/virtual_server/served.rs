@@ -94,7 +94,8 @@ pub(crate) fn filter(virtual_server: &str, typed: &Typed) -> Result<TailFilter, 
     let mut faults = Typed::new();
     let status = text(By::Status).map(str::parse::<StatusFilter>).transpose();
     if status.is_err() {
-        let fault = either("Enter a status such as 503, 5xx or 400-499", "须形如 503、5xx 或 400-499");
+        let fault =
+            either("Enter a status such as 503, 5xx or 400-499", "须形如 503、5xx 或 400-499");
         faults.insert(By::Status, fault.to_owned());
     }
     let client = text(By::Client).map(str::parse::<Cidr>).transpose();

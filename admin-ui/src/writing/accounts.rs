@@ -18,7 +18,8 @@ impl Writer {
                 Ok(()) => {}
                 Err(error) if error.status() == Some(401) => return self.session.expired(),
                 Err(error) => {
-                    let title = say!("Sessions of {user} may still be active", "{user} 的会话可能仍有效");
+                    let title =
+                        say!("Sessions of {user} may still be active", "{user} 的会话可能仍有效");
                     return self.toasts.bad(title, &explain_write(&error));
                 }
             }
@@ -42,8 +43,7 @@ impl Writer {
             done.map_err(|error| explain_write(&error))?;
         }
         let names = users.join(", ");
-        let title =
-            say!("{names}: 2FA reset", "{names}：现在仅凭密码即可登录");
+        let title = say!("{names}: 2FA reset", "{names}：现在仅凭密码即可登录");
         self.toasts.good(title);
         Ok(())
     }

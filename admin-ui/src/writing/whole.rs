@@ -185,12 +185,15 @@ impl Writer {
                         self.toasts.taken(title, &not_applied);
                     }
                     Err(problem) if may_be_done(&problem) => {
-                        let title =
-                            say!("Change {change} may have been undone", "更改 {change} 可能已撤销");
+                        let title = say!(
+                            "Change {change} may have been undone",
+                            "更改 {change} 可能已撤销"
+                        );
                         self.toasts.bad(title, &problem);
                     }
                     Err(problem) => {
-                        let title = say!("Could not undo change {change}", "更改 {change} 未能撤销");
+                        let title =
+                            say!("Could not undo change {change}", "更改 {change} 未能撤销");
                         self.toasts.bad(title, &problem);
                     }
                 }

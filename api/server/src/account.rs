@@ -73,7 +73,10 @@ fn own_routes() -> Vec<Route> {
         .described("end_own_sessions", "Ends all of the caller's sessions, including this one")
         .answers_with("204", "Success", None),
         Route::new(Method::POST, totp, OWN, async |call| offer_factor(&call).await)
-            .described("begin_second_factor", "Generates a TOTP secret for 2FA setup; nothing is stored yet")
+            .described(
+                "begin_second_factor",
+                "Generates a TOTP secret for 2FA setup; nothing is stored yet",
+            )
             .takes(schema("SecondFactorRequest"))
             .answers("200", "The secret, shown only once", schema("SecondFactorOffer")),
         Route::new(Method::POST, &format!("{totp}/confirm"), OWN, async |call| {

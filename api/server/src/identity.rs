@@ -130,19 +130,28 @@ pub(crate) fn routes() -> Vec<Route> {
     let begun = "The new session; the session cookie is set";
     vec![
         Route::new(Method::GET, "/api/v1/sign-in", Access::Public, async |call| options(&call))
-            .described("read_sign_in_options", "Lists the identity providers available for single sign-on (SSO)")
+            .described(
+                "read_sign_in_options",
+                "Lists the identity providers available for single sign-on (SSO)",
+            )
             .answers("200", "The identity providers", schema("SignInOptions")),
         Route::new(Method::GET, "/api/v1/sign-in/{name}", Access::Public, async |call| {
             oidc::begin(&call).await
         })
-        .described("begin_sign_in", "Starts an OIDC sign-in by redirecting the browser to the identity provider")
+        .described(
+            "begin_sign_in",
+            "Starts an OIDC sign-in by redirecting the browser to the identity provider",
+        )
         .with_own_parameters(oidc::parameter)
         .with_parameters(&["challenge", "port"])
         .answers_with("303", "A redirect to the identity provider", None),
         Route::new(Method::GET, "/api/v1/sign-in/{name}/callback", Access::Public, async |call| {
             oidc::come_back(&call).await
         })
-        .described("end_sign_in", "Completes an OIDC sign-in when the identity provider redirects the browser back")
+        .described(
+            "end_sign_in",
+            "Completes an OIDC sign-in when the identity provider redirects the browser back",
+        )
         .with_own_parameters(oidc::parameter)
         .with_parameters(oidc::CALLBACK_PARAMETERS)
         .ignoring_others()

@@ -73,9 +73,14 @@ fn parameter(name: &str) -> Option<ParameterText> {
     let step = json!({ "type": "integer", "minimum": STEP_MIN_MS, "multipleOf": STEP_MIN_MS });
     Some(match name {
         "member" => (string(), "The member to query, within the given pool"),
-        "node" => (string(), "Return the metrics of this node only. Default: all traffic nodes combined"),
+        "node" => {
+            (string(), "Return the metrics of this node only. Default: all traffic nodes combined")
+        }
         "pool" => (string(), "The pool to query"),
-        "since_ms" => (time(), "Start time, in ms since the Unix epoch. Default: one hour before the end time"),
+        "since_ms" => (
+            time(),
+            "Start time, in ms since the Unix epoch. Default: one hour before the end time",
+        ),
         "step_ms" => (
             step,
             "Interval between data points, in ms: a multiple of 10,000, or of 300,000 if any of \

@@ -50,7 +50,11 @@ pub(crate) fn routes() -> Vec<Route> {
         )
         .unless_limited(OF_CLUSTER)
         .with_parameters(NOTE)
-        .answers("200", "The cluster, including the steps in progress", schema("ClusterInfo")),
+        .answers(
+            "200",
+            "The cluster, including the steps in progress",
+            schema("ClusterInfo"),
+        ),
         role(NodeRole::Traffic, "promote_node", "Promotes a witness to a traffic node"),
         role(
             NodeRole::Witness,

@@ -332,7 +332,9 @@ fn query_parameter(name: &str) -> ParameterText {
             "Proceed only if the declarative configuration has not changed since this index, such \
              as a plan's index. Otherwise fail with 412 and list what changed",
         ),
-        "kinds" => (string(), "Comma-separated event kinds: config, ha, health, leader. Default: all"),
+        "kinds" => {
+            (string(), "Comma-separated event kinds: config, ha, health, leader. Default: all")
+        }
         "label" => (
             json!({ "type": "array", "items": { "type": "string" } }),
             "Limit to resources with this label, given as key=value",

@@ -99,8 +99,12 @@ fn parameter(name: &str) -> Option<ParameterText> {
             json!({ "type": "boolean", "default": false }),
             "Include the payload, up to 256 bytes per packet; requires the admin role",
         ),
-        "count" => (number(SAMPLE_MAX_COUNT, SAMPLE_DEFAULT_COUNT), "Maximum number of packets to capture"),
-        "node" => (json!({ "type": "string" }), "Capture on this node only. Default: all traffic nodes"),
+        "count" => {
+            (number(SAMPLE_MAX_COUNT, SAMPLE_DEFAULT_COUNT), "Maximum number of packets to capture")
+        }
+        "node" => {
+            (json!({ "type": "string" }), "Capture on this node only. Default: all traffic nodes")
+        }
         "one_of" => (number(ONE_OF_MAX, 1), "Sample one in this many packets"),
         "wait_ms" => (
             number(WAIT_MAX_MS, WAIT_DEFAULT_MS),

@@ -85,7 +85,10 @@ fn observation() -> Vec<Route> {
             .described("healthz", "Checks whether the process is alive (liveness probe)")
             .answers_with("200", "The check passed", text("text/plain")),
         Route::new(Method::GET, "/readyz", Access::Public, async |call| status::ready(&call))
-            .described("readyz", "Checks whether this node has applied the configuration (readiness probe)")
+            .described(
+                "readyz",
+                "Checks whether this node has applied the configuration (readiness probe)",
+            )
             .answers_with("200", "The check passed", text("text/plain")),
         Route::new(Method::GET, "/metrics", VIEWER, async |call| Ok(status::metrics(&call)))
             .described("metrics", "Returns this node's Prometheus metrics")
@@ -99,10 +102,7 @@ fn observation() -> Vec<Route> {
         Route::new(Method::GET, "/api/v1/status", VIEWER, async |call| {
             status::cluster(&call).await
         })
-        .described(
-            "read_status",
-            "Returns the status of all nodes and any problems",
-        )
+        .described("read_status", "Returns the status of all nodes and any problems")
         .for_limited()
         .answers("200", "The cluster", schema("ClusterStatus")),
         Route::new(Method::GET, "/api/v1/status/local", VIEWER, async |call| status::local(&call))
@@ -242,12 +242,18 @@ fn of_sessions() -> Vec<Route> {
         Route::new(Method::GET, "/api/v1/setup", Access::Public, async |call| {
             sessions::setup_state(&call)
         })
-        .described("read_setup_state", "Checks whether the first administrator has yet to be created")
+        .described(
+            "read_setup_state",
+            "Checks whether the first administrator has yet to be created",
+        )
         .answers("200", "The setup state", schema("SetupState")),
         Route::new(Method::POST, "/api/v1/setup", Access::Public, async |call| {
             sessions::set_up(&call).await
         })
-        .described("set_up", "Creates the first administrator with the one-time setup code, and signs in")
+        .described(
+            "set_up",
+            "Creates the first administrator with the one-time setup code, and signs in",
+        )
         .reads(PUBLIC_BODY_MAX_BYTES)
         .takes(schema("SetupRequest"))
         .answers("201", begun, schema("SessionInfo")),
@@ -317,12 +323,16 @@ fn of_kind(kind: Kind) -> Vec<Route> {
         .with_parameters(&["cursor", "fresh", "label", "limit", "q", "sort", "status"])
         .answers("200", "One page of results", schema_of("Page_Resource", kind)),
         match kind {
-            Kind::Token => {
-                create.answers("201", "The token and its secret, which is shown only once", schema("NewToken"))
-            }
-            _ => {
-                create.answers("200", "The result of a dry run", resource()).answers("201", "Created", resource())
-            }
+            Kind::Token => create.answers(
+                "201",
+                "The token and its secret, which is shown only once",
+                schema("NewToken"),
+            ),
+            _ => create.answers("200", "The result of a dry run", resource()).answers(
+                "201",
+                "Created",
+                resource(),
+            ),
         },
         Route::new(Method::GET, &item, VIEWER, move |call| async move {
             resources::get(&call, kind).await
@@ -490,14 +500,22 @@ fn high_availability() -> Vec<Route> {
         .answers("200", moved, schema("FailoverReport")),
     ];
     for (availability, id, summary) in [
-        (Availability::Available, "make_node_available", "Makes a node available to own traffic groups"),
+        (
+            Availability::Available,
+            "make_node_available",
+            "Makes a node available to own traffic groups",
+        ),
         (
             Availability::Maintenance,
             "put_node_in_maintenance",
             "Puts a node in maintenance, so that it owns a traffic group only if no other node \
              can",
         ),
-        (Availability::Offline, "take_node_offline", "Takes a node offline, so that it owns no traffic groups"),
+        (
+            Availability::Offline,
+            "take_node_offline",
+            "Takes a node offline, so that it owns no traffic groups",
+        ),
     ] {
         let path = format!("/api/v1/nodes/{{name}}/availability/{}", availability.as_str());
         let route = Route::new(Method::POST, &path, OPERATOR, move |call| async move {

@@ -44,7 +44,11 @@ pub(crate) fn route() -> Route {
             "Downloads a support bundle: the status, metrics, events and host details of all \
              nodes, and the configuration without secrets",
         )
-        .answers_with("200", "A .tar.gz archive", Some(("application/gzip", json!({ "type": "string" }))))
+        .answers_with(
+            "200",
+            "A .tar.gz archive",
+            Some(("application/gzip", json!({ "type": "string" }))),
+        )
 }
 
 /// What was gathered, before secrets are taken out.

@@ -28,8 +28,9 @@ pub(crate) fn MustEnrol() -> impl IntoView {
         open.set(false);
         live.refresh();
     });
-    let title =
-        Signal::derive(|| either("Set up two-factor authentication", "请先设置双因素认证").to_owned());
+    let title = Signal::derive(|| {
+        either("Set up two-factor authentication", "请先设置双因素认证").to_owned()
+    });
     let hint = || {
         either(
             "Your administrator requires 2FA. You need an authenticator app on your phone.",

@@ -161,10 +161,7 @@ fn title(wanted: &Wanted) -> String {
         Wanted::Back { to, resources } => {
             let names: Vec<_> = resources.iter().map(|it| it.name.as_str()).collect();
             let names = names.join(", ");
-            say!(
-                "Roll back {names} to change {to}",
-                "将 {names} 回滚到更改 {to} 之后的状态"
-            )
+            say!("Roll back {names} to change {to}", "将 {names} 回滚到更改 {to} 之后的状态")
         }
         Wanted::Backup { options, .. } => match options.only.as_slice() {
             [resource] => {

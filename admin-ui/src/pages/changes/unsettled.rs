@@ -192,9 +192,7 @@ fn DraftNotice() -> impl IntoView {
     let count = Memo::new(move |_| drafts.count());
     let is_shown = move || count.get() > 0 && here.with(|here| here != "/changes");
     let title = move || match count.get() {
-        1 => {
-            either("1 draft has not been applied", "1 项草稿尚未应用").to_owned()
-        }
+        1 => either("1 draft has not been applied", "1 项草稿尚未应用").to_owned(),
         count => {
             say!("{count} drafts have not been applied", "{count} 项草稿尚未应用")
         }

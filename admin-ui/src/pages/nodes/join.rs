@@ -189,7 +189,11 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
         let left_ms = expires_at_ms.saturating_sub(desk.live.now_ms.get());
         let left = format::span(texts(), left_ms);
         match left_ms {
-            0 => either("The join token has expired. Generate the commands again", "令牌已过期：请重新开始").to_owned(),
+            0 => either(
+                "The join token has expired. Generate the commands again",
+                "令牌已过期：请重新开始",
+            )
+            .to_owned(),
             _ => say!("Single use, expires in {left}", "仅可使用一次，剩余 {left}"),
         }
     };
@@ -213,8 +217,7 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
         let (tone, symbol, text) = match stage.get() {
             Stage::Awaited => (Tone::Neutral, Symbol::Waiting, words.waits),
             Stage::Joining => {
-                let text =
-                    either("Joined, syncing the configuration", "已加入，正在复制配置");
+                let text = either("Joined, syncing the configuration", "已加入，正在复制配置");
                 (Tone::Accent, Symbol::Checking, text)
             }
             Stage::There => (Tone::Good, Symbol::Up, either("Ready", "已就绪")),

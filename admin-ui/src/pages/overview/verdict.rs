@@ -59,9 +59,7 @@ impl Findings {
     fn title(&self) -> String {
         let t = texts();
         match (self.unserved_count, &self.errors, self.wrong_count()) {
-            (1, ..) => {
-                either("1 virtual server is unavailable", "1 个虚拟服务器不可用").to_owned()
-            }
+            (1, ..) => either("1 virtual server is unavailable", "1 个虚拟服务器不可用").to_owned(),
             (count @ 2.., ..) => {
                 say!("{count} virtual servers are unavailable", "{count} 个虚拟服务器不可用")
             }
@@ -118,10 +116,7 @@ pub(super) fn draw(past: Past) -> AnyView {
 
 fn errors_text(errors: &ErrorsLately) -> String {
     let share = &errors.share;
-    say!(
-        "{share} of all requests are returning errors",
-        "当前 {share} 的请求得到错误响应"
-    )
+    say!("{share} of all requests are returning errors", "当前 {share} 的请求得到错误响应")
 }
 
 /// The errors that clients get, with a link to the charts that show when they began.

@@ -68,7 +68,10 @@ pub(crate) fn routes() -> Vec<Route> {
         super::verify(&call).await
     })
     .in_turns(|app| &app.plans)
-    .described("verify_audit", "Verifies that the audit trail is intact and identical on every node")
+    .described(
+        "verify_audit",
+        "Verifies that the audit trail is intact and identical on every node",
+    )
     .answers("200", "The result from each node", schema("AuditReport"));
     routes.into_iter().map(Route::for_limited).chain([verify.unless_limited(OF_CLUSTER)]).collect()
 }

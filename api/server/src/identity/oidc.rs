@@ -108,7 +108,9 @@ fn callback_url(settings: &OidcSettings, name: &str) -> String {
 
 pub(super) fn parameter(name: &str) -> Option<ParameterText> {
     let text = match name {
-        "challenge" => "For command-line clients: the SHA-256 hash of the client's verifier, in hexadecimal",
+        "challenge" => {
+            "For command-line clients: the SHA-256 hash of the client's verifier, in hexadecimal"
+        }
         "port" => "For command-line clients: the port on 127.0.0.1 that receives the ticket",
         "code" => "The authorization code",
         "error" | "error_description" => "The error reported by the identity provider",

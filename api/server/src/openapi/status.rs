@@ -15,8 +15,10 @@ pub(super) fn describe(schemas: &mut Map<String, Value>) {
             "Observed{}",
             resource.trim_start_matches("Resource_").trim_end_matches("Spec")
         );
-        let description =
-            format!("The runtime status of the {}, as reported by the nodes.", kind.singular().replace('-', " "));
+        let description = format!(
+            "The runtime status of the {}, as reported by the nodes.",
+            kind.singular().replace('-', " ")
+        );
         status["description"] = description.into();
         if let Some(nodes) = status.pointer_mut("/properties/nodes/items") {
             let per_node = format!("{name}ByNode");

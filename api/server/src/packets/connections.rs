@@ -47,7 +47,15 @@ pub(super) fn route() -> Route {
              traffic nodes",
         )
         .for_limited()
-        .with_parameters(&["client", "limit", "member", "node", "state", "synced", "virtual_server"])
+        .with_parameters(&[
+            "client",
+            "limit",
+            "member",
+            "node",
+            "state",
+            "synced",
+            "virtual_server",
+        ])
         .answers("200", "The matching connections", schema("ConnectionList"))
 }
 

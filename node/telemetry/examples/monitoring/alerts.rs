@@ -81,7 +81,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "Prometheus cannot scrape any traffic node",
         advice: "Clients are probably not being served. Check that ballastd is running on the nodes (`systemctl status \
                  ballast`). If it is, check the network and the scrape job's token and CA certificate.",
-        page: "cluster.md#what-survives-what",
+        page: "cluster.md#failure-scenarios",
     },
     Alert {
         name: "BallastClientsTurnedAway",
@@ -139,7 +139,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "Members of virtual server {{ $labels.virtual_server }} are not completing TCP handshakes",
         advice: "Clients sent to these members time out, even if health checks pass. `ballastctl status` shows the \
                  members and the likely cause: a wrong gateway, a missing address on `lo`, or `rp_filter`.",
-        page: "packets.md#members-that-complete-no-handshakes",
+        page: "packets.md#failing-handshakes",
     },
     Alert {
         name: "BallastForwardingOff",
@@ -174,7 +174,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         reason: "A node that can fix this by switching to generic XDP does so within a minute.",
         summary: "A network interface on node {{ $labels.instance }} is losing packets handled by the XDP program",
         advice: "`ballastctl status` shows the interface and the setting to change.",
-        page: "packets.md#kernel-and-devices",
+        page: "packets.md#kernel-and-nic-requirements",
     },
     Alert {
         name: "BallastAddressUnowned",
@@ -186,7 +186,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "No node owns the floating addresses of traffic group {{ $labels.group }}",
         advice: "The addresses are unreachable, unless their owner is a node that Prometheus cannot scrape. \
                  `ballastctl ha status` shows why each node cannot own the group.",
-        page: "high-availability.md#what-goes-wrong",
+        page: "high-availability.md#troubleshooting",
     },
     Alert {
         name: "BallastAddressOwnedTwice",
@@ -220,7 +220,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "The cluster has lost quorum: the configuration is read-only",
         advice: "Traffic continues to flow. `ballastctl status` lists the missing nodes. Start them, or check the \
                  network between the nodes.",
-        page: "cluster.md#what-survives-what",
+        page: "cluster.md#failure-scenarios",
     },
     Alert {
         name: "BallastDiskFull",
@@ -231,7 +231,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "The disk that holds the state directory of node {{ $labels.instance }} is full",
         advice: "The node keeps serving its last configuration but cannot store changes, which leaves a two-node \
                  cluster without a quorum. Free at least 16 MiB, and the node recovers automatically.",
-        page: "cluster.md#a-disk-is-full",
+        page: "cluster.md#recover-from-a-full-disk",
     },
     Alert {
         name: "BallastCertificateMissing",
@@ -244,7 +244,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "Virtual server {{ $labels.virtual_server }} has no certificate: every TLS handshake fails",
         advice: "The CA has not issued any of its certificates yet. `ballastctl certificate status` shows the CA's error. \
                  Fix the cause, then run `ballastctl certificate renew`.",
-        page: "certificates.md#when-it-fails",
+        page: "certificates.md#troubleshooting",
     },
     Alert {
         name: "BallastCertificateEnds",
@@ -285,7 +285,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "The ACME order for certificate {{ $labels.certificate }} has failed",
         advice: "The current certificate, if any, stays in use, but does not cover names added since it was issued. \
                  `ballastctl certificate status` shows the CA's error and the time of the next attempt.",
-        page: "certificates.md#when-it-fails",
+        page: "certificates.md#troubleshooting",
     },
     Alert {
         name: "BallastVirtualServerFailing",
@@ -303,7 +303,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "Nearly all responses from virtual server {{ $labels.virtual_server }} are 5xx errors",
         advice: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members, even if their \
                  health checks pass. In that case, roll back the last release.",
-        page: "members.md#errors-although-monitors-pass",
+        page: "members.md#detect-a-high-error-rate",
     },
     Alert {
         name: "BallastErrors",
@@ -381,7 +381,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "Traffic group {{ $labels.group }} has no standby",
         advice: "If the owner fails, the group's addresses become unreachable. `ballastctl ha status` shows why the \
                  other nodes cannot take over. Often a node was left in maintenance.",
-        page: "high-availability.md#work-on-a-node",
+        page: "high-availability.md#node-maintenance",
     },
     Alert {
         name: "BallastGroupInterfaceDown",
@@ -391,7 +391,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         reason: "This allows time for a link to renegotiate.",
         summary: "An interface of traffic group {{ $labels.group }} is down or missing on {{ $labels.instance }}",
         advice: "The node cannot serve all of the group's networks. `ballastctl ha status` shows the interface.",
-        page: "high-availability.md#several-interfaces",
+        page: "high-availability.md#multiple-interfaces",
     },
     Alert {
         name: "BallastNodeWithoutQuorum",
@@ -405,7 +405,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "Node {{ $labels.instance }} is not receiving changes, although the cluster has a quorum",
         advice: "The node keeps serving its last configuration. Its disk is full or failing, or it cannot reach the \
                  other nodes. Its log shows which.",
-        page: "cluster.md#what-survives-what",
+        page: "cluster.md#failure-scenarios",
     },
     Alert {
         name: "BallastNodeStale",
@@ -416,7 +416,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "Node {{ $labels.instance }} is serving a stale configuration",
         advice: "The node hands its traffic groups over to an up-to-date node. Check its disk and its link to the \
                  leader.",
-        page: "cluster.md#what-survives-what",
+        page: "cluster.md#failure-scenarios",
     },
     Alert {
         name: "BallastMemberChangesPending",
@@ -464,7 +464,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "A scheduled backup is failing on node {{ $labels.instance }}",
         advice: "Earlier backups are kept. `ballastctl status` shows the cause. Often the directory is full or not \
                  writable by the service.",
-        page: "backup.md#by-schedule-and-around-upgrades",
+        page: "backup.md#automatic-backups",
     },
     Alert {
         name: "BallastAuditExportBehind",
@@ -500,7 +500,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "The disk that holds the state directory of node {{ $labels.instance }} is nearly full",
         advice: "If the disk fills up, the node stops receiving changes and other nodes take over its addresses. Free \
                  some space, starting with old logs and backups.",
-        page: "cluster.md#what-survives-what",
+        page: "cluster.md#failure-scenarios",
     },
     Alert {
         name: "BallastClocksApart",
@@ -516,7 +516,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         summary: "Node clocks differ by more than 2 s",
         advice: "Session and certificate validity depend on each node's clock, and skew makes logs hard to correlate. \
                  Sync all nodes with the same NTP servers.",
-        page: "cluster.md#what-survives-what",
+        page: "cluster.md#failure-scenarios",
     },
     Alert {
         name: "BallastShortOfResources",

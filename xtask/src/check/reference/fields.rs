@@ -97,7 +97,8 @@ impl<'a> Page<'a> {
                 Some(value) => format!("`{value}`"),
             };
             let kind = self.type_of(field);
-            text += &format!("| `{name}` | {kind} | {default} | {meaning} |\n").replace("|  |", "| |");
+            text +=
+                &format!("| `{name}` | {kind} | {default} | {meaning} |\n").replace("|  |", "| |");
         }
         text
     }

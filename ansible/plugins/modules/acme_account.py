@@ -9,7 +9,7 @@ DOCUMENTATION = r"""
 module: acme_account
 short_description: Manage ACME accounts
 description:
-  - An authority that issues certificates by itself, and the cluster's account there.
+  - An account with an ACME certificate authority (CA), such as Let's Encrypt, for automatic certificates.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -22,12 +22,12 @@ options:
   ca_pem:
     description:
       - >-
-        The authorities whose certificates the directory may have, in PEM. Absent: those that the node's system
-        trusts.
+        CA certificates used to verify the ACME server's TLS certificate, in PEM format (up to 64 certificates and 256
+        KiB). If omitted, the node's system trust store is used.
     type: str
   challenge:
     description:
-      - How the authority is shown that the names are yours.
+      - Challenge type used to prove control of the domain names.
       - The default is C(http-01).
     type: str
     choices:
@@ -36,49 +36,52 @@ options:
       - dns-01
   contacts:
     description:
-      - Mail addresses that the authority may write to.
+      - Email addresses at which the CA can contact you (up to 8).
     type: list
     elements: str
   directory_url:
     description:
-      - The authority's directory, such as C(https://acme-v02.api.letsencrypt.org/directory).
-      - Required unless it is there already.
+      - URL of the CA's ACME directory, such as C(https://acme-v02.api.letsencrypt.org/directory). Must use HTTPS.
+      - Required unless it is already set.
     type: str
   dns:
     description:
-      - Who enters records into DNS; for C(dns-01) alone.
-      - Who enters records into DNS.
+      - How DNS records are published. Required for the C(dns-01) challenge, and not allowed for the others.
+      - Settings for publishing the DNS records of the C(dns-01) challenge.
     type: dict
     suboptions:
       hook:
         description:
-          - A name in C([acme.dns_hooks]) of the nodes' files, which says what program that is.
-          - Required unless it is there already.
+          - >-
+            Name of the hook that creates and deletes the records. Its command is defined under C([acme.dns_hooks]) in
+            each node's C(node.toml).
+          - Required unless it is already set.
         type: str
       propagation_s:
         description:
-          - How long it takes until every name server has a new record, in seconds, 0 to 3,600.
+          - Time to wait for a new record to reach all name servers, in seconds (0 to 3,600). Defaults to 30.
         type: int
   external_account:
     description:
-      - An account that you have with the authority already, where it asks for one.
-      - An account that exists beside ACME (RFC 8555 §7.3.4).
+      - External account binding (EAB) credentials, for CAs that require an existing account.
+      - >-
+        External account binding (EAB): links the ACME account to an existing account at the CA (RFC 8555 §7.3.4).
     type: dict
     suboptions:
       hmac_key:
         description:
           - >-
-            The key, base64url as the authority gives it. Write-only. Absent in an update: the one that is there
-            stays, unless C(key_id) or C(directory_url) changes.
+            HMAC key issued by the CA, in base64url. Write-only. If omitted in an update, the stored key is kept,
+            unless C(key_id) or C(directory_url) changes.
         type: str
       key_id:
         description:
-          - What the authority calls its key.
-          - Required unless it is there already.
+          - Key ID issued by the CA (1 to 2,048 bytes).
+          - Required unless it is already set.
         type: str
   terms_of_service_agreed:
     description:
-      - Whether you agree to the authority's terms of service. Most refuse an account without.
+      - Whether you agree to the CA's terms of service. Most CAs require this to create an account.
       - The default is C(false).
     type: bool
 """
@@ -89,28 +92,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

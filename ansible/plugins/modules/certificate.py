@@ -9,7 +9,7 @@ DOCUMENTATION = r"""
 module: certificate
 short_description: Manage certificates
 description:
-  - A certificate chain and its private key.
+  - A TLS certificate chain and its private key.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -21,20 +21,18 @@ extends_documentation_fragment:
 options:
   acme:
     description:
-      - >-
-        From whom the cluster gets the chain and key by itself, and renews them. Absent: whoever declares the
-        certificate brings them.
-      - From whom a certificate comes, and for which names.
+      - Obtains and renews the certificate automatically with ACME. If omitted, you supply the chain and key yourself.
+      - The ACME account and domain names for an automatic certificate.
     type: dict
     suboptions:
       account:
         description:
-          - The account that orders it.
-          - Required unless it is there already.
+          - Name of the ACME account that orders the certificate.
+          - Required unless it is already set.
         type: str
       key_type:
         description:
-          - The private key that is made for each certificate.
+          - Type of the private key generated for each certificate. Defaults to C(ecdsa_p256).
         type: str
         choices:
           - ecdsa_p256
@@ -44,49 +42,49 @@ options:
       names:
         description:
           - >-
-            The names that it is for, 1 to 100: DNS names, C(*.) before them, or IP addresses where the authority
-            issues for such.
-          - Required unless it is there already.
+            Names that the certificate covers (1 to 100). Each is a DNS name, a wildcard such as C(*.example.com), or
+            an IP address if the CA supports that.
+          - Required unless it is already set.
         type: list
         elements: str
       profile:
         description:
           - >-
-            The kind of certificate, where the authority offers several, such as C(shortlived). Absent: the
-            authority's default.
+            Certificate profile to request if the CA offers several, such as C(shortlived). If omitted, the CA's
+            default profile is used.
         type: str
   chain_pem:
     description:
       - >-
-        The chain, leaf first, in PEM. Whatever else stands in the text is left out; a private key in it is taken as
-        C(private_key_pem), where that is absent. With C(acme), the cluster sets it, and what is declared is passed
-        over.
+        Certificate chain in PEM format, leaf first (up to 256 KiB). Required unless C(acme) is set; with C(acme), the
+        cluster manages the chain and ignores this value. A private key in the same text is used as C(private_key_pem)
+        if that is omitted; any other content is discarded.
     type: str
   expiry_warning_days:
     description:
       - >-
-        How many days before its end a certificate is called expiring, 0 to 3,650. One that came by C(acme) is called
-        so once it was not renewed in time.
+        Number of days before expiry at which the certificate is reported as expiring (0 to 3,650). An C(acme)
+        certificate is instead reported as expiring when its renewal is overdue.
       - The default is C(30).
     type: int
   ocsp_fetch:
     description:
       - >-
-        Whether every node fetches such answers from the responder that the certificate names, always before the last
-        one's time is over. The chain must hold who issued the certificate.
+        Whether each node fetches OCSP responses for stapling from the responder named in the certificate. Responses
+        are refreshed before they expire. The chain must include the issuer's certificate.
       - The default is C(false).
     type: bool
   ocsp_response:
     description:
       - >-
-        An answer of the responder of OCSP (RFC 6960), base64 of DER or PEM around it, to be stapled to handshakes
-        until its time is over. Whoever declares it brings the next one in time.
+        OCSP response (RFC 6960) to staple to handshakes, as base64-encoded DER or PEM (up to 96 KiB). It is stapled
+        until it expires, so you must replace it in time. Not allowed with C(ocsp_fetch) or C(acme).
     type: str
   private_key_pem:
     description:
       - >-
-        The private key in PEM; certificates may stand there too. Write-only: it is sealed before it is stored and
-        never read back. Absent in an update: the key that is there stays.
+        Private key in PEM format (up to 256 KiB); the text may also contain certificates. Write-only: it is encrypted
+        at rest and never returned. If omitted in an update, the stored key is kept. Not allowed with C(acme).
     type: str
 """
 
@@ -100,28 +98,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

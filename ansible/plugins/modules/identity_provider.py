@@ -9,7 +9,9 @@ DOCUMENTATION = r"""
 module: identity_provider
 short_description: Manage identity providers
 description:
-  - A service or directory whose people may sign in. Its people are called C(name@provider).
+  - >-
+    An OpenID Connect (OIDC) provider or LDAP directory for single sign-on (SSO). Its users are named
+    C(name@provider).
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -21,7 +23,8 @@ options:
   default_role:
     description:
       - >-
-        What people may do whose groups are not listed. Absent: they can't sign in.
+        Role for users who are in none of the listed groups. It is also the minimum role of all other users, and is
+        never limited by a scope. If omitted, users without a listed group cannot sign in.
     type: str
     choices:
       - viewer
@@ -30,28 +33,27 @@ options:
       - admin
   disabled:
     description:
-      - >-
-        True: nobody signs in with it, and open sessions end.
+      - Whether the provider is disabled. Disabling it blocks sign-in and ends its users' sessions.
       - The default is C(false).
     type: bool
   group_roles:
     description:
       - >-
-        What members of groups may do. Of several roles, the greatest counts, with the scopes of all groups that give
-        it.
+        Mappings from the provider's groups to roles (up to 256). A user in several groups gets the highest role, with
+        the scopes of all groups that grant it.
     type: list
     elements: dict
     suboptions:
       group:
         description:
           - >-
-            The group as the provider calls it. Of a directory: its distinguished name, or the value of its first part
-            (C(cn)) alone. Upper and lower case are the same there.
+            Name of the group at the provider. For LDAP, use the distinguished name (DN) or only the value of its
+            first component (C(cn)); both are case-insensitive.
         type: str
         required: true
       role:
         description:
-          - What they may do.
+          - Role granted to the group's members.
         type: str
         choices:
           - viewer
@@ -62,85 +64,92 @@ options:
       scope:
         description:
           - >-
-            Labels such as C(team=web): they have only resources with one of them. Empty: all.
+            Labels that limit the group's access, such as C(team=web) (up to 64). Access is limited to resources that
+            have at least one of them. If empty, there is no limit. Not allowed with the C(admin) role.
         type: list
         elements: str
   ldap:
     description:
-      - Sign-in with name and password of a directory.
-      - An LDAP directory (RFC 4511), and how users and their groups are found in it.
+      - LDAP settings, for signing in with a directory username and password. Set exactly one of C(oidc) and C(ldap).
+      - An LDAP directory (RFC 4511) and how to look up users and groups in it.
     type: dict
     suboptions:
       bind_dn:
         description:
           - >-
-            The account that searches; its password is the provider's C(secret). Absent: searches are anonymous.
+            Distinguished name (DN) of the account used for searches. Its password is the provider's C(secret). If
+            omitted, searches are anonymous.
         type: str
       ca_pem:
         description:
           - >-
-            The authorities whose certificates are believed, in PEM. Absent: those that the node's system trusts.
+            CA certificates used to verify the LDAP servers, in PEM format (up to 64 certificates and 256 KiB). If
+            omitted, the node's system trust store is used.
         type: str
       group_base:
         description:
-          - >-
-            Below which entry groups are searched. Absent: only those count that the user's entry lists in
-            C(memberOf).
+          - Base DN for the group search. If omitted, only the groups in the user's C(memberOf) attribute are used.
         type: str
       group_filter:
         description:
-          - Which entries are the user's groups.
+          - Search filter that finds the user's groups. Must contain C({dn}) or C({username}).
           - The default is `(|(member={dn})(uniqueMember={dn})(memberUid={username}))`.
         type: str
       nested_groups:
         description:
           - >-
-            Whether groups within groups count: Active Directory is then asked for all of them, below C(group_base).
+            Whether to resolve nested groups in Active Directory. Requires C(group_base), under which they are
+            searched.
           - The default is C(false).
         type: bool
       plain:
         description:
-          - >-
-            True: C(ldap://) is used without TLS, and everybody on the way reads the passwords.
+          - Whether C(ldap://) servers are used without TLS. Anyone on the network path can then read the passwords.
           - The default is C(false).
         type: bool
       servers:
         description:
           - >-
-            The servers, tried in this order: C(ldaps://host[:636]), or C(ldap://host[:389]), which is asked for TLS
-            (StartTLS) before anything else.
-          - Required unless it is there already.
+            LDAP server URLs, tried in order (1 to 8). Use C(ldaps://host[:636]), or C(ldap://host[:389]), which is
+            upgraded with StartTLS before anything else is sent.
+          - Required unless it is already set.
         type: list
         elements: str
       timeout_ms:
         description:
-          - How long one server may take for everything, in ms, 100 to 30,000; then the next one is tried.
+          - >-
+            Total time allowed for each server, in milliseconds (100 to 30,000). When it expires, the next server is
+            tried.
           - The default is C(3000).
         type: int
       user_base:
         description:
-          - Below which entry users are searched, such as C(ou=people,dc=example,dc=com).
+          - >-
+            Base DN for the user search, such as C(ou=people,dc=example,dc=com). Set exactly one of C(user_dn) and
+            C(user_base).
         type: str
       user_dn:
         description:
           - >-
-            The distinguished name of a user, such as C(uid={username},ou=people,dc=example,dc=com). Nothing is
-            searched for the user then. Exactly one of this and C(user_base) is given.
+            Template for a user's DN, such as C(uid={username},ou=people,dc=example,dc=com). It replaces the user
+            search and must contain C({username}). Set exactly one of C(user_dn) and C(user_base).
         type: str
       user_filter:
         description:
-          - Which entry is the user's (RFC 4515); Active Directory needs `(sAMAccountName={username})`.
+          - >-
+            Search filter (RFC 4515) that finds the user's entry. Must contain C({username}). For Active Directory,
+            use `(sAMAccountName={username})`.
           - The default is `(uid={username})`.
         type: str
   oidc:
     description:
-      - Sign-in with OpenID Connect. Exactly one of this and C(ldap) is given.
-      - A provider of OpenID Connect, and Ballast as its client (OpenID Connect Core 1.0).
+      - OpenID Connect (OIDC) settings. Set exactly one of C(oidc) and C(ldap).
+      - An OpenID Connect (OIDC) provider and Ballast's client registration with it (OpenID Connect Core 1.0).
     type: dict
     suboptions:
       algorithms:
         description:
-          - The algorithms that are accepted for tokens.
+          - Signature algorithms accepted for tokens (at least one).
           - The default is C(RS256, RS384, RS512, PS256, ES256, ES384, EdDSA).
         type: list
         elements: str
@@ -155,65 +164,67 @@ options:
       ca_pem:
         description:
           - >-
-            The authorities whose certificates are believed, in PEM. Absent: those that the node's system trusts.
+            CA certificates used to verify an HTTPS issuer, in PEM format (up to 64 certificates and 256 KiB). If
+            omitted, the node's system trust store is used.
         type: str
       client_id:
         description:
-          - What the provider calls Ballast.
-          - Required unless it is there already.
+          - Client ID that the provider assigned to Ballast.
+          - Required unless it is already set.
         type: str
       groups_claim:
         description:
           - >-
-            The claim that holds the groups, as a list or one text: a name such as C(groups) or C(roles), or a path
-            such as C(realm_access.roles). Where the token has none, the provider's userinfo is asked.
+            Claim that contains the user's groups, as a list or a single string. Use a name such as C(groups) or
+            C(roles), or a path such as C(realm_access.roles). If the token lacks the claim, the provider's userinfo
+            endpoint is queried.
           - The default is C(groups).
         type: str
       issuer:
         description:
           - >-
-            The provider's address, exactly as its tokens name it in C(iss). Everything else is found below it, at
-            C(/.well-known/openid-configuration). With C(http://) whoever is between can let anybody in.
-          - Required unless it is there already.
+            Issuer URL, exactly as it appears in the C(iss) claim of the provider's tokens. The other endpoints are
+            discovered at C(/.well-known/openid-configuration) under this URL. With C(http://), anyone on the network
+            path can sign in as any user.
+          - Required unless it is already set.
         type: str
       public_url:
         description:
           - >-
-            Where browsers reach the console, such as C(https://lb.example.com:7443). The provider has to allow the
-            address C(<public_url>/api/v1/sign-in/<name of this provider>/callback).
-          - Required unless it is there already.
+            URL at which browsers reach the console, without a path, such as C(https://lb.example.com:7443). The
+            provider must allow the redirect URI C(<public_url>/api/v1/sign-in/<name of this provider>/callback).
+          - Required unless it is already set.
         type: str
       scopes:
         description:
-          - What is asked for; C(openid) always is.
+          - Scopes to request (up to 32). The C(openid) scope is always requested.
           - The default is C(openid, profile, email).
         type: list
         elements: str
       username_claim:
         description:
-          - The claim that holds the user's name. Where it is missing, C(email) and then C(sub) are taken.
+          - Claim that contains the username. If the claim is missing, C(email) is used, and then C(sub).
           - The default is C(preferred_username).
         type: str
   secret:
     description:
       - >-
-        The client's secret, or the password of C(bind_dn). Write-only. Absent in an update: the one that is there
-        stays, unless it would be sent elsewhere from now on.
+        The OIDC client secret, or the password of the LDAP C(bind_dn) (1 to 2,048 bytes). Write-only. If omitted in
+        an update, the stored secret is kept, unless the update changes where or how it is sent.
     type: str
   session_lifetime_s:
     description:
-      - How long a session lasts, in seconds, 300 to 43,200. What changes in the directory counts from the next one.
+      - Session lifetime, in seconds (300 to 43,200). Changes in the directory take effect at the user's next sign-in.
       - The default is C(28800).
     type: int
   title:
     description:
-      - >-
-        What the sign-in page calls it. Empty: its name.
+      - Display name on the sign-in page. If empty, the provider's name is shown.
     type: str
 """
 
 EXAMPLES = r"""
-- name: Let people of the directory sign in
+- name: Let LDAP users sign in
   ballast.lb.identity_provider:
     name: directory
     ldap:
@@ -227,24 +238,24 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 """
 

@@ -10,8 +10,8 @@ module: jwt_provider
 short_description: Manage JWT providers
 description:
   - >-
-    Who issues tokens (RFC 7519): its public keys, in the resource or by URL, and what its tokens must say of
-    themselves.
+    An issuer of JSON Web Tokens (JWT, RFC 7519): its public keys, inline or by URL, and the claims that its tokens
+    must have.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -24,7 +24,8 @@ options:
   algorithms:
     description:
       - >-
-        The algorithms that are accepted. A token can't choose: the key that it names decides.
+        Accepted signature algorithms (at least one). A token cannot choose its algorithm: the key that it refers to
+        determines it.
       - The default is C(RS256, RS384, RS512, PS256, ES256, ES384, EdDSA).
     type: list
     elements: str
@@ -39,53 +40,54 @@ options:
   audiences:
     description:
       - >-
-        Of these, a token's C(aud) must name at least one. Empty: it is not looked at.
+        Accepted audiences (up to 32). The token's C(aud) claim must contain at least one of them. If empty, the
+        audience is not checked.
     type: list
     elements: str
   ca_pem:
     description:
       - >-
-        For C(jwks_url) with C(https): the authorities whose certificates are believed, in PEM. Absent: those that the
-        node's system trusts.
+        CA certificates used to verify an HTTPS C(jwks_url), in PEM format (up to 64 certificates and 256 KiB). If
+        omitted, the node's system trust store is used.
     type: str
   clock_skew_s:
     description:
-      - How far the issuer's clock may be from ours, in seconds, 0 to 600.
+      - Allowed clock skew between the issuer and the nodes, in seconds (0 to 600).
       - The default is C(60).
     type: int
   issuer:
     description:
-      - >-
-        The C(iss) that a token must have. Absent: it is not looked at.
+      - Required value of the C(iss) claim. If omitted, the issuer is not checked.
     type: str
   jwks:
     description:
       - >-
-        The public keys, a JSON Web Key Set (RFC 7517 §5): C({"keys": [...]}) with at most 64 keys and 256 KiB.
-        Exactly one of this and C(jwks_url) is given.
+        Public keys as an inline JSON Web Key Set (JWKS, RFC 7517 §5). The format is C({"keys": [...]}), with 1 to 64
+        keys and up to 256 KiB. Set exactly one of C(jwks) and C(jwks_url).
     type: dict
   jwks_url:
     description:
       - >-
-        Where each traffic node fetches them, C(https://...); C(http://...) only within networks that you trust, since
-        whoever can answer in its place can forge tokens.
+        URL from which each traffic node fetches the key set. Use C(https://); C(http://) is safe only on trusted
+        networks, because anyone who can impersonate the server can forge tokens. Set exactly one of C(jwks) and
+        C(jwks_url).
     type: str
   refresh_s:
     description:
       - >-
-        Time between two fetches of the keys, in seconds, 10 to 86,400. A token with an unknown key causes one
-        earlier, at most every 10 seconds.
+        Interval between key set fetches, in seconds (10 to 86,400). A token signed with an unknown key triggers an
+        early fetch, at most once every 10 seconds.
       - The default is C(300).
     type: int
   requires_expiry:
     description:
-      - Whether a token must say when it expires.
+      - Whether tokens must have an expiration time (C(exp) claim).
       - The default is C(true).
     type: bool
 """
 
 EXAMPLES = r"""
-- name: Believe tokens that are signed with these keys
+- name: Trust JWTs signed with these keys
   ballast.lb.jwt_provider:
     name: login
     issuer: https://login.example.com
@@ -94,28 +96,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

@@ -9,7 +9,7 @@ DOCUMENTATION = r"""
 module: monitor
 short_description: Manage monitors
 description:
-  - An active health check.
+  - An active health check for pool members.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -21,137 +21,139 @@ extends_documentation_fragment:
 options:
   agent:
     description:
+      - Agent check settings, for type C(agent) only.
       - >-
-        For C(agent): how it is asked.
-      - >-
-        An agent beside the member: a small server on the monitor's C(port) that answers each connection with a line
-        of words and closes. The words are those of HAProxy's agent checks, in any case, apart by blanks, commas or
-        tabs: C(up), C(down), C(stopped), C(fail) (down for those); C(ready), C(drain) (no new sessions), C(maint)
-        (none at all); C(75%) (of the configured weight); C(maxconn:30) (in flight through one node; 0: the configured
-        limit again); C(#) begins a text that is shown. What a line does not speak of stays as it was said before.
+        Settings for an HAProxy-compatible agent check. The agent is a small server on the monitor's C(port) that
+        responds to each connection with one line and closes it. The line contains case-insensitive keywords separated
+        by spaces, commas or tabs: C(up); C(down), C(stopped) or C(fail) (all mark the member down); C(ready);
+        C(drain) (no new sessions); C(maint) (no sessions at all); a percentage of the configured weight, such as
+        C(75%); and C(maxconn:30) (requests in flight per node; 0 restores the configured limit). Text after C(#) is
+        displayed as a message. Anything that the line does not mention keeps its previous value.
     type: dict
     suboptions:
       required:
         description:
           - >-
-            Whether an agent that can't be asked, or says nothing that is understood, is held against the member.
-            False: what it said last goes on, and the reason tells.
+            Whether the probe fails if the agent is unreachable or its response is not understood. If false, the
+            agent's last response stays in effect and the problem is reported in the member's status reason.
           - The default is C(false).
         type: bool
       send:
         description:
           - >-
-            What the agent is sent first, up to 256 bytes, such as the member's name and a line break. Absent:
-            nothing.
+            String to send to the agent on connecting, such as the member's name and a newline (1 to 256 bytes). If
+            omitted, nothing is sent.
         type: str
   fall:
     description:
-      - Failures in a row that take a member down.
+      - Number of consecutive failed probes that mark a member down (1 to 100).
       - The default is C(3).
     type: int
   grpc:
     description:
-      - >-
-        For C(grpc): which service is asked after.
-      - >-
-        A probe by gRPC: C(Check) of C(grpc.health.v1.Health), which must answer C(SERVING).
+      - Service to check, for type C(grpc) only.
+      - Settings for a gRPC health check, which calls C(Check) on C(grpc.health.v1.Health) and expects C(SERVING).
     type: dict
     suboptions:
       host:
         description:
           - >-
-            The C(:authority) of the request. Absent: the member's address and port.
+            Value of the C(:authority) pseudo-header (1 to 255 characters). If omitted, the member's address and port
+            are sent.
         type: str
       service:
         description:
           - >-
-            The service that is asked after, up to 256 bytes, as C(shop.v1.Carts). Empty: the server as a whole.
+            Name of the service to check, such as C(shop.v1.Carts) (up to 256 bytes). If empty, the server as a whole
+            is checked.
         type: str
   http:
     description:
-      - >-
-        For C(http): what is asked, and which answer is good.
-      - An HTTP probe.
+      - Request to send and response to expect, for type C(http) only.
+      - Settings for an HTTP health check.
     type: dict
     suboptions:
       expect_body:
         description:
           - >-
-            Text that the first 64 KiB of the body must hold; not for C(HEAD). Absent: any body.
+            String that must appear in the first 64 KiB of the response body (1 to 4,096 bytes). Not allowed with
+            C(HEAD). If omitted, the body is not checked.
         type: str
       expect_status:
         description:
-          - Status codes that are good, as C(200) or C(200-299).
+          - Status codes that count as healthy, such as C(200) or C(200-299) (1 to 64 entries).
           - The default is C(200-399).
         type: list
         elements: str
       host:
         description:
-          - >-
-            C(Host) header. Absent: the member's address and port.
+          - Value of the C(Host) header (1 to 255 characters). If omitted, the member's address and port are sent.
         type: str
       method:
         description:
-          - C(GET), C(HEAD) or C(OPTIONS).
+          - >-
+            Request method: C(GET), C(HEAD) or C(OPTIONS).
           - The default is C(GET).
         type: str
       path:
         description:
-          - Request target, starting with C(/).
+          - Path to request, with an optional query string. Must start with C(/) (up to 4,096 bytes).
           - The default is C(/).
         type: str
   interval_ms:
     description:
-      - Time between the starts of two probes of a member, in ms; each is shifted at random by up to a tenth.
+      - >-
+        Interval between the starts of two probes of a member, in milliseconds (100 ms to 1 day). Each probe has a
+        random jitter of up to 10%.
       - The default is C(5000).
     type: int
   port:
     description:
       - >-
-        Port to probe. Absent: the member's. On another port than the member's something else listens: C(http) asks it
-        by HTTP/1.1 and C(grpc) by HTTP/2, both without TLS, whatever the pool's C(tls) and C(protocol) say. C(agent)
-        needs one.
+        Port to probe (1 to 65535). If omitted, the member's port is used; type C(agent) requires a port. On a port
+        other than the member's, C(http) uses HTTP/1.1 and C(grpc) uses HTTP/2, both without TLS, regardless of the
+        pool's C(tls) and C(protocol).
     type: int
   rise:
     description:
-      - Successes in a row that bring a member up.
+      - Number of consecutive successful probes that mark a member up (1 to 100).
       - The default is C(2).
     type: int
   timeout_ms:
     description:
-      - Longest time a probe may take, TLS included, in ms.
+      - Timeout for one probe, including the TLS handshake, in milliseconds (10 to C(interval_ms)).
       - The default is C(2000).
     type: int
   tls:
     description:
+      - Server name and certificate expiry checks, for type C(tls) only.
       - >-
-        For C(tls): what is looked at.
-      - >-
-        A probe by TLS: a handshake with the pool's C(tls), or, where the pool has none, with any certificate that has
-        not expired.
+        Settings for a TLS health check. The handshake uses the pool's C(tls) settings; if the pool has none, any
+        unexpired certificate is accepted.
     type: dict
     suboptions:
       fail_days:
         description:
           - >-
-            The probe fails where the certificate expires within so many days, 1 to 3650. Absent: only once it has
-            expired.
+            Fails the probe if the certificate expires within this many days (1 to 3,650). If omitted, the probe fails
+            only once the certificate has expired.
         type: int
       server_name:
         description:
           - >-
-            The name that is asked for (SNI) and that the certificate must hold where the pool's C(tls) verifies.
-            Absent: the pool's C(server_name), or the member's address.
+            Server name to send (SNI). If the pool's C(tls) verifies certificates, the certificate must match this
+            name. If omitted, the pool's C(server_name) is used, or else the member's address.
         type: str
       warn_days:
         description:
           - >-
-            The reason warns of a certificate that expires within so many days, 1 to 3650. Absent: no warning.
+            Warns if the certificate expires within this many days (1 to 3,650). The warning appears in the member's
+            status reason. Must be greater than C(fail_days). If omitted, there is no warning.
         type: int
   type:
     description:
-      - What a probe does.
-      - Required unless it is there already.
+      - Type of health check.
+      - Required unless it is already set.
     type: str
     choices:
       - agent
@@ -162,39 +164,40 @@ options:
       - udp
   udp:
     description:
-      - >-
-        For C(udp): what is sent, and which answer is good.
-      - >-
-        A probe by UDP: one datagram, and what comes back.
+      - Datagram to send and response to expect, for type C(udp) only.
+      - Settings for a UDP health check, which sends one datagram and checks the response.
     type: dict
     suboptions:
       answer_required:
         description:
           - >-
-            Whether an answer must come. False: silence for the whole C(timeout_ms) is good; all that fails then is
-            word (ICMP) that nobody listens there or that the host is not reached, and an answer that does not match
-            C(expect).
+            Whether the member must respond. If false, the probe also passes when nothing arrives within
+            C(timeout_ms); it fails only on an ICMP port or host unreachable error, or on a response that does not
+            match C(expect).
           - The default is C(true).
         type: bool
       expect:
         description:
           - >-
-            A regular expression over the bytes of the answer, such as C(^\x00\x01) or C(OK); it may match anywhere.
-            Absent: any answer is good.
+            Regular expression that the response bytes must match, such as C(^\x00\x01) or C(OK). It can match
+            anywhere in the response. If omitted, any response passes.
         type: str
       send:
         description:
           - >-
-            What is sent, as text, up to 1472 bytes. Absent, with C(send_hex) absent too: an empty datagram.
+            Payload to send, as a string (up to 1,472 bytes). If both C(send) and C(send_hex) are omitted, an empty
+            datagram is sent.
         type: str
       send_hex:
         description:
-          - The same in hexadecimal digits; spaces and colons between bytes are allowed. Not together with C(send).
+          - >-
+            Payload to send, in hexadecimal (up to 1,472 bytes). Bytes may be separated by spaces or colons. Not
+            allowed with C(send).
         type: str
 """
 
 EXAMPLES = r"""
-- name: Ask every member for /health
+- name: Check /health on every member
   ballast.lb.monitor:
     name: alive
     type: http
@@ -203,7 +206,7 @@ EXAMPLES = r"""
       path: /health
       expect_status: ["200"]
 
-- name: See whether DNS servers take connections
+- name: Check that DNS servers accept TCP connections
   ballast.lb.monitor:
     name: dns
     type: tcp
@@ -211,28 +214,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

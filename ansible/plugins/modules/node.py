@@ -10,8 +10,8 @@ module: node
 short_description: Manage nodes
 description:
   - >-
-    One machine of the cluster. Joining makes it and sets who it is; C(availability), C(capacity) and C(interfaces)
-    can be edited.
+    A machine in the cluster. The resource is created when the node joins; only C(availability), C(capacity) and
+    C(interfaces) can be edited.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -22,7 +22,7 @@ extends_documentation_fragment:
 options:
   availability:
     description:
-      - Whether it may own virtual addresses.
+      - Whether the node can own floating IP addresses (VIPs).
       - The default is C(available).
     type: str
     choices:
@@ -31,41 +31,43 @@ options:
       - offline
   capacity:
     description:
-      - How much load it can carry, relative to other nodes and to the traffic groups' C(load_factor).
+      - >-
+        Relative load that the node can handle (1 to 100,000). It is weighed against the capacity of other nodes and
+        the C(load_factor) of traffic groups.
       - The default is C(100).
     type: int
   interfaces:
     description:
       - >-
-        Which device is on which network. A network that is not listed here is found by the subnets of the node's
-        addresses.
+        Mappings from network names to the node's interfaces (up to 64). For a network that is not listed, the
+        interface is detected from the subnets of the node's addresses.
     type: list
     elements: dict
     suboptions:
       device:
         description:
-          - The device's name on this node, such as C(eth0).
+          - Name of the interface on this node, such as C(eth0) (1 to 15 characters).
         type: str
         required: true
       ipv4:
         description:
-          - >-
-            The address that advertisements come from. Absent: the device's first one.
+          - IPv4 source address for VRRP advertisements. If omitted, the interface's first IPv4 address is used.
         type: str
       ipv6:
         description:
           - >-
-            The link-local address that advertisements come from. Absent: the device's first one.
+            Link-local IPv6 source address for VRRP advertisements. If omitted, the interface's first link-local
+            address is used.
         type: str
       network:
         description:
-          - The network's name, the same on every node, such as C(front).
+          - Name of the network, such as C(front). Use the same name on every node.
         type: str
         required: true
 """
 
 EXAMPLES = r"""
-- name: Say that this machine can carry twice the load
+- name: Declare that this node can handle twice the load
   ballast.lb.node:
     name: lb1
     capacity: 200
@@ -73,24 +75,24 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 """
 

@@ -10,8 +10,8 @@ module: policy
 short_description: Manage policies
 description:
   - >-
-    What becomes of requests: rules in order, of which the first with a final action that matches decides. A request
-    that none decides goes to the virtual server's own pool.
+    An ordered list of rules that route, modify or reject HTTP requests. The first matching rule with a final action
+    decides; if there is none, the request goes to the virtual server's pool.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -23,66 +23,71 @@ extends_documentation_fragment:
 options:
   rules:
     description:
-      - The rules, the first to be tried first.
+      - Rules, in evaluation order (up to 20,000).
     type: list
     elements: dict
     suboptions:
       action:
         description:
+          - Action to take on matching requests. If omitted, the action is C(continue).
           - >-
-            What finally becomes of the request. Absent: C(continue).
-          - >-
-            What finally becomes of a request. Written C({"pool": "web"}), C("continue") and so on.
+            The action of a rule, such as C({"pool": "web"}) or C("continue").
         type: raw
       deny_regions:
         description:
-          - Clients in one of these regions are answered 403, whatever the action is.
+          - Regions whose clients are denied with 403, regardless of the action (up to 1,024).
         type: list
         elements: str
       mirror:
         description:
-          - A pool that gets copies of a share of the requests; its answers are thrown away.
-          - A pool that gets copies of requests.
+          - Copies a percentage of requests to another pool (traffic mirroring). That pool's responses are discarded.
+          - >-
+            Traffic mirroring: sends copies of requests to another pool.
         type: dict
         suboptions:
           percent:
             description:
-              - The share of requests that are copied, in percent, 0 to 100, drawn for each request.
+              - Percentage of requests to mirror, sampled at random (0 to 100). Defaults to 100.
             type: int
           pool:
             description:
-              - Its name.
+              - Name of the pool that receives the copies.
             type: str
             required: true
       name:
         description:
-          - Unique in the policy. Counters and rate limits go by it, and so do the shares of a split.
+          - >-
+            Name of the rule, unique within the policy. Counters, rate limits and split assignments are keyed by this
+            name.
         type: str
         required: true
       persistence:
         description:
-          - How a client finds back to its member, instead of the virtual server's setting.
           - >-
-            How a client finds back to the member that served it before. C(source), C(header) and
-            C(application_cookie) remember each client in a table of the pool (see the pool's C(persistence_table)),
-            which the traffic nodes share: after a failover the other node knows it too. A client whose member takes
-            no requests any more gets another one, and is remembered there.
+            Session persistence (sticky sessions) for matching requests. If omitted, the virtual server's setting
+            applies.
+          - >-
+            Session persistence (sticky sessions): how a returning client is sent to the same member. The C(source),
+            C(header) and C(application_cookie) types store clients in the pool's C(persistence_table). Traffic nodes
+            share the table, so it survives a failover. If a client's member stops accepting requests, the client is
+            assigned to another member and stays there.
         type: dict
         suboptions:
           type:
             description:
               - >-
-                C(none): It does not.
+                C(none): No persistence.
               - >-
-                C(cookie): By a cookie that holds the member's keyed identity: no address and no index is shown, and
-                every node of the cluster understands it.
+                C(cookie): Uses a cookie set by Ballast. The cookie holds a keyed identifier of the member, reveals
+                neither its address nor its index, and is valid on every node of the cluster.
               - >-
-                C(source): By its address. The only one for C(tcp), C(tls_passthrough) and C(udp).
+                C(source): Uses the client's IP address. This is the only type available for C(tcp), C(tls),
+                C(tls_passthrough) and C(udp).
               - >-
-                C(header): By the value of a request's header field; requests without it go to any member.
+                C(header): Uses the value of a request header. Requests without the header are load balanced normally.
               - >-
-                C(application_cookie): By a cookie of the application's own: whoever a member gives it to belongs to
-                that member. One that comes and is not known is remembered with the member that serves it.
+                C(application_cookie): Uses the application's own session cookie. A client sticks to the member that
+                set the cookie; an unknown cookie value is bound to the member that serves the request.
             type: str
             choices:
               - none
@@ -93,388 +98,421 @@ options:
             required: true
           name:
             description:
-              - For C(cookie). The cookie's name (an RFC 9110 token).
-              - For C(header). The field's name (an RFC 9110 token of 1 to 64 characters).
+              - For C(cookie). Name of the cookie (an RFC 9110 token of 1 to 64 characters). Defaults to C(BALLAST).
+              - For C(header). Name of the header (an RFC 9110 token of 1 to 64 characters).
               - >-
-                For C(application_cookie). The cookie's name (an RFC 9110 token of 1 to 64 characters), such as
-                C(JSESSIONID).
+                For C(application_cookie). Name of the cookie, such as C(JSESSIONID) (an RFC 9110 token of 1 to 64
+                characters).
             type: str
           ttl_s:
             description:
-              - For C(cookie). C(Max-Age), in seconds; 0 makes a session cookie.
+              - >-
+                For C(cookie). Cookie lifetime (C(Max-Age)), in seconds (up to 400 days). If 0 or omitted, it is a
+                session cookie.
             type: int
           idle_timeout_s:
             description:
               - >-
-                For C(source). How long a client is remembered without a request, in seconds, 1 to 30 days, default
-                1800.
-              - For C(header). As for C(source).
-              - For C(application_cookie). As for C(source).
+                For C(source). How long a client is remembered after its last request, in seconds (1 second to 30
+                days). Defaults to 1,800.
+              - >-
+                For C(header). How long a client is remembered after its last request, in seconds (1 second to 30
+                days). Defaults to 1,800.
+              - >-
+                For C(application_cookie). How long a client is remembered after its last request, in seconds (1
+                second to 30 days). Defaults to 1,800.
             type: int
           ipv4_prefix_bits:
             description:
-              - >-
-                For C(source). Leading bits of an IPv4 address that count, 1 to 32, default 32: clients that share
-                them share a member.
+              - For C(source). Prefix length that groups IPv4 clients onto the same member (1 to 32). Defaults to 32.
             type: int
           ipv6_prefix_bits:
             description:
               - >-
-                For C(source). The same for IPv6, 1 to 128, default 64: what one client is usually given.
+                For C(source). Prefix length that groups IPv6 clients onto the same member (1 to 128). Defaults to 64,
+                the usual allocation for one client.
             type: int
       queue_priority:
         description:
           - >-
-            How soon the request gets room where it has to wait for a member, -100 to 100, the higher the sooner,
-            instead of the virtual server's. Absent: the virtual server's.
+            Priority of a request that is queued for a member (-100 to 100). Higher values are served first. If
+            omitted, the virtual server's C(queue_priority) applies.
         type: int
       rate_limits:
         description:
-          - How often the same client, or whatever the keys name, may ask; beyond, 429.
+          - Rate limits per client or other key (up to 8). Requests over a limit get 429.
         type: list
         elements: dict
         suboptions:
           burst:
             description:
-              - >-
-                Requests that may come at once, 1 to 10,000,000. Absent: as many as C(requests).
+              - Number of requests allowed in a burst (1 to 10,000,000). If omitted, it equals C(requests).
             type: int
           interval_s:
             description:
-              - The interval, in seconds, 1 to 86,400.
+              - Length of the interval, in seconds (1 to 86,400).
               - The default is C(1).
             type: int
           key:
             description:
               - >-
-                What requests are counted by; all parts together are the key. A part that a request lacks counts as
-                empty, so that leaving it out is no way around the limit.
+                Request attributes that together form the rate limit key (1 to 8). A missing attribute counts as an
+                empty value, so clients cannot bypass the limit by omitting it.
               - The default is C(address).
             type: list
             elements: raw
           requests:
             description:
-              - Requests in an interval, spread evenly, 1 to 10,000,000.
+              - Number of requests allowed per interval, spread evenly over it (1 to 10,000,000).
             type: int
             required: true
       request_headers:
         description:
-          - Changes to the header that the member gets.
-          - >-
-            Changes to a header, done in this order: C(remove), C(set), C(add).
+          - Changes to the request headers sent to the member.
+          - Header changes, applied in the order C(remove), C(set), C(add).
         type: dict
         suboptions:
           add:
             description:
-              - Fields that are added to those of the same name.
+              - >-
+                Headers to add, keeping any existing values (up to 64). Values can contain variables such as
+                C(${client_address}).
             type: dict
           remove:
             description:
-              - Fields that go.
+              - Names of the headers to remove (up to 64).
             type: list
             elements: str
           set:
             description:
-              - Fields that have this value and no other afterwards.
+              - >-
+                Headers to set, replacing any existing values (up to 64). Values can contain variables such as
+                C(${client_address}).
             type: dict
       require_jwt:
         description:
-          - The token that a request must carry; without, 401, and 403 where its claims don't suffice.
           - >-
-            The token (RFC 7519) that a request must carry as C(Authorization: Bearer).
+            Requires a valid JSON Web Token (JWT). Requests without one get 401; requests whose token lacks the
+            required claims get 403.
+          - >-
+            JWT validation: requests must carry a valid token (RFC 7519) in C(Authorization: Bearer).
         type: dict
         suboptions:
           claims:
             description:
               - >-
-                What its claims must be, each by name; a name that starts with C(/) is a JSON pointer into the claims,
-                as C(/realm_access/roles).
+                Required claims, by name (up to 32). A name that starts with C(/) is a JSON pointer into the claims,
+                such as C(/realm_access/roles).
             type: dict
           provider:
             description:
-              - >-
-                Who must have issued it: the name of a provider, which has the keys, the issuer and the audience.
+              - Name of the JWT provider that defines the keys, issuer and audience.
             type: str
             required: true
           scopes:
             description:
               - >-
-                Scopes it must have, all of them: of C(scope) (RFC 8693 §4.2) or C(scp).
+                Required scopes (up to 32). All of them must be in the token's C(scope) (RFC 8693 §4.2) or C(scp)
+                claim.
             type: list
             elements: str
       response_headers:
         description:
-          - Changes to the header that the client gets.
-          - >-
-            Changes to a header, done in this order: C(remove), C(set), C(add).
+          - Changes to the response headers sent to the client.
+          - Header changes, applied in the order C(remove), C(set), C(add).
         type: dict
         suboptions:
           add:
             description:
-              - Fields that are added to those of the same name.
+              - >-
+                Headers to add, keeping any existing values (up to 64). Values can contain variables such as
+                C(${client_address}).
             type: dict
           remove:
             description:
-              - Fields that go.
+              - Names of the headers to remove (up to 64).
             type: list
             elements: str
           set:
             description:
-              - Fields that have this value and no other afterwards.
+              - >-
+                Headers to set, replacing any existing values (up to 64). Values can contain variables such as
+                C(${client_address}).
             type: dict
       rewrite:
         description:
-          - Changes to what the member is asked for.
-          - Changes what the member is asked for; the client does not see it.
+          - Rewrites the host, path or query string sent to the member.
+          - A rewrite of the request sent to the member. The client does not see it.
         type: dict
         suboptions:
           host:
             description:
-              - The C(Host) that the member gets.
+              - New value of the C(Host) header. If omitted, the host is unchanged.
             type: str
           path:
             description:
-              - The path.
+              - How to rewrite the path. If omitted, the path is unchanged.
               - >-
-                A new path. It starts with C(/) whatever comes out, and bytes that a path can't have are written as
-                C(%XX).
+                A path rewrite. The result always starts with C(/), and bytes that are not valid in a path are
+                percent-encoded (C(%XX)).
             type: dict
             suboptions:
               set:
                 description:
-                  - This one.
+                  - Replaces the whole path.
                 type: str
               prefix:
                 description:
-                  - The old one with another beginning.
-                  - Another beginning for a path. A path that does not start so stays as it is.
+                  - Replaces a path prefix.
+                  - A path prefix replacement. Paths without the prefix are unchanged.
                 type: dict
                 suboptions:
                   from:
                     description:
                       - >-
-                        The old one, in whole segments: C(/api) is the beginning of C(/api) and C(/api/x), not of
-                        C(/apix).
+                        Prefix to replace, matched on whole segments. For example, C(/api) matches C(/api) and
+                        C(/api/x), but not C(/apix).
                     type: str
                     required: true
                   to:
                     description:
-                      - The new one; C(/) takes the old one away.
+                      - Replacement prefix. Use C(/) to strip the prefix.
                     type: str
                     required: true
               regex:
                 description:
-                  - The old one with the first match of a regular expression replaced.
-                  - A match to be replaced in a path. A path without a match stays as it is.
+                  - Replaces the first match of a regular expression.
+                  - A regular expression replacement in the path. Paths that do not match are unchanged.
                 type: dict
                 suboptions:
                   pattern:
                     description:
-                      - What is looked for.
+                      - Regular expression to search for (up to 1,024 bytes).
                     type: str
                     required: true
                   to:
                     description:
-                      - What it becomes; C($1) to C($9) are the groups.
+                      - Replacement string. Use C($1) to C($9) for capture groups.
                     type: str
                     required: true
           query:
             description:
-              - The query.
+              - How to rewrite the query string. If omitted, the query string is unchanged.
               - >-
-                What becomes of the query. Written C("keep"), C("drop") or C({"set": "a=1"}).
+                How to handle the query string: C("keep"), C("drop") or C({"set": "a=1"}).
               - The default is C(keep).
             type: raw
       timeouts:
         description:
-          - Timeouts instead of the virtual server's.
-          - Timeouts instead of the virtual server's; what is absent stays.
+          - Timeouts that override the virtual server's for matching requests.
+          - Timeout overrides for a rule. An omitted timeout keeps the virtual server's value.
         type: dict
         suboptions:
           body_idle_timeout_ms:
             description:
               - >-
-                Longest silence in the middle of a request's body, in ms, and of what else the virtual server's
-                C(body_idle_timeout_ms) is about.
+                Idle timeout while receiving the request body, in milliseconds (100 ms to 1 day). It overrides the
+                virtual server's C(body_idle_timeout_ms) wherever that applies.
             type: int
           response_idle_timeout_ms:
             description:
-              - Longest silence of a member in the middle of a response, in ms.
+              - Idle timeout while receiving the member's response, in milliseconds (100 ms to 1 day).
             type: int
           response_timeout_ms:
             description:
-              - Longest wait for the first byte of a member's response, in ms.
+              - Timeout for the first byte of the member's response, in milliseconds (100 ms to 1 day).
             type: int
           tunnel_idle_timeout_ms:
             description:
-              - Longest silence, both ways, of an upgraded connection (WebSocket), in ms.
+              - >-
+                Idle timeout for upgraded (WebSocket) connections, in milliseconds (100 ms to 1 day). Traffic in
+                either direction resets it.
             type: int
       when:
         description:
+          - Condition that a request must match. If omitted, the rule matches every request.
           - >-
-            When the rule matches. Absent: always.
-          - >-
-            A condition. Written C({"host": ["example.com"]}), C({"all": [...]}) and so on; of a list of hosts,
-            methods, types, networks or regions, one must match. Hosts, methods, media types and header names are
-            compared without regard to case, everything else with it. Regular expressions are those of RE2 without
-            look-around and back-references, search anywhere unless anchored, and see bytes; `(?i)` ignores ASCII
-            case.
+            A condition on a request, such as C({"host": ["example.com"]}) or C({"all": [...]}). A list of hosts,
+            methods, media types, networks or regions has 1 to 1,024 entries and matches if any entry does. A rule can
+            have up to 256 conditions, nested up to 8 levels deep. Hosts, methods, media types and header names are
+            case-insensitive; everything else is case-sensitive. Regular expressions (up to 1,024 bytes) use RE2
+            syntax, without lookaround or backreferences. They operate on bytes and match anywhere unless anchored;
+            `(?i)` ignores ASCII case.
         type: dict
         suboptions:
           host:
             description:
               - >-
-                The host, without its port: C(example.com), or C(*.example.com) for every name below it, at any depth.
+                Matches the host name, without the port. Use an exact name such as C(example.com), or C(*.example.com)
+                for subdomains at any depth.
             type: list
             elements: str
           path:
             description:
               - >-
-                The path, normalised: C(%41) is C(A), C(//) is C(/), C(/a/../b) is C(/b).
+                Matches the normalized path. Normalization turns C(%41) into C(A), C(//) into C(/), and C(/a/../b)
+                into C(/b).
               - >-
-                What a path must be. Written C({"exact": "/login"}), C({"prefix": "/api"}), C({"prefix_ignore_case":
-                "/admin"}) or C({"regex": "^/v[0-9]+/"}).
+                A path match: C({"exact": "/login"}), C({"prefix": "/api"}), C({"prefix_ignore_case": "/admin"}) or
+                C({"regex": "^/v[0-9]+/"}).
             type: dict
             suboptions:
               exact:
                 description:
-                  - This path.
+                  - Matches this exact path.
                 type: str
               prefix:
                 description:
                   - >-
-                    This path and everything below: C(/api) and C(/api/) match C(/api) and C(/api/x), not C(/apix).
+                    Matches this path and everything under it. Both C(/api) and C(/api/) match C(/api) and C(/api/x),
+                    but not C(/apix).
                 type: str
               prefix_ignore_case:
                 description:
                   - >-
-                    The same whatever the case of its letters, as members take it that don't look at that (IIS,
-                    Express): rules that guard something there would be got around by C(/Admin).
+                    Matches a path prefix, ignoring case. Use it to protect paths on case-insensitive backends (IIS,
+                    Express), where C(/Admin) would bypass a C(prefix) rule for C(/admin).
                 type: str
               regex:
                 description:
-                  - One in which the expression is found.
+                  - Matches the path against a regular expression.
                 type: str
           method:
             description:
-              - The method, as C(GET); also where it comes as C(get), which many applications take for the same.
+              - >-
+                Matches the request method, such as C(GET). It also matches C(get), because many applications treat
+                the two alike.
             type: list
             elements: str
           header:
             description:
-              - A header field.
-              - What a header field, cookie or parameter must be; with its name alone, it must be there.
+              - Matches a request header.
+              - >-
+                A match on a header, cookie or query parameter. Set at most one of C(equals), C(prefix) and C(regex);
+                with only C(name), it matches if the field is present.
             type: dict
             suboptions:
               equals:
                 description:
-                  - It has this value.
+                  - Exact value to match (up to 4,096 bytes).
                 type: str
               name:
                 description:
-                  - Its name. Where it comes several times, one of them must match.
+                  - >-
+                    Name of the header, cookie or query parameter. If it occurs more than once, any occurrence can
+                    match.
                 type: str
                 required: true
               prefix:
                 description:
-                  - Its value starts so.
+                  - Prefix that the value must start with (up to 4,096 bytes).
                 type: str
               regex:
                 description:
-                  - The expression is found in its value.
+                  - Regular expression that the value must match (up to 1,024 bytes).
                 type: str
           cookie:
             description:
-              - A cookie.
-              - What a header field, cookie or parameter must be; with its name alone, it must be there.
+              - Matches a cookie.
+              - >-
+                A match on a header, cookie or query parameter. Set at most one of C(equals), C(prefix) and C(regex);
+                with only C(name), it matches if the field is present.
             type: dict
             suboptions:
               equals:
                 description:
-                  - It has this value.
+                  - Exact value to match (up to 4,096 bytes).
                 type: str
               name:
                 description:
-                  - Its name. Where it comes several times, one of them must match.
+                  - >-
+                    Name of the header, cookie or query parameter. If it occurs more than once, any occurrence can
+                    match.
                 type: str
                 required: true
               prefix:
                 description:
-                  - Its value starts so.
+                  - Prefix that the value must start with (up to 4,096 bytes).
                 type: str
               regex:
                 description:
-                  - The expression is found in its value.
+                  - Regular expression that the value must match (up to 1,024 bytes).
                 type: str
           query:
             description:
-              - A parameter of the query; name and value without their encoding.
-              - What a header field, cookie or parameter must be; with its name alone, it must be there.
+              - Matches a query parameter. The name and value are URL-decoded first.
+              - >-
+                A match on a header, cookie or query parameter. Set at most one of C(equals), C(prefix) and C(regex);
+                with only C(name), it matches if the field is present.
             type: dict
             suboptions:
               equals:
                 description:
-                  - It has this value.
+                  - Exact value to match (up to 4,096 bytes).
                 type: str
               name:
                 description:
-                  - Its name. Where it comes several times, one of them must match.
+                  - >-
+                    Name of the header, cookie or query parameter. If it occurs more than once, any occurrence can
+                    match.
                 type: str
                 required: true
               prefix:
                 description:
-                  - Its value starts so.
+                  - Prefix that the value must start with (up to 4,096 bytes).
                 type: str
               regex:
                 description:
-                  - The expression is found in its value.
+                  - Regular expression that the value must match (up to 1,024 bytes).
                 type: str
           content_type:
             description:
               - >-
-                The media type of the request's body without its parameters: C(application/json), C(text/*).
+                Matches the media type of the request body, such as C(application/json) or C(text/*). Parameters are
+                ignored.
             type: list
             elements: str
           source:
             description:
-              - The client's address, by network.
+              - Matches the client's IP address against networks in CIDR notation.
             type: list
             elements: str
           region:
             description:
-              - The client's address, by the names of regions.
+              - Matches the client's IP address against the named regions.
             type: list
             elements: str
           all:
             description:
-              - Every one of these; of none, true.
+              - Matches if all of these conditions match (AND). An empty list always matches.
             type: list
             elements: dict
           any:
             description:
-              - At least one of these; of none, false.
+              - Matches if any of these conditions matches (OR). An empty list never matches.
             type: list
             elements: dict
           not:
             description:
-              - The contrary of this.
+              - Matches if this condition does not match (NOT).
               - >-
-                A condition. Written C({"host": ["example.com"]}), C({"all": [...]}) and so on; of a list of hosts,
-                methods, types, networks or regions, one must match. Hosts, methods, media types and header names are
-                compared without regard to case, everything else with it. Regular expressions are those of RE2 without
-                look-around and back-references, search anywhere unless anchored, and see bytes; `(?i)` ignores ASCII
-                case.
+                A condition on a request, such as C({"host": ["example.com"]}) or C({"all": [...]}). A list of hosts,
+                methods, media types, networks or regions has 1 to 1,024 entries and matches if any entry does. A rule
+                can have up to 256 conditions, nested up to 8 levels deep. Hosts, methods, media types and header
+                names are case-insensitive; everything else is case-sensitive. Regular expressions (up to 1,024 bytes)
+                use RE2 syntax, without lookaround or backreferences. They operate on bytes and match anywhere unless
+                anchored; `(?i)` ignores ASCII case.
             type: dict
   secrets:
     description:
       - >-
-        Secret values by name, which request headers refer to as C(${secret.NAME}). Write-only, and encrypted at rest.
-        A secret that is left out keeps its stored value; one that no header refers to any more is deleted.
+        Named secrets that request headers can reference as C(${secret.NAME}). Write-only, and encrypted at rest. An
+        omitted secret keeps its stored value; a secret that no header references is deleted.
     type: dict
 """
 
 EXAMPLES = r"""
-- name: Let only the offices see the administration, and slow down whoever asks too often
+- name: Restrict /admin to the office networks, and rate-limit clients
   ballast.lb.policy:
     name: shop
     rules:
@@ -492,28 +530,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

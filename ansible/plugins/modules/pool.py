@@ -9,7 +9,7 @@ DOCUMENTATION = r"""
 module: pool
 short_description: Manage pools
 description:
-  - Members and the algorithm that spreads load over them.
+  - A group of backend servers (members) and the algorithm that balances load across them.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -22,63 +22,65 @@ options:
   accept_repeated_length:
     description:
       - >-
-        Whether responses of HTTP/1.1 are taken that say the same of their length twice, as where an application and
-        its framework both do: C(Transfer-Encoding: chunked), or one C(Content-Length). Clients get it once. Otherwise
-        they are answered 502 (C(upstream_protocol)), and monitors fail.
+        Whether to accept HTTP/1.1 responses that repeat C(Transfer-Encoding: chunked) or an identical
+        C(Content-Length). This happens when both an application and its framework set the header; clients receive it
+        once. If false, such responses cause a 502 (C(upstream_protocol)) and fail health checks.
       - The default is C(false).
     type: bool
   adaptive_concurrency:
     description:
       - >-
-        Finds out how many requests the pool can be asked at once, and refuses further ones with 503
-        C(concurrency_limit). Absent: it does not.
+        Adjusts the pool's concurrency limit automatically, based on latency. Requests over the limit get 503
+        C(concurrency_limit). If omitted, there is no adaptive limit.
       - >-
-        Limits the requests in flight to a pool through one node. The limit follows from how much longer members take
-        to answer than without load. For C(http) and C(https).
+        An adaptive per-node limit on concurrent requests to a pool, for C(http) and C(https). The limit is derived by
+        comparing the members' current latency with their baseline latency without load.
     type: dict
     suboptions:
       jitter_percent:
         description:
-          - See above, 0 to 100.
+          - >-
+            Maximum random delay added to C(min_rtt_interval_ms), in percent (0 to 100). It keeps nodes from measuring
+            at the same time.
           - The default is C(15).
         type: int
       max_limit:
         description:
-          - Most requests that are let through at once, C(min_limit) to 1000000.
+          - Upper bound of the concurrency limit (C(min_limit) to 1,000,000).
           - The default is C(1000).
         type: int
       min_limit:
         description:
           - >-
-            Fewest requests that are let through at once, and how many are while the shortest time is measured, 1 to
-            1000000.
+            Lower bound of the concurrency limit (1 to 1,000,000). This is also the limit while the baseline latency
+            is measured.
           - The default is C(3).
         type: int
       min_rtt_interval_ms:
         description:
           - >-
-            How often the shortest time is measured anew, in ms, 1000 to 3600000; each time up to C(jitter_percent)
-            later, so that nodes don't do it in step.
+            Interval at which the baseline latency (minimum RTT) is measured, in milliseconds (1,000 to 3,600,000).
+            Each measurement is delayed by up to C(jitter_percent).
           - The default is C(60000).
         type: int
       min_rtt_request_count:
         description:
-          - Of how many requests the shortest time is the middle, 5 to 1000.
+          - Number of requests whose median latency becomes the baseline (5 to 1,000).
           - The default is C(50).
         type: int
       sample_window_ms:
         description:
-          - How often the limit is computed anew, in ms, 10 to 60000.
+          - Interval at which the limit is recalculated, in milliseconds (10 to 60,000).
           - The default is C(100).
         type: int
       tolerance_percent:
         description:
-          - How much longer than the shortest time is no sign of too much work, in percent, 0 to 500.
+          - Latency increase over the baseline that is not treated as overload, in percent (0 to 500).
           - The default is C(25).
         type: int
   algorithm:
     description:
-      - How a member is chosen for a request or connection.
+      - Load balancing algorithm that selects a member for each request or connection.
       - The default is C(round_robin).
     type: str
     choices:
@@ -92,43 +94,42 @@ options:
       - source_hash
   circuit_breaker:
     description:
+      - Per-node limits on concurrent requests and retries to the pool. If omitted, there are no limits.
       - >-
-        Limits on what the pool is asked at once through one node. Absent: none.
-      - >-
-        Limits on what a pool is asked at once through one node. How many requests wait is bounded by
-        C(queue.max_count), and members that fail are left out by C(outlier_ejection).
+        Per-node limits on concurrent requests to a pool. To limit waiting requests, use C(queue.max_count); to remove
+        failing members, use C(outlier_ejection).
     type: dict
     suboptions:
       request_max_count:
         description:
           - >-
-            Most requests (TCP: connections; UDP: sessions) in flight to all members together, 1 to 1000000; further
-            ones fail with 503 C(circuit_open). Absent: no limit.
+            Maximum number of concurrent requests, TCP connections or UDP sessions across all members (1 to
+            1,000,000). Excess requests fail with 503 C(circuit_open). If omitted, there is no limit.
         type: int
       retry_max_count:
         description:
           - >-
-            Most requests that are being sent again at once, 1 to 1000000; a further one is not, and fails as its last
-            attempt did. Beside the budget of C(retry). Absent: no limit.
+            Maximum number of concurrent retries (1 to 1,000,000). Beyond it, a request is not retried and fails with
+            the error of its last attempt. This applies in addition to the C(retry) budget. If omitted, there is no
+            limit.
         type: int
   connect_timeout_ms:
     description:
-      - Longest wait for a connection to a member, in ms.
+      - Timeout for connecting to a member, in milliseconds (10 ms to 1 day).
       - The default is C(3000).
     type: int
   consistent_hash:
     description:
-      - >-
-        For C(consistent_hash): by what, and how evenly. Absent: its defaults.
-      - Settings of the algorithm C(consistent_hash).
+      - Hash key and load bound, for the C(consistent_hash) algorithm only. If omitted, the default settings apply.
+      - Settings for the C(consistent_hash) algorithm.
     type: dict
     suboptions:
       key:
         description:
           - >-
-            What of a request decides; default: the client's address. Requests without it go by the client's address,
-            as do TCP connections.
-          - What of a request decides where it goes.
+            Request attribute to hash. Defaults to the client's IP address, which is also used for TCP connections and
+            for requests that lack the attribute.
+          - The request attribute used as the hash key.
         type: dict
         suboptions:
           type:
@@ -136,13 +137,13 @@ options:
               - >-
                 C(cookie): The value of a cookie.
               - >-
-                C(header): The value of a header field; the first, where there are several.
+                C(header): The value of a header. If it occurs more than once, the first value is used.
               - >-
-                C(path): The path, without the query.
+                C(path): The path, without the query string.
               - >-
-                C(query): The value of a query parameter as it stands in the target, not decoded.
+                C(query): The raw value of a query parameter, without URL decoding.
               - >-
-                C(source_address): The client's address.
+                C(source_address): The client's IP address.
             type: str
             choices:
               - cookie
@@ -152,39 +153,42 @@ options:
               - source_address
           name:
             description:
-              - For C(cookie). The cookie's name.
-              - For C(header). The field's name, upper or lower case.
-              - For C(query). The parameter's name as it stands in the target.
+              - For C(cookie). Name of the cookie (1 to 128 characters).
+              - For C(header). Name of the header, case-insensitive (1 to 128 characters).
+              - For C(query). Name of the parameter, exactly as it appears in the URL (1 to 128 characters).
             type: str
       load_excess_percent:
         description:
           - >-
-            How far above its fair share of the requests in flight a member may get, in percent, 1 to 1000 (Mirrokni,
-            Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", 2018). What would go beyond goes to the
-            next member of its key. Absent: no bound.
+            How far a member may exceed its fair share of requests in flight, in percent (1 to 1,000). Excess requests
+            go to the next member for their key (Mirrokni, Thorup and Zadimoghaddam, "Consistent Hashing with Bounded
+            Loads", 2018). If omitted, load is not bounded.
         type: int
       table_size:
         description:
           - >-
-            Slots of the lookup table: a prime from 251 to 655373, default 65537. About a hundred for each unit of
-            weight spread the load evenly to one percent.
+            Number of slots in the lookup table (a prime from 251 to 655,373). About 100 slots per unit of weight
+            balance the load to within 1%.
+          - The default is C(65537).
         type: int
   dns_members:
     description:
-      - Backends that are named by host name, up to 64; each of their addresses is a member.
+      - Host names for DNS service discovery (up to 64). Each resolved address becomes a member.
     type: list
     elements: dict
     suboptions:
       address_max_count:
         description:
           - >-
-            Most addresses that are members at once, 1 to 256; of more, those that are members already and then the
-            lowest. As many again may be draining.
+            Maximum number of addresses used as members (1 to 256). If DNS returns more, current members are
+            preferred, and then the lowest addresses. Up to the same number of additional addresses can be draining.
           - The default is C(32).
         type: int
       admin_state:
         description:
-          - What the operator wants of all its addresses.
+          - >-
+            Administrative state of all addresses of this name. If omitted, an existing entry keeps its state and a
+            new entry is enabled.
         type: str
         choices:
           - disabled
@@ -194,21 +198,23 @@ options:
       connection_limit:
         description:
           - >-
-            See C(connection_limit) of members: that of each address.
+            Maximum number of concurrent requests or TCP connections to each address, per node (1 to 1,000,000). If
+            omitted, there is no limit.
         type: int
       drain_s:
         description:
-          - How long an address that has vanished is drained, in s, 0 to 86400.
+          - How long an address that disappeared from DNS is drained before it is removed, in seconds (0 to 86,400).
           - The default is C(60).
         type: int
       drain_until_ms:
         description:
           - >-
-            While draining: when the last sessions are cut, in ms since the Unix epoch. Absent: never.
+            Drain deadline, at which the remaining sessions are closed, in milliseconds since the Unix epoch. Only for
+            the C(draining) state. If omitted, there is no deadline.
         type: int
       family:
         description:
-          - Which addresses count.
+          - Address family to use.
           - The default is C(any).
         type: str
         choices:
@@ -218,29 +224,33 @@ options:
       host:
         description:
           - >-
-            The name, whole: no search list of the system is appended.
+            Fully qualified host name, without a trailing dot (up to 253 characters). The system's search domains are
+            not appended.
         type: str
         required: true
       missing_max_s:
         description:
           - >-
-            How long an address may be missing from the answers before it is drained, in s, 0 to 86400. Absent: not at
-            all, unless answers rotate, as those of name servers do that tell a few addresses of many: then 120 s.
+            How long an address can be missing from DNS responses before it is drained, in seconds (0 to 86,400). If
+            omitted, it is drained immediately, or after 120 seconds if the name server returns a rotating subset of
+            the addresses.
         type: int
       port:
         description:
-          - The port that all addresses serve. For C(address) only, which needs it; C(srv) brings its own.
+          - >-
+            Port that the members listen on (1 to 65535). Required if C(record) is C(address); not allowed with
+            C(srv), whose records include the port.
           - The default is C(1).
         type: int
       priority:
         description:
           - >-
-            The group that all addresses belong to; see C(priority) of members. For C(srv) the records' priorities
-            count upwards from this one: the lower a record's, the higher.
+            Priority group of the addresses, as for a member's C(priority). With C(srv), groups are numbered upward
+            from this value, and a lower SRV priority gives a higher group. Defaults to 0.
         type: int
       record:
         description:
-          - What is asked for.
+          - Type of DNS record to query.
           - The default is C(address).
         type: str
         choices:
@@ -249,63 +259,64 @@ options:
       resolvers:
         description:
           - >-
-            Name servers, as C(10.0.0.53:53), up to 4, asked in turn where one fails. None: those of the node's
-            C(/etc/resolv.conf).
+            Name servers to query, such as C(10.0.0.53:53) (up to 4). If one fails, the next is tried. If empty, those
+            in the node's C(/etc/resolv.conf) are used.
         type: list
         elements: str
       ttl_max_s:
         description:
-          - Longest time that an answer is held for, in s, C(ttl_min_s) to 86400.
+          - Maximum time that a DNS response is cached, in seconds (C(ttl_min_s) to 86,400).
           - The default is C(300).
         type: int
       ttl_min_s:
         description:
-          - Shortest time between two answers, in s, 1 to 86400, whatever time to live they have.
+          - Minimum time between lookups regardless of the TTL, in seconds (1 to 86,400).
           - The default is C(5).
         type: int
       weight:
         description:
           - >-
-            The weight of each address, 0 to 256; see C(weight) of members. For C(srv) it stands for records that say
-            0; others have their record's, scaled so that the heaviest has at most 256.
+            Weight of each address (0 to 256). With C(srv), it applies only to records with weight 0; other records
+            use their own weight, scaled so that the highest is at most 256.
           - The default is C(1).
         type: int
   fail_open:
     description:
-      - >-
-        With every member down: true sends to all of them nonetheless, false answers 503.
+      - Whether to send traffic to all members when all of them are down. If false, requests get 503.
       - The default is C(false).
     type: bool
   http2:
     description:
-      - For C(protocol) C(http2).
-      - HTTP/2 with members.
+      - HTTP/2 settings, used if C(protocol) is C(http2).
+      - Settings for HTTP/2 connections to members.
     type: dict
     suboptions:
       connection_max_count:
         description:
           - >-
-            Connections to each member by each worker thread, 1 to 64. Another is opened when those there are have as
-            many streams as they may. Once there are as many as may be, and all their streams are taken, requests wait
-            for one for C(connect_timeout_ms), and then fail with 503 C(queue_timeout), which is not held against the
-            member.
+            Maximum number of connections per member and worker thread (1 to 64). A new connection is opened when the
+            existing ones reach their stream limit. When all connections are full, requests wait up to
+            C(connect_timeout_ms) and then fail with 503 C(queue_timeout), which does not count as a member failure.
           - The default is C(4).
         type: int
       ping_interval_ms:
         description:
           - >-
-            How often a connection with requests under way is tested by C(PING), in ms, 100 or more; what does not
-            answer until the next is closed. Servers of gRPC take more than one in 5 min amiss. Default 300,000;
-            C(null): never.
+            Interval between C(PING) frames on connections with active requests, in milliseconds (100 ms to 1 day). A
+            connection that does not respond before the next ping is closed. Note that gRPC servers object to more
+            than one ping every 5 minutes. Set to C(null) to disable pings.
+          - The default is C(300000).
         type: int
       stream_max_count:
         description:
-          - Streams on each connection, 1 to 1,024; fewer where the member allows fewer.
+          - >-
+            Maximum number of concurrent streams per connection (1 to 1,024). If the member's own limit is lower, that
+            limit applies.
           - The default is C(128).
         type: int
       websockets:
         description:
-          - How WebSockets reach members that are spoken to by HTTP/2.
+          - How WebSockets are proxied to HTTP/2 members.
           - The default is C(auto).
         type: str
         choices:
@@ -315,38 +326,40 @@ options:
   idle_connection_max_count:
     description:
       - >-
-        Connections kept to each member by each worker thread that have been idle for longer than a second; those that
-        were used since are kept in any case, unless this is 0.
+        Maximum number of idle connections kept per member and worker thread (0 to 4,096). Connections used within the
+        last second are kept regardless of this limit, unless it is 0.
       - The default is C(1024).
     type: int
   idle_connection_timeout_ms:
     description:
       - >-
-        How long an idle connection to a member is kept, in ms. Keep it below the member's own limit, so that it is
-        not the member that closes first.
+        How long an idle connection to a member is kept open, in milliseconds (100 ms to 1 day). Set it below the
+        member's keep-alive timeout so that the member does not close the connection first.
       - The default is C(50000).
     type: int
   member_metrics:
     description:
       - >-
-        Whether the metrics tell responses by class, failures by reason and the time to connect for each member, and
-        not for the pool alone.
+        Whether to export detailed metrics for each member as well as for the pool. They cover responses by status
+        class, failures by reason and connect time.
       - The default is C(false).
     type: bool
   members:
     description:
-      - The backends.
+      - Backend servers, by IP address (up to 4,096).
     type: list
     elements: dict
     suboptions:
       address:
         description:
-          - Where it is.
+          - IP address of the member. For host names, use C(dns_members).
         type: str
         required: true
       admin_state:
         description:
-          - What the operator wants of it.
+          - >-
+            Administrative state of the member. If omitted, an existing member keeps its state and a new member is
+            enabled.
         type: str
         choices:
           - disabled
@@ -356,43 +369,47 @@ options:
       connection_limit:
         description:
           - >-
-            Most requests (TCP: connections) in flight to it through one node, 1 to 1000000; others wait, see
-            C(queue). Absent: no limit.
+            Maximum number of concurrent requests or TCP connections to the member, per node (1 to 1,000,000). Excess
+            requests wait in the pool's C(queue). If omitted, there is no limit.
         type: int
       drain_until_ms:
         description:
           - >-
-            While draining: when the last sessions are cut, in ms since the Unix epoch. Absent: never.
+            Drain deadline, at which the remaining sessions are closed, in milliseconds since the Unix epoch. Only for
+            the C(draining) state. If omitted, there is no deadline.
         type: int
       name:
         description:
-          - >-
-            Unique in its pool. Absent: C(address:port).
+          - Name of the member, unique within the pool. If omitted, it is C(address:port).
         type: str
       port:
         description:
-          - The port it serves.
+          - Port that the member listens on (1 to 65535).
         type: int
         required: true
       priority:
         description:
           - >-
-            The group that it belongs to: the higher, the sooner it serves; see C(priority_min_members).
+            Priority group of the member; higher groups are used first. See the pool's C(priority_min_members).
+            Defaults to 0.
         type: int
       weight:
         description:
-          - Share of the load relative to the others, 0 to 256; 0 gets none but persistent sessions.
+          - >-
+            Share of traffic relative to the other members (0 to 256). With weight 0, the member receives only
+            persistent sessions.
           - The default is C(1).
         type: int
   monitors:
     description:
       - >-
-        Active health checks; a member is up while all of them say so. None: always up.
+        Names of the monitors (active health checks) that probe the members (up to 16). A member is up while all of
+        them pass. With no monitors, members are always considered up.
     type: list
     elements: str
   on_member_down:
     description:
-      - What happens to the open connections of a member when its monitors mark it down.
+      - What happens to a member's open connections when its monitors mark it down. Defaults to C(keep).
     type: str
     choices:
       - keep
@@ -400,96 +417,109 @@ options:
   outlier_ejection:
     description:
       - >-
-        Leaves members out that serve badly. Absent: monitors alone decide.
+        Passive health checks, which temporarily eject failing or slow members. If omitted, only monitors determine
+        health.
       - >-
-        Leaves members out that serve badly, judged by their answers to clients. Each node judges for itself. A
-        failure is a connection that is refused, times out or dies before its response, a response that does not come
-        in time, or a 502, 503 or 504.
+        Passive health checks: temporarily ejects members based on their responses to client traffic. Each node
+        decides independently. A failure is a connection that is refused, times out or is lost before the response; a
+        response timeout; or status 502, 503 or 504.
     type: dict
     suboptions:
       base_ejection_ms:
         description:
           - >-
-            How long the first ejection of a member lasts, in ms, 100 to a day, default 30000. Each that follows lasts
-            that much longer, until the member was well for C(max_ejection_ms).
+            Duration of a member's first ejection, in milliseconds (100 ms to 1 day). Each further ejection lasts
+            longer by this amount, until the member has stayed healthy for C(max_ejection_ms).
+          - The default is C(30000).
         type: int
       consecutive_failures:
         description:
-          - >-
-            Failures in a row that eject a member, 0 to 1000, default 5; 0: any number is well.
+          - Number of consecutive failures that eject a member (0 to 1,000). Set to 0 to disable this check.
+          - The default is C(5).
         type: int
       interval_ms:
         description:
-          - Time between two comparisons, in ms, 1000 to a day, default 10000.
+          - Interval between comparisons of success rate and latency, in milliseconds (1 second to 1 day).
+          - The default is C(10000).
         type: int
       latency_percent:
         description:
           - >-
-            How long a member's average time to first byte must be to be ejected, in percent of the pool's median, 150
-            to 10000. Absent: times are not compared.
+            Ejects a member whose average time to first byte reaches this percentage of the pool's median (150 to
+            10,000). If omitted, latency is not compared.
         type: int
       max_ejected_percent:
         description:
           - >-
-            Most members of the pool that are ejected at once, in percent, 1 to 100, default 10; one may be in any
-            case, the last that takes requests never is.
+            Maximum percentage of the pool's members that can be ejected at once (1 to 100). One member can be ejected
+            regardless of this limit, but the last available member is never ejected.
+          - The default is C(10).
         type: int
       max_ejection_ms:
         description:
-          - The longest ejection, in ms, at least C(base_ejection_ms), default 300000.
+          - Maximum duration of an ejection, in milliseconds (C(base_ejection_ms) to 1 day).
+          - The default is C(300000).
         type: int
       min_members:
         description:
-          - Members that must have had as many for any to be ejected by comparison, 2 to 4096, default 3.
+          - >-
+            Minimum number of members that must reach C(min_requests) before a comparison can eject any of them (2 to
+            4,096).
+          - The default is C(3).
         type: int
       min_requests:
         description:
           - >-
-            Requests that a member must have had since the last comparison to be part of one, 1 to 1000000, default
-            100.
+            Minimum number of requests since the last comparison for a member to be included in the next (1 to
+            1,000,000).
+          - The default is C(100).
         type: int
       success_rate_deviations_percent:
         description:
           - >-
-            How far below the mean of the pool's success rates a member's must be to be ejected, in hundredths of
-            their standard deviation, 0 to 1000, default 190; 0: success rates are not compared.
+            Ejects a member whose success rate is this far below the pool's mean, in percent of the standard deviation
+            (0 to 1,000). For example, 190 means 1.9 standard deviations. Set to 0 to disable this check.
+          - The default is C(190).
         type: int
   panic_threshold_percent:
     description:
       - >-
-        While fewer members than this are up, in percent of those that the operator has enabled, 1 to 100, health is
-        ignored: requests go to all of them, as too few would be overrun. Absent: never.
+        Panic threshold: health is ignored while less than this percentage of the enabled members is up (1 to 100).
+        Requests then go to all enabled members so that the few healthy ones are not overloaded. If omitted, there is
+        no panic threshold.
     type: int
   persistence_table:
     description:
       - >-
-        What is remembered of clients whose persistence is not a cookie of ours. Absent: the defaults.
+        Settings for the table that stores C(source), C(header) and C(application_cookie) persistence. If omitted, the
+        default settings apply.
       - >-
-        The table in which a pool remembers which member its clients belong to, for virtual servers and rules whose
-        persistence is C(source), C(header) or C(application_cookie). Traffic nodes share it.
+        The table that maps clients to members for C(source), C(header) and C(application_cookie) persistence (a stick
+        table). It is shared between traffic nodes.
     type: dict
     suboptions:
       entry_max_count:
         description:
           - >-
-            Most clients that are remembered at once, 1 to 2000000, default 100000; one more takes the place of one
-            not seen for long. Each takes about 130 bytes on each traffic node.
+            Maximum number of entries (1 to 2,000,000). When the table is full, a new client replaces one that has not
+            been seen for a long time. Each entry uses about 130 bytes on every traffic node.
+          - The default is C(100000).
         type: int
       forgotten_until_ms:
         description:
           - >-
-            Clients that were remembered up to then are forgotten, in ms since the Unix epoch. Absent: none are. The
-            action C(forget-clients) sets it to now.
+            Discards entries recorded up to this time, in milliseconds since the Unix epoch. The C(forget-clients)
+            action sets it to the current time. If omitted, no entries are discarded.
         type: int
   priority_min_members:
     description:
       - >-
-        Members of lower C(priority) serve only while fewer than this many of the higher ones can, 1 to 4096. Absent:
-        priorities are not looked at, except that hosts of SRV records serve by theirs.
+        Members with a lower C(priority) are used only while fewer than this many higher-priority members are
+        available (1 to 4,096). If omitted, priorities are ignored, except those of SRV records.
     type: int
   protocol:
     description:
-      - What is spoken with the members.
+      - HTTP version used for connections to members.
       - The default is C(http1).
     type: str
     choices:
@@ -497,8 +527,7 @@ options:
       - http2
   proxy_protocol_datagrams:
     description:
-      - >-
-        For C(send_proxy_protocol) with C(udp): which datagrams have the header.
+      - Which UDP datagrams carry the PROXY protocol header. Requires C(send_proxy_protocol). Defaults to C(each).
     type: str
     choices:
       - each
@@ -506,46 +535,55 @@ options:
   queue:
     description:
       - >-
-        What happens where all members are at their C(connection_limit). Absent: the defaults.
+        Queue for requests that arrive while all members are at their C(connection_limit). If omitted, the default
+        settings apply.
       - >-
-        Where every member that could take a request is at its C(connection_limit): how many requests (TCP:
-        connections) wait for room, and for how long. Per node.
+        The per-node queue in which requests and TCP connections wait while every eligible member is at its
+        C(connection_limit).
     type: dict
     suboptions:
       max_count:
         description:
           - >-
-            Most that wait at once, 0 to 100000, default 1024. One more is refused with 503 C(queue_full); or the
-            youngest of the lowest C(queue_priority) is, where that is lower than its own.
+            Maximum queue length (0 to 100,000). When the queue is full, a new request gets 503 C(queue_full), unless
+            a queued request has a lower C(queue_priority); then the newest request with the lowest priority is
+            rejected instead.
+          - The default is C(1024).
         type: int
       timeout_ms:
         description:
-          - Longest wait, in ms, 10 to a day, default 5000; then it is refused with 503 C(queue_timeout).
+          - >-
+            Maximum time in the queue, in milliseconds (10 ms to 1 day). After that, the request gets 503
+            C(queue_timeout).
+          - The default is C(5000).
         type: int
   retry:
     description:
       - >-
-        For C(http) and C(https): when a request that failed at a member is tried again. Absent: where no connection
-        can be made, at three members at most; where one dies before its response, at one other.
+        When to retry a failed request, for C(http) and C(https) virtual servers. If omitted, up to three members are
+        tried when connecting fails, and one other member when a connection is lost before the response.
       - >-
-        When a request that failed at a member is tried again, at another if there is one. Only a request that is
-        still whole is sent again: of whose body nothing has left the buffer. One that may have reached the member is
-        sent again only if its method is idempotent (RFC 9110 §9.2.2), or C(non_idempotent) says so.
+        When to retry a failed request. Retries go to another member if there is one. A request is retried only while
+        none of its body has been discarded from the buffer. A request that may have reached the member is retried
+        only if its method is idempotent (RFC 9110 §9.2.2) or C(non_idempotent) is set.
     type: dict
     suboptions:
       budget_min_per_s:
         description:
-          - Retries that are allowed in each second besides, 0 to 10000, default 10.
+          - Retries per second allowed in addition to C(budget_percent) (0 to 10,000).
+          - The default is C(10).
         type: int
       budget_percent:
         description:
           - >-
-            Retries that are allowed, in percent of the pool's requests through this node in the last 10 seconds, 0 to
-            100, default 20: retries must not bury members that can't keep up.
+            Retry budget, as a percentage of this node's requests to the pool in the last 10 seconds (0 to 100). It
+            keeps retries from overwhelming members that are already overloaded.
+          - The default is C(20).
         type: int
       causes:
         description:
-          - For what, default C(connect_failure) and C(reset_before_response).
+          - Failures that trigger a retry.
+          - The default is C(connect_failure, reset_before_response).
         type: list
         elements: str
         choices:
@@ -555,30 +593,33 @@ options:
           - timeout
       max_attempts:
         description:
-          - Attempts at a request, the first included, 1 to 10, default 3.
+          - Maximum number of attempts per request, including the first (1 to 10).
+          - The default is C(3).
         type: int
       non_idempotent:
         description:
-          - Whether requests of other methods are sent again although the member may have acted on them.
+          - Whether to retry non-idempotent requests, such as C(POST), even if the member may have processed them.
           - The default is C(false).
         type: bool
       per_try_timeout_ms:
         description:
           - >-
-            Longest wait for a response in each attempt, in ms, 10 to a day. Absent: that of the virtual server.
+            Response timeout for each attempt, in milliseconds (10 ms to 1 day). If omitted, the virtual server's
+            response timeout applies.
         type: int
       statuses:
         description:
-          - >-
-            For the cause C(status): which, of 500 to 599, at most 16; default 502, 503, 504.
+          - Status codes that trigger a retry if C(causes) includes C(status) (up to 16 codes, each 500 to 599).
+          - The default is C(502, 503, 504).
         type: list
         elements: int
   send_proxy_protocol:
     description:
       - >-
-        Begins each connection to a member with a header of the PROXY protocol that names the client; health checks
-        with one of their own. Connections of HTTP are then not shared between clients, and not kept. With C(udp) it
-        stands in front of datagrams, always by version 2: version 1 has none. Absent: no header.
+        PROXY protocol version used to pass the client's address to members. Each connection starts with the header;
+        health checks send their own. HTTP connections are then neither shared between clients nor kept for reuse.
+        With C(udp), the header precedes datagrams and is always version 2, because version 1 does not support UDP.
+        Not allowed with C(protocol) C(http2). If omitted, no header is sent.
     type: str
     choices:
       - v1
@@ -586,29 +627,29 @@ options:
   slow_start_s:
     description:
       - >-
-        For how long after coming up or being enabled a member's share grows from a sixteenth to the whole, in s, 0 to
-        3600; 0: it gets its whole share at once.
+        Slow start period for a member that comes up or is enabled, in seconds (0 to 3,600). During this time its
+        share of traffic ramps up from 1/16 to full. If 0 or omitted, the member gets its full share immediately.
     type: int
   tls:
     description:
+      - TLS settings for connections to members. If omitted, connections are not encrypted.
       - >-
-        TLS to the members. Absent: plain text.
-      - >-
-        TLS to the members of a pool. Virtual servers for HTTP use it, and so do monitors of type C(http) without a
-        C(port) of their own; virtual servers for C(tcp) pass on what clients send.
+        TLS settings for connections to a pool's members. They apply to C(http), C(https), C(tcp) and C(tls) virtual
+        servers, and to C(http) monitors without their own C(port). With C(tls_passthrough), the client's own TLS is
+        forwarded instead.
     type: dict
     suboptions:
       ca_pem:
         description:
           - >-
-            Certificates of the authorities that are trusted, in PEM, up to 256 KiB and 64 certificates. Absent: those
-            that the node's operating system trusts.
+            CA certificates used to verify members, in PEM format (up to 64 certificates and 256 KiB). Requires
+            C(verify). If omitted, the node's system trust store is used.
         type: str
       cipher_suites:
         description:
           - >-
-            Cipher suites that members are offered, by their IANA names, the most wanted first. Each version that is
-            allowed needs one. Empty: all of them.
+            Cipher suites offered to members, by IANA name, in order of preference. Each enabled TLS version needs at
+            least one. If empty, all supported suites are offered.
         type: list
         elements: str
         choices:
@@ -624,14 +665,15 @@ options:
       client_certificate:
         description:
           - >-
-            The certificate that members are shown where they ask for one (mutual TLS). Absent: none.
+            Name of the certificate to present to members that request one (mutual TLS, mTLS). If omitted, none is
+            presented.
         type: str
       key_exchange_groups:
         description:
           - >-
-            Groups for the exchange of keys that members are offered, by their IANA names, the most wanted first: of
-            TLS 1.3 that one's key is sent at once, and a member that wants another costs one more round trip. Each
-            version that is allowed needs one. Empty: C(x25519), C(secp256r1), C(secp384r1) and C(X25519MLKEM768).
+            Key exchange groups offered to members, by IANA name, in order of preference. TLS 1.3 sends a key share
+            for the first group, so a member that wants another costs an extra round trip. Each enabled TLS version
+            needs at least one. If empty, C(x25519), C(secp256r1), C(secp384r1) and C(X25519MLKEM768) are offered.
         type: list
         elements: str
         choices:
@@ -642,7 +684,7 @@ options:
           - SecP256r1MLKEM768
       max_version:
         description:
-          - The highest version of TLS.
+          - Maximum TLS version.
           - The default is C(1.3).
         type: str
         choices:
@@ -652,7 +694,7 @@ options:
             1.3
       min_version:
         description:
-          - The lowest version of TLS.
+          - Minimum TLS version.
           - The default is C(1.2).
         type: str
         choices:
@@ -663,21 +705,21 @@ options:
       server_name:
         description:
           - >-
-            The name that members are asked for (SNI, RFC 6066 §3) and that their certificates must hold: a DNS name
-            or an IP address. Absent: the host name whose addresses the members are, where that is one
-            (C(dns_members), not by SRV); each member's address otherwise.
+            Server name to send (SNI, RFC 6066 §3) and to verify in member certificates: a DNS name or an IP address.
+            If omitted, it is the host name in C(dns_members) when all members come from that one name (not through
+            SRV), and each member's address otherwise.
         type: str
       verify:
         description:
           - >-
-            Whether members must show a certificate that is valid, for the right name and from an authority that is
-            trusted. Without, whoever can answer at a member's address is trusted.
+            Whether to verify member certificates. A certificate must be valid, match the server name and be issued by
+            a trusted CA. If false, anything that responds at a member's address is trusted.
           - The default is C(true).
         type: bool
 """
 
 EXAMPLES = r"""
-- name: Two servers share the load
+- name: Balance the load across two web servers
   ballast.lb.pool:
     name: web
     labels:
@@ -688,7 +730,7 @@ EXAMPLES = r"""
       - {address: 192.0.2.21, port: 8080}
       - {address: 192.0.2.22, port: 8080, weight: 2}
 
-- name: Two servers answer DNS
+- name: Create a pool of two DNS servers
   ballast.lb.pool:
     name: dns
     monitors: [dns]
@@ -699,28 +741,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

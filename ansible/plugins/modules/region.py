@@ -9,7 +9,7 @@ DOCUMENTATION = r"""
 module: region
 short_description: Manage regions
 description:
-  - A named list of networks, such as a country's or an office's.
+  - A named IP list (CIDR set), such as the networks of a country or an office.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -21,37 +21,37 @@ extends_documentation_fragment:
 options:
   cidrs:
     description:
-      - The networks, at most 100,000.
-      - Required unless it is there already.
+      - Networks in CIDR notation, such as C(192.0.2.0/24) (up to 100,000).
+      - Required unless it is already set.
     type: list
     elements: str
   temporary:
     description:
-      - Networks that leave the region by themselves, at most 100,000; see C(ballastctl region add).
+      - Networks that expire automatically (up to 100,000). See C(ballastctl region add).
     type: list
     elements: dict
     suboptions:
       cidr:
         description:
-          - The network.
+          - Network in CIDR notation.
         type: str
         required: true
       until_ms:
         description:
-          - When it leaves, in ms since the Unix epoch.
+          - Expiration time, in milliseconds since the Unix epoch.
         type: int
         required: true
 """
 
 EXAMPLES = r"""
-- name: Name the networks of the offices
+- name: Define the office networks
   ballast.lb.region:
     name: offices
     cidrs:
       - 192.0.2.0/24
       - 2001:db8::/32
 
-- name: Name a network that leaves the region at the end of 2099
+- name: Add a temporary network that expires at the end of 2099
   ballast.lb.region:
     name: bots
     cidrs: []
@@ -61,28 +61,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

@@ -9,7 +9,7 @@ DOCUMENTATION = r"""
 module: token
 short_description: Manage tokens
 description:
-  - A long-lived credential. Its secret is shown once, when it is made, and stored hashed.
+  - A long-lived API token. Its secret is shown once, at creation, and stored as a hash.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -21,18 +21,18 @@ options:
   allowed_networks:
     description:
       - >-
-        Networks that the token may be used from, such as C(192.0.2.0/24). Empty: all.
+        Networks from which the token can be used, such as C(192.0.2.0/24) (up to 64). If empty, it can be used from
+        anywhere.
     type: list
     elements: str
   expires_at_ms:
     description:
-      - >-
-        When it stops working, in ms since the Unix epoch. Absent: never.
+      - Expiration time, in milliseconds since the Unix epoch. If omitted, the token never expires.
     type: int
   role:
     description:
-      - What the bearer may do.
-      - Required unless it is there already.
+      - Role granted to the token.
+      - Required unless it is already set.
     type: str
     choices:
       - viewer
@@ -42,13 +42,14 @@ options:
   scope:
     description:
       - >-
-        Labels such as C(team=web): the bearer has only resources with one of them. Empty: all.
+        Labels that limit the token's access, such as C(team=web) (up to 64). Access is limited to resources that have
+        at least one of them. If empty, there is no limit. Not allowed with the C(admin) role.
     type: list
     elements: str
 """
 
 EXAMPLES = r"""
-- name: Make a token for deployments
+- name: Create a token for deployments
   ballast.lb.token:
     name: deploy
     role: operator
@@ -59,28 +60,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 secret:
-  description: The token itself. It is shown this once, so register the result with C(no_log).
-  returned: if the token is new
+  description: The token's secret. It is returned only once, so register the result with C(no_log).
+  returned: when the token is created
   type: str
 """
 

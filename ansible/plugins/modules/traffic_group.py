@@ -9,7 +9,9 @@ DOCUMENTATION = r"""
 module: traffic_group
 short_description: Manage traffic groups
 description:
-  - Virtual addresses that move together. One node owns them at a time; VRRP (RFC 9568) decides which, never Raft.
+  - >-
+    A set of floating IP addresses (VIPs) that fail over together. One node owns them at a time; the owner is elected
+    by VRRP (RFC 9568), never by Raft.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -21,37 +23,41 @@ extends_documentation_fragment:
 options:
   addresses:
     description:
-      - The floating addresses, IPv4 and IPv6. They may be on several interfaces or VLANs, and move together.
-      - Required unless it is there already.
+      - >-
+        Floating IP addresses (VIPs), IPv4 or IPv6 (1 to 64). They can be on different interfaces or VLANs and still
+        fail over together.
+      - Required unless it is already set.
     type: list
     elements: dict
     suboptions:
       address:
         description:
-          - The address.
+          - Unicast IPv4 or IPv6 address. Loopback and IPv6 link-local addresses are not allowed.
         type: str
         required: true
       network:
         description:
           - >-
-            The network that this address is on: each node's C(interfaces) say which device that is. Absent: the
-            interface whose subnet contains the address.
+            Name of the network that the address is on. Each node's C(interfaces) maps the name to an interface. If
+            omitted, the interface whose subnet contains the address is used.
         type: str
       prefix_length:
         description:
           - >-
-            Length of its prefix. Absent: 32 for IPv4, 128 for IPv6, so that no route comes with it.
+            Prefix length (1 to 32 for IPv4, 1 to 128 for IPv6). If omitted, it is 32 or 128, so no subnet route is
+            added.
         type: int
   advert_interval_ms:
     description:
       - >-
-        Time between two advertisements, in ms; a multiple of 10 (RFC 9568 counts centiseconds). A dead owner is
-        replaced after about three of them. 200 gives takeover within 1 s, 100 within 500 ms.
+        Interval between VRRP advertisements, in milliseconds (20 to 40,950). Must be a multiple of 10, because RFC
+        9568 counts in centiseconds. A failed owner is replaced after about three intervals: 200 gives failover within
+        1 second, and 100 within 500 ms.
       - The default is C(200).
     type: int
   checksum:
     description:
-      - How the checksum of IPv4 advertisements is made; both kinds are accepted.
+      - Checksum variant for outgoing IPv4 advertisements. Both variants are accepted on incoming advertisements.
       - The default is C(rfc9568).
     type: str
     choices:
@@ -59,53 +65,56 @@ options:
       - rfc9568
   enabled:
     description:
-      - >-
-        Off: no node owns its addresses.
+      - Whether the group is enabled. If false, no node owns its addresses.
       - The default is C(true).
     type: bool
   failback:
     description:
-      - Whether the group goes back to a preferred node by itself.
-      - Whether a group goes back to a preferred node by itself.
+      - Whether and when the group automatically returns to a preferred node (preemption).
+      - Automatic failback of a traffic group to a preferred node.
     type: dict
     suboptions:
       delay_s:
         description:
-          - How long the preferred node must have been fit before it takes over, in seconds, 0 to 300.
+          - How long the preferred node must be healthy before it takes over, in seconds (0 to 300).
           - The default is C(60).
         type: int
       enabled:
         description:
           - >-
-            Off by default: a group stays where it is until that node fails.
+            Whether the group automatically returns to a preferred node. If false, it stays on its current owner until
+            that node fails.
+          - The default is C(false).
         type: bool
   foreign_routers:
     description:
       - >-
-        Addresses of routers outside the cluster that may own the addresses too, as while migrating from keepalived.
-        They can't sign.
+        Addresses of VRRP routers outside the cluster that can also own the floating addresses (up to 16). Use this
+        when migrating from keepalived, for example. These routers cannot sign advertisements.
     type: list
     elements: str
   load_factor:
     description:
-      - How much load this group brings, relative to other groups and to the nodes' C(capacity).
+      - Relative load of this group (1 to 1,000). It is weighed against other groups and the C(capacity) of the nodes.
       - The default is C(1).
     type: int
   network:
     description:
       - >-
-        The network that carries the advertisements, and the addresses that are in no other interface's subnet: each
-        node's C(interfaces) say which device that is. Absent: the network of the first address.
+        Name of the network that carries VRRP advertisements. It also holds the addresses that are in no other
+        interface's subnet. Each node's C(interfaces) maps the name to an interface. If omitted, the network of the
+        first address is used.
     type: str
   nodes:
     description:
       - >-
-        The HA order: the node that is preferred comes first. Empty: every traffic node, by name.
+        Nodes that can own the group, most preferred first (up to 16). If empty, all traffic nodes can, ordered by
+        name.
     type: list
     elements: str
   placement:
     description:
-      - Which node takes over.
+      - How the next owner is chosen on failover.
       - The default is C(order).
     type: str
     choices:
@@ -113,7 +122,7 @@ options:
       - order
   signing:
     description:
-      - Whether advertisements are signed and unsigned ones refused.
+      - Whether VRRP advertisements are signed and unsigned ones are rejected.
       - The default is C(auto).
     type: str
     choices:
@@ -122,68 +131,68 @@ options:
       - "on"
   tracking:
     description:
-      - What makes a node unfit to own the group, besides its own death.
+      - Gateways, pools and links whose failure makes a running node give up the group.
       - >-
-        What makes a node less fit to own a group. Each failure takes its weight from the node's priority; a node with
-        any failure gives the group to one without.
+        Checks that affect a node's eligibility to own a traffic group. Each failed check subtracts its weight from
+        the node's priority, and a node with any failed check hands the group to a node with none.
     type: dict
     suboptions:
       gateways:
         description:
-          - Gateways that must answer (ARP or neighbour discovery) on one of the group's interfaces.
+          - Gateways that must respond to ARP or neighbor discovery on one of the group's interfaces (up to 16).
         type: list
         elements: dict
         suboptions:
           address:
             description:
-              - Its address.
+              - IP address of the gateway.
             type: str
             required: true
           weight:
             description:
-              - What its loss takes from the priority, 1 to 100.
+              - Amount subtracted from the node's priority while the gateway is unreachable (1 to 100).
               - The default is C(20).
             type: int
       networks:
         description:
-          - Further devices, by the name of their network, that must have a link.
+          - Additional networks whose link must be up (up to 16).
         type: list
         elements: dict
         suboptions:
           network:
             description:
-              - Its name in the nodes' C(interfaces).
+              - Name of the network, as listed in the nodes' C(interfaces).
             type: str
             required: true
           weight:
             description:
-              - What its loss takes from the priority, 1 to 100.
+              - Amount subtracted from the node's priority while the link is down (1 to 100).
               - The default is C(20).
             type: int
       pools:
         description:
-          - Pools of which enough members must be up as this node sees them.
+          - Pools that must have enough members up, as seen from the node (up to 16).
         type: list
         elements: dict
         suboptions:
           pool:
             description:
-              - Its name.
+              - Name of the pool.
             type: str
             required: true
           up_min_percent:
             description:
-              - Least share of its members that must be up, in percent, 1 to 100.
+              - Minimum percentage of the pool's members that must be up (1 to 100).
               - The default is C(50).
             type: int
           weight:
             description:
-              - What falling below takes from the priority, 1 to 100.
+              - Amount subtracted from the node's priority while too few members are up (1 to 100).
               - The default is C(20).
             type: int
   transport:
     description:
-      - How advertisements travel.
+      - Whether VRRP advertisements use multicast or unicast.
       - The default is C(multicast).
     type: str
     choices:
@@ -192,21 +201,21 @@ options:
   virtual_mac:
     description:
       - >-
-        Whether the addresses have a hardware address of their own (RFC 9568 §7.3) that moves with them, on a macvlan
-        device.
+        Whether the addresses use a virtual MAC address (RFC 9568 §7.3) that fails over with them. It is created on a
+        macvlan interface.
       - The default is C(false).
     type: bool
   virtual_router_id:
     description:
       - >-
-        The VRID, 1 to 255: must be unused by other VRRP routers on the same network segment. One number serves both
-        address families.
-      - Required unless it is there already.
+        VRRP virtual router ID (VRID, 1 to 255). It must not be used by other VRRP routers on the same network
+        segment. The same ID is used for IPv4 and IPv6.
+      - Required unless it is already set.
     type: int
 """
 
 EXAMPLES = r"""
-- name: Share an address that moves when its node fails
+- name: Create a floating IP address (VIP) that fails over between two nodes
   ballast.lb.traffic_group:
     name: blue
     virtual_router_id: 51
@@ -217,28 +226,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

@@ -9,7 +9,7 @@ DOCUMENTATION = r"""
 module: user
 short_description: Manage users
 description:
-  - A person who signs in.
+  - A local user account.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -20,19 +20,19 @@ extends_documentation_fragment:
 options:
   disabled:
     description:
-      - >-
-        True: can't sign in, and open sessions end.
+      - Whether the account is disabled. Disabling it blocks sign-in and ends the user's sessions.
       - The default is C(false).
     type: bool
   password:
     description:
       - >-
-        The password. Write-only. Absent in an update: the one that is there stays.
+        Password (at least 10 characters, up to 1,024 bytes). Write-only. Easily guessed passwords are rejected.
+        Required for a new user; if omitted in an update, the current password is kept.
     type: str
   role:
     description:
-      - What the user may do.
-      - Required unless it is there already.
+      - Role granted to the user.
+      - Required unless it is already set.
     type: str
     choices:
       - viewer
@@ -42,31 +42,33 @@ options:
   scope:
     description:
       - >-
-        Labels such as C(team=web): the user has only resources with one of them. Empty: all.
+        Labels that limit the user's access, such as C(team=web) (up to 64). Access is limited to resources that have
+        at least one of them. If empty, there is no limit. Not allowed with the C(admin) role.
     type: list
     elements: str
   second_factor:
     description:
       - >-
-        The second factor, if there is one. Users add theirs themselves; an administrator takes it away with
-        C(enrolled_at_ms) 0.
-      - An app that shows codes (RFC 6238), and codes for the day on which it is lost.
+        The user's 2FA enrollment, if any. Users enroll themselves; an administrator can reset 2FA by setting
+        C(enrolled_at_ms) to 0.
+      - >-
+        A 2FA enrollment: an authenticator app (TOTP, RFC 6238) and recovery codes in case it is lost.
     type: dict
     suboptions:
       enrolled_at_ms:
         description:
-          - Since when, in ms since the Unix epoch.
-          - Required unless it is there already.
+          - Time of enrollment, in milliseconds since the Unix epoch.
+          - Required unless it is already set.
         type: int
   second_factor_required:
     description:
-      - Whether the user can do nothing before having a second factor.
+      - Whether the user must set up two-factor authentication (2FA) before doing anything else.
       - The default is C(false).
     type: bool
 """
 
 EXAMPLES = r"""
-- name: Let Ada change the configuration of her team
+- name: Let Ada edit her team's resources
   ballast.lb.user:
     name: ada
     role: editor
@@ -76,24 +78,24 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 """
 

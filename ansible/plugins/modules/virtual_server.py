@@ -9,7 +9,8 @@ DOCUMENTATION = r"""
 module: virtual_server
 short_description: Manage virtual servers
 description:
-  - What clients connect to, and where their requests go.
+  - >-
+    A frontend: the addresses and ports that clients connect to, and where their traffic is sent.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -22,16 +23,17 @@ options:
   accept_proxy_protocol:
     description:
       - >-
-        Who may say by the PROXY protocol whose connection it passes on. Absent: nobody.
+        Accepts the PROXY protocol from trusted load balancers in front of Ballast. Not available for C(udp) or in the
+        kernel modes. If omitted, the PROXY protocol is not accepted.
       - >-
-        Connections come through another load balancer, which says by the PROXY protocol (version 1 or 2) who the
-        client is. That address is then the client's everywhere: in logs, C(X-Forwarded-For), hashing, policies and
-        limits per source.
+        Accepts the PROXY protocol (version 1 or 2) from a load balancer in front of Ballast. The address in the
+        header becomes the client address everywhere: in logs, C(X-Forwarded-For), hashing, policies and per-source
+        limits.
     type: dict
     suboptions:
       other_sources:
         description:
-          - What becomes of connections from elsewhere.
+          - How to handle connections from other addresses.
           - The default is C(refuse).
         type: str
         choices:
@@ -39,51 +41,57 @@ options:
           - refuse
       timeout_ms:
         description:
-          - Longest wait for the whole header, in ms.
+          - Timeout for receiving the complete header, in milliseconds (100 ms to 1 day).
           - The default is C(3000).
         type: int
       trusted_sources:
         description:
-          - Networks whose connections must begin with a header, which is believed; 1 to 256.
-          - Required unless it is there already.
+          - >-
+            Networks trusted to send a PROXY protocol header (1 to 256). Connections from these networks must start
+            with one.
+          - Required unless it is already set.
         type: list
         elements: str
   addresses:
     description:
-      - Addresses to listen on; C(0.0.0.0) and C(::) mean every address of the node.
-      - Required unless it is there already.
+      - >-
+        IP addresses to listen on (1 to 64). Use C(0.0.0.0) or C(::) for all addresses of the node, except in the
+        kernel modes.
+      - Required unless it is already set.
     type: list
     elements: str
   certificates:
     description:
       - >-
-        For C(https): certificates, chosen by the name that the client asks for (SNI, RFC 6066 §3); the first is for
-        clients that ask for none or for an unknown one.
+        Names of the certificates to serve, required for C(https) and C(tls) (1 to 10,000). The certificate is
+        selected by server name (SNI, RFC 6066 §3); the first is used if the client sends no name or an unknown one.
     type: list
     elements: str
   connection_limit:
     description:
       - >-
-        Most client connections at once on one node; more are refused. Absent: no limit of its own.
+        Maximum number of concurrent client connections per node (1 to 10,000,000). Further connections are refused.
+        If omitted, the virtual server has no limit of its own.
     type: int
   enabled:
     description:
       - >-
-        Off: its listeners are closed and its connections ended after their current request.
+        Whether the virtual server accepts traffic. Disabling it closes its listeners, and closes each connection
+        after its current request.
       - The default is C(true).
     type: bool
   http:
     description:
-      - For C(http) and C(https).
-      - Settings of a virtual server that speaks HTTP.
+      - HTTP settings, for the C(http) and C(https) protocols.
+      - HTTP settings of a virtual server.
     type: dict
     suboptions:
       access_log:
         description:
-          - What is written to the node's access log.
+          - Which requests and headers are written to the node's access log.
           - >-
-            What is written to the access log. C(true) and C(false) stand for these settings with C(enabled) as it
-            says and everything else at its default.
+            Access log settings. A plain C(true) or C(false) is shorthand for setting C(enabled) and leaving the other
+            fields at their defaults.
         type: dict
         suboptions:
           enabled:
@@ -93,93 +101,95 @@ options:
             type: bool
           failures_only:
             description:
-              - Only requests that failed are written.
+              - Whether to log only failed requests.
               - The default is C(false).
             type: bool
           request_headers:
             description:
               - >-
-                Request header fields whose values are written, by name, 0 to 16 of them. No other is: so
-                C(authorization) and C(cookie) stay out of the log unless they are named here. Of each value, the
-                first 1,024 bytes are kept; of a field that comes more than once, the first one.
+                Names of the request headers to log (up to 16). Other headers, including C(authorization) and
+                C(cookie), are not logged unless listed here. Values are truncated to 1,024 bytes, and only the first
+                value of a repeated header is logged.
             type: list
             elements: str
           response_headers:
             description:
-              - The same of the response's header fields, as the member sent them, 0 to 16.
+              - >-
+                Names of the response headers to log, as sent by the member (up to 16). Values are handled as for
+                C(request_headers).
             type: list
             elements: str
           sample_percent:
             description:
               - >-
-                How many of the requests that did not fail are written, in percent, 0 to 100; fractions such as 0.1
-                are possible. Requests that failed are always written: those with a reason, and those answered with a
-                status of 500 or more.
+                Percentage of successful requests to log (0 to 100; fractions such as 0.1 are allowed). Failed
+                requests, which have a failure reason or a status of 500 or higher, are always logged.
               - The default is C(100.0).
             type: float
       allow_ambiguous_paths:
         description:
           - >-
-            Whether requests are served whose path has an escaped slash or backslash (C(%2F), C(%5C)), an escaped
-            zero, a C(%) without two hexadecimal digits, a backslash, or a segment C(..) however written, on a virtual
-            server with rules that compare or change paths; otherwise they are answered 400. Members disagree about
-            such paths, so that rules for paths can be passed by. Without such rules they are always served. Default
-            false.
+            Whether to accept ambiguous paths, which members may interpret differently and which can bypass path
+            rules. A path is ambiguous if it contains an encoded slash or backslash (C(%2F), C(%5C)), an encoded NUL,
+            a C(%) without two hexadecimal digits, a backslash, or a C(..) segment in any encoding. If false, such
+            requests get 400. A virtual server with no rules that match or rewrite paths always accepts them.
+          - The default is C(false).
         type: bool
       body_idle_timeout_ms:
         description:
           - >-
-            Longest silence in the middle of a request's body, in ms; also of a client that has yet to take a
-            response, and of a member that has said how long its response is.
+            Idle timeout while receiving a request body, in milliseconds (100 ms to 1 day). It also applies to a
+            client that stops reading a response, and to a member that is sending a response of known length.
           - The default is C(30000).
         type: int
       body_max_bytes:
         description:
-          - >-
-            Largest request body, in bytes. Absent: no limit.
+          - Maximum size of a request body, in bytes. If omitted, there is no limit.
         type: int
       body_min_bytes_per_s:
         description:
           - >-
-            Least rate at which a client sends a request's body, in bytes per second, 0 to 1,000,000; 0 means none.
-            Only time in which the client is waited for counts, and calls of gRPC, to pools with C(protocol) C(http2),
-            are free of it. Streams of an HTTP/2 connection share it. Default 240.
+            Minimum rate at which a client must send a request body, in bytes per second (0 to 1,000,000). Set to 0 to
+            disable. Only time spent waiting for the client counts, and the streams of an HTTP/2 connection share the
+            rate. It does not apply to gRPC calls to pools with C(protocol) C(http2).
+          - The default is C(240).
         type: int
       buffering:
         description:
-          - What is held of requests and responses, so that slow clients don't keep members busy.
+          - Request and response buffering, which keeps slow clients from tying up members.
           - >-
-            What is held of requests and responses. Off unless asked for. Where a connection, or all connections of a
-            worker thread together (C(data_plane.buffering_max_bytes) in the node's file), hold as much as they may,
-            messages are passed on as they come.
+            Request and response buffering, which is off unless configured. Messages are streamed unbuffered once a
+            connection reaches its limit, or once all connections of a worker thread together reach
+            C(data_plane.buffering_max_bytes) in C(node.toml).
         type: dict
         suboptions:
           connection_max_bytes:
             description:
               - >-
-                What all messages of one connection may hold together, in bytes, up to 268,435,456; no less than
-                either of the above. It matters for HTTP/2, where many share a connection. Default 4,194,304.
+                Maximum total buffer size for one connection, in bytes (1,024 to 268,435,456). Must be at least
+                C(request_max_bytes) and C(response_max_bytes). It matters for HTTP/2, where many requests share a
+                connection.
+              - The default is C(4194304).
             type: int
           request_max_bytes:
             description:
               - >-
-                Request bodies of up to so many bytes, 1,024 to 67,108,864, are taken whole before a member is chosen:
-                a client that sends slowly keeps no member waiting, and the request can be sent again as the pool's
-                C(retry) says. A body that turns out to be larger is passed on as it comes from there on, and one that
-                says so beforehand from the start: C(body_max_bytes) is what refuses bodies. Calls of gRPC, to pools
-                with C(protocol) C(http2), and upgrades are never held. Absent: bodies are passed on as they come.
+                Maximum request body size to buffer before selecting a member, in bytes (1,024 to 67,108,864).
+                Buffering keeps slow uploads from tying up a member and lets the pool's C(retry) resend the request. A
+                larger body is streamed once it exceeds this size, or from the start if its length is known; to reject
+                large bodies, use C(body_max_bytes). Upgrades and gRPC calls to pools with C(protocol) C(http2) are
+                never buffered. If omitted, request bodies are streamed.
             type: int
           response_max_bytes:
             description:
               - >-
-                What a client does not take at once of a response waits here, up to so many bytes, 1,024 to 67,108,864
-                (in steps of 20 KiB), while the member goes on: it is free as soon as it has answered, however slowly
-                the client reads. Nothing is held back from a client that reads. Absent: a member waits for its
-                client.
+                Maximum amount of a response to buffer for a slow client, in bytes (1,024 to 67,108,864). The buffer
+                grows in steps of 20 KiB. It frees the member as soon as it has sent its response, and does not delay
+                clients that keep up. If omitted, the member waits for the client.
             type: int
       client_half_close:
         description:
-          - What becomes of a request of HTTP/1.1 whose client closes its side of the connection meanwhile.
+          - What happens to an HTTP/1.1 request in progress when the client half-closes the connection.
           - The default is C(abort_queued).
         type: str
         choices:
@@ -189,58 +199,57 @@ options:
       error_pages:
         description:
           - >-
-            What people get to read where a request fails before a member has answered; 0 to 16. Without one for the
-            status, it is the reason in a line of text.
+            Custom error pages for requests that fail before a member responds (up to 16). If no page matches the
+            status, the response is one line of text with the reason.
         type: list
         elements: dict
         suboptions:
           body:
             description:
-              - The page itself, at most 64 KiB.
+              - Content of the page (1 byte to 64 KiB).
             type: str
             required: true
           content_type:
             description:
-              - Its media type.
+              - Media type of the page, sent as C(Content-Type).
               - The default is C(text/html; charset=utf-8).
             type: str
           statuses:
             description:
               - >-
-                The status codes that it is for, 400 to 599; none: all that no other page is for.
+                Status codes that use this page (400 to 599). If empty, the page is used for every status that has no
+                page of its own.
             type: list
             elements: int
       escape_non_ascii:
         description:
           - >-
-            Whether requests are served whose target has bytes from 0x80 on, which should have come escaped
-            (C(/?q=müller)); otherwise they are answered 400. Members and policies get them escaped (C(%C3%BC)).
-            Default false.
+            Whether to accept and percent-encode raw non-ASCII bytes (0x80 and above) in the request URI. For
+            C(/?q=müller), members and policies then see C(%C3%BC) in place of the C(ü). If false, such requests get
+            400.
+          - The default is C(false).
         type: bool
       force_https:
         description:
-          - >-
-            For C(http): every client is sent to the same place with TLS. Absent: requests are served.
-          - >-
-            Sends every client of a virtual server without TLS to the same place with TLS. Nothing reaches a member or
-            a policy.
+          - Redirects all requests to HTTPS, for the C(http) protocol only. If omitted, requests are served normally.
+          - A redirect of every HTTP request to the same URL over HTTPS. Requests do not reach policies or members.
         type: dict
         suboptions:
           port:
             description:
-              - The port to be sent to, 1 to 65535.
+              - HTTPS port to redirect to (1 to 65535).
               - The default is C(443).
             type: int
           status:
             description:
               - >-
-                308, 307, 301 or 302. 308 and 307 keep method and body (RFC 9110 §15.4); 301 and 308 may be remembered
-                by clients.
+                Redirect status code: 301, 302, 307 or 308. Codes 307 and 308 preserve the method and body (RFC 9110
+                §15.4); clients may cache 301 and 308.
               - The default is C(308).
             type: int
       forwarded_for:
         description:
-          - How the client's address reaches the members.
+          - How the client's IP address is passed to members in C(X-Forwarded-For).
           - The default is C(append).
         type: str
         choices:
@@ -249,206 +258,220 @@ options:
           - "off"
       header_max_bytes:
         description:
-          - Largest request header, all its lines together, in bytes.
+          - Maximum total size of the request headers, in bytes (1,024 to 1,048,576).
           - The default is C(65536).
         type: int
       header_max_count:
         description:
-          - Most header fields of a request.
+          - Maximum number of request headers (8 to 1,024).
           - The default is C(128).
         type: int
       header_timeout_ms:
         description:
-          - Longest time from a request's first byte to the end of its header, in ms.
+          - >-
+            Timeout for receiving the request headers, in milliseconds (100 ms to 1 day). It starts at the first byte
+            of the request.
           - The default is C(10000).
         type: int
       hsts:
         description:
           - >-
-            For C(https): clients are told to come with TLS only. Absent: what members say of it is passed on.
+            HTTP Strict Transport Security (HSTS), for the C(https) protocol only. If omitted, a
+            C(Strict-Transport-Security) header from the member is passed through.
           - >-
-            Tells clients to come with TLS only (C(Strict-Transport-Security), RFC 6797), in every answer: what a
-            member says of it itself is replaced, unless a policy says otherwise for the request.
+            HTTP Strict Transport Security (HSTS, RFC 6797): adds C(Strict-Transport-Security) to every response. It
+            replaces the member's header, unless a policy overrides it for the request.
         type: dict
         suboptions:
           include_subdomains:
             description:
-              - For the names below the host's, too.
+              - Whether the policy also applies to subdomains.
               - The default is C(false).
             type: bool
           max_age_s:
             description:
-              - For how long, in seconds, 0 to 315,360,000 (10 years); 0 has clients forget it.
-              - Required unless it is there already.
+              - >-
+                How long clients must use only HTTPS, in seconds (0 to 315,360,000, or 10 years). Set to 0 to make
+                clients forget the policy.
+              - Required unless it is already set.
             type: int
           preload:
             description:
               - >-
-                That browsers may put the host into the lists that they come with. They ask for C(include_subdomains)
-                and a year at least, and getting out of the lists takes months.
+                Whether browsers may add the host to their HSTS preload lists. Requires C(include_subdomains) and a
+                C(max_age_s) of at least one year (31,536,000). Removal from the lists takes months.
               - The default is C(false).
             type: bool
       http2:
         description:
           - >-
-            Whether HTTP/2 is spoken with clients that want it: with C(https) by ALPN, with C(http) if the connection
-            begins with HTTP/2 (prior knowledge, RFC 9113 §3.3).
+            Whether clients can use HTTP/2. With C(https) it is negotiated with ALPN; with C(http) it requires prior
+            knowledge (h2c, RFC 9113 §3.3).
           - The default is C(true).
         type: bool
       http2_limits:
         description:
-          - Limits of an HTTP/2 connection.
+          - Limits for each HTTP/2 client connection.
           - >-
-            Limits of an HTTP/2 connection. A client that goes beyond one is told so (C(REFUSED_STREAM), or C(GOAWAY)
-            with C(ENHANCE_YOUR_CALM)), and it is counted.
+            Limits for each HTTP/2 client connection. A client that exceeds a limit gets C(REFUSED_STREAM), or
+            C(GOAWAY) with C(ENHANCE_YOUR_CALM), and the violation is counted.
         type: dict
         suboptions:
           control_frame_max_count:
             description:
               - >-
-                Most frames that only cause work (C(SETTINGS), C(PING), C(PRIORITY) and unknown ones) within 10
-                seconds; 10 to 1,000,000.
+                Maximum number of control frames in 10 seconds (10 to 1,000,000). This counts C(SETTINGS), C(PING),
+                C(PRIORITY) and unknown frames.
               - The default is C(500).
             type: int
           request_max_count:
             description:
               - >-
-                Requests served by one connection; then the client is asked to open another (C(GOAWAY)), and what is
-                under way is finished. 1 to 1,000,000,000.
+                Maximum number of requests per connection (1 to 1,000,000,000). The client then gets C(GOAWAY) and
+                must open a new connection; requests in flight complete.
               - The default is C(100000).
             type: int
           reset_max_count:
             description:
-              - Most requests broken off (C(RST_STREAM)) within 10 seconds; 10 to 1,000,000.
+              - Maximum number of stream resets (C(RST_STREAM)) in 10 seconds (10 to 1,000,000).
               - The default is C(500).
             type: int
           stream_max_count:
             description:
-              - Most requests under way at once (C(SETTINGS_MAX_CONCURRENT_STREAMS)); 1 to 1,000.
+              - >-
+                Maximum number of concurrent streams (1 to 1,000). It is advertised as
+                C(SETTINGS_MAX_CONCURRENT_STREAMS).
               - The default is C(128).
             type: int
       keep_alive_timeout_ms:
         description:
-          - Longest silence between two requests of a connection, in ms.
+          - Idle timeout between requests on a client connection, in milliseconds (100 ms to 1 day).
           - The default is C(60000).
         type: int
       min_rate_grace_ms:
         description:
           - >-
-            How long a client may be below these rates, in ms, 1,000 to 600,000: time that we wait for it uses it up,
-            bytes that it sends or takes give it back. It is never less than a second more than
-            C(body_idle_timeout_ms). Default 30,000.
+            Grace period for clients below the minimum rates, in milliseconds (1,000 to 600,000). Waiting for the
+            client uses it up, and transferred bytes replenish it. The effective value is at least
+            C(body_idle_timeout_ms) plus 1 second.
+          - The default is C(30000).
         type: int
       request_id:
         description:
-          - The identifier of each request.
+          - Request ID (C(X-Request-ID)) settings.
           - >-
-            The identifier of a request: C(X-Request-ID). It stands in the access log, and in the answer where Ballast
-            itself answers with an error.
+            Settings for the request ID (C(X-Request-ID)). The ID appears in the access log and in error responses
+            generated by Ballast.
         type: dict
         suboptions:
           accept_from_client:
             description:
               - >-
-                Whether an identifier that the client gives is kept: of 1 to 128 letters, digits and C(-._~+/=:@). Any
-                other, or more than one, is replaced by one of our own (UUID version 7).
+                Whether to keep an ID supplied by the client. It must consist of 1 to 128 letters, digits and
+                C(-._~+/=:@). An invalid or repeated ID is replaced with a generated one (UUID version 7).
               - The default is C(true).
             type: bool
           enabled:
             description:
               - >-
-                Whether requests get an identifier, which members are told. Off: an C(X-Request-ID) that comes is
-                passed on like any other field.
+                Whether each request gets an ID that is sent to the member. If false, an incoming C(X-Request-ID) is
+                passed through like any other header.
               - The default is C(true).
             type: bool
           to_client:
             description:
-              - Whether the client is told, with every response.
+              - Whether to return the ID to the client in every response.
               - The default is C(false).
             type: bool
       response_idle_timeout_ms:
         description:
           - >-
-            Longest silence of a member in the middle of a response, in ms. Absent: streams, which don't say how long
-            they are, may be silent for 1 h, or for C(body_idle_timeout_ms) if that is longer; calls of gRPC for as
-            long as both connections live; other responses for C(body_idle_timeout_ms).
+            Idle timeout while receiving a member's response, in milliseconds (100 ms to 1 day). If omitted, it is
+            C(body_idle_timeout_ms), with two exceptions: streaming responses of unknown length get 1 hour if that is
+            longer, and gRPC calls can be idle for as long as both connections stay open.
         type: int
       response_min_bytes_per_s:
         description:
           - >-
-            Least rate at which a client takes a response, in bytes per second, 0 to 1,000,000; 0 means none. Only
-            time in which the client is waited for counts: not that of a member that has nothing to say. Streams of an
-            HTTP/2 connection share it. Upgraded connections are free of it. Default 240.
+            Minimum rate at which a client must read a response, in bytes per second (0 to 1,000,000). Set to 0 to
+            disable. Only time spent waiting for the client counts, not time waiting for the member, and the streams
+            of an HTTP/2 connection share the rate. It does not apply to upgraded connections.
+          - The default is C(240).
         type: int
       response_timeout_ms:
         description:
-          - Longest wait for the first byte of a member's response, in ms.
+          - Timeout for the first byte of a member's response, in milliseconds (100 ms to 1 day).
           - The default is C(60000).
         type: int
       tracing:
         description:
-          - W3C trace context.
+          - Distributed tracing with W3C Trace Context.
           - >-
-            W3C trace context: C(traceparent) and C(tracestate). Where nodes send what they see is in each node's
-            file; without such a place, the context is passed on all the same.
+            Distributed tracing with W3C Trace Context (C(traceparent) and C(tracestate)). The destination for spans
+            is set in each node's C(node.toml); without one, the context is still propagated.
         type: dict
         suboptions:
           accept_from_client:
             description:
               - >-
-                Whether a C(traceparent) of the client is believed. Not: every request begins a trace, and what came
-                is dropped.
+                Whether to trust the client's C(traceparent). If false, the incoming context is discarded and every
+                request starts a new trace.
               - The default is C(true).
             type: bool
           enabled:
             description:
               - >-
-                Whether the virtual server takes part in traces. Off: both fields are passed on like any other.
+                Whether the virtual server participates in traces. If false, C(traceparent) and C(tracestate) are
+                passed through like any other header.
               - The default is C(false).
             type: bool
           sample_percent:
             description:
               - >-
-                How many of the requests that come without a valid C(traceparent) begin a trace that is recorded, in
-                percent, 0 to 100. Those that come with one are recorded as it says.
+                Percentage of requests without a valid C(traceparent) that start a sampled trace (0 to 100). Requests
+                that have one follow its sampling decision.
               - The default is C(1.0).
             type: float
       trusted_proxies:
         description:
           - >-
-            Networks of proxies in front that are believed in what they say of their clients: C(X-Forwarded-For) and
-            C(X-Forwarded-Proto), C(-Port). The client is then the last address that is none of such a proxy, in logs,
-            policies, rate limits, hashing and persistence; 0 to 256.
+            Networks of trusted proxies in front of Ballast (up to 256). Their C(X-Forwarded-For),
+            C(X-Forwarded-Proto) and C(X-Forwarded-Port) headers are honored. The last address that is not a trusted
+            proxy becomes the client address in logs, policies, rate limits, hashing and persistence.
         type: list
         elements: str
       tunnel_idle_timeout_ms:
         description:
-          - Longest silence, both ways, of an upgraded connection (WebSocket), in ms.
+          - >-
+            Idle timeout for upgraded (WebSocket) connections, in milliseconds (100 ms to 1 day). Traffic in either
+            direction resets it.
           - The default is C(3600000).
         type: int
       upgrades:
         description:
           - >-
-            Protocols that a client may change its connection to, if a member agrees (C(Upgrade), RFC 9110 §7.8); 0 to
-            8. Over HTTP/2 only C(websocket) (RFC 8441).
+            Protocols that clients can upgrade to if the member agrees (up to 8). They are matched against the
+            C(Upgrade) header (RFC 9110 §7.8). Over HTTP/2, only C(websocket) is supported (RFC 8441).
           - The default is C(websocket).
         type: list
         elements: str
       uri_max_bytes:
         description:
-          - Longest request target, in bytes.
+          - Maximum length of the request URI, in bytes (64 to C(header_max_bytes)).
           - The default is C(16384).
         type: int
       via:
         description:
           - >-
-            Whether members are told by C(Via) which way requests have come (RFC 9110 §7.6.3). Some compress nothing
-            for requests that have it, such as nginx without C(gzip_proxied); without it, C(CDN-Loop) (RFC 8586) marks
-            requests, so that those are found that come back. Default true.
+            Whether to add a C(Via) header to requests (RFC 9110 §7.6.3). Some servers, such as nginx without
+            C(gzip_proxied), do not compress responses to such requests. If false, C(CDN-Loop) (RFC 8586) is added
+            instead to detect forwarding loops.
+          - The default is C(true).
         type: bool
   mode:
     description:
-      - How packets reach the members.
+      - >-
+        Forwarding mode: full proxy, or one of the kernel modes (NAT, direct server return or tunnel).
       - The default is C(proxy).
     type: str
     choices:
@@ -458,75 +481,77 @@ options:
       - tunnel
   packets:
     description:
-      - >-
-        For the modes C(nat), C(dr) and C(tunnel). Absent: its defaults.
-      - Settings for the modes C(nat), C(dr) and C(tunnel).
+      - Settings for the kernel modes C(nat), C(dr) and C(tunnel). If omitted, the default settings apply.
+      - Settings for the kernel modes C(nat), C(dr) and C(tunnel).
     type: dict
     suboptions:
       allow_regions:
         description:
           - >-
-            Regions whose clients alone get in, 0 to 64. None: everybody gets in whom C(deny_regions) does not turn
-            away.
+            Allow list: regions whose clients are the only ones accepted (up to 64). If empty, all clients outside
+            C(deny_regions) are accepted.
         type: list
         elements: str
       deny_regions:
         description:
-          - Regions whose clients are turned away, 0 to 64.
+          - >-
+            Deny list: regions whose clients are blocked (up to 64).
         type: list
         elements: str
       gue_port:
         description:
-          - >-
-            For C(tunnel) C(gue): the UDP port at which members take packets out again. Default 6080.
+          - UDP port on which members decapsulate packets if C(tunnel) is C(gue) (1 to 65535).
+          - The default is C(6080).
         type: int
       half_open_max_count:
         description:
           - >-
-            For C(syn_cookies) C(auto): how many clients on one node may have begun a connection and not yet answered
-            before cookies are switched on, 16 to 1,000,000. After 30 s of calm they are switched off. Default 4096.
+            Number of half-open connections per node above which C(auto) turns SYN cookies on (16 to 1,000,000). They
+            are turned off again 30 seconds after the flood subsides.
+          - The default is C(4096).
         type: int
       packet_burst_count:
         description:
           - >-
-            How many packets of a source may come at once after a time of silence, 1 to 100,000,000; needs
-            C(packet_rate_per_s). Absent: as many as may come in a second.
+            Number of packets allowed in a burst from one source (1 to 100,000,000). Requires C(packet_rate_per_s),
+            and equals it if omitted.
         type: int
       packet_rate_per_s:
         description:
           - >-
-            Most packets of one source per second in the long run, 1 to 100,000,000; further ones are dropped. What a
-            source is, C(source_limits) says by its prefix lengths. Absent: no limit.
+            Maximum sustained packet rate per source, in packets per second (1 to 100,000,000). Excess packets are
+            dropped. Sources are grouped by the prefix lengths in C(source_limits). If omitted, there is no limit.
         type: int
       region_pools:
         description:
-          - Pools for clients of certain regions, 0 to 64; of networks within each other the smallest decides.
+          - Pools for clients in specific regions (up to 64). If networks overlap, the longest prefix wins.
         type: list
         elements: dict
         suboptions:
           pool:
             description:
-              - The pool that serves its clients instead of the virtual server's.
+              - Name of the pool that serves these clients instead of the virtual server's pool.
             type: str
             required: true
           region:
             description:
-              - The region.
+              - Name of the region.
             type: str
             required: true
       source_addresses:
         description:
           - >-
-            For C(nat): addresses that members see instead of the client's, 0 to 64. They belong in the traffic group
-            of the virtual server, so that answers come back to the node that has the connection. None: members see
-            the client, and must answer through the node: an address of its traffic group is their gateway.
+            Source NAT (SNAT) addresses that members see instead of the client's address, for mode C(nat) (up to 64).
+            Put them in the virtual server's traffic group so that responses return to the node that has the
+            connection. If empty, members see the client's address and must use an address of that traffic group as
+            their gateway.
         type: list
         elements: str
       syn_cookies:
         description:
           - >-
-            For C(tcp): when new clients must answer before a member hears of them, against floods from forged
-            addresses.
+            When to use SYN cookies, for protocol C(tcp). They protect members from SYN floods with spoofed addresses:
+            a new client must respond before its connection is forwarded.
           - The default is C(auto).
         type: str
         choices:
@@ -535,8 +560,7 @@ options:
           - never
       tunnel:
         description:
-          - >-
-            For C(tunnel): what packets are put into on their way to members.
+          - Encapsulation used to send packets to members, for mode C(tunnel).
           - The default is C(ip).
         type: str
         choices:
@@ -544,28 +568,29 @@ options:
           - gue
   persistence:
     description:
-      - How a client finds back to the member that served it before.
+      - Session persistence (sticky sessions), which sends a returning client to the same member.
       - >-
-        How a client finds back to the member that served it before. C(source), C(header) and C(application_cookie)
-        remember each client in a table of the pool (see the pool's C(persistence_table)), which the traffic nodes
-        share: after a failover the other node knows it too. A client whose member takes no requests any more gets
-        another one, and is remembered there.
+        Session persistence (sticky sessions): how a returning client is sent to the same member. The C(source),
+        C(header) and C(application_cookie) types store clients in the pool's C(persistence_table). Traffic nodes
+        share the table, so it survives a failover. If a client's member stops accepting requests, the client is
+        assigned to another member and stays there.
     type: dict
     suboptions:
       type:
         description:
           - >-
-            C(none): It does not.
+            C(none): No persistence.
           - >-
-            C(cookie): By a cookie that holds the member's keyed identity: no address and no index is shown, and every
-            node of the cluster understands it.
+            C(cookie): Uses a cookie set by Ballast. The cookie holds a keyed identifier of the member, reveals
+            neither its address nor its index, and is valid on every node of the cluster.
           - >-
-            C(source): By its address. The only one for C(tcp), C(tls_passthrough) and C(udp).
+            C(source): Uses the client's IP address. This is the only type available for C(tcp), C(tls),
+            C(tls_passthrough) and C(udp).
           - >-
-            C(header): By the value of a request's header field; requests without it go to any member.
+            C(header): Uses the value of a request header. Requests without the header are load balanced normally.
           - >-
-            C(application_cookie): By a cookie of the application's own: whoever a member gives it to belongs to that
-            member. One that comes and is not known is remembered with the member that serves it.
+            C(application_cookie): Uses the application's own session cookie. A client sticks to the member that set
+            the cookie; an unknown cookie value is bound to the member that serves the request.
         type: str
         choices:
           - none
@@ -575,58 +600,67 @@ options:
           - application_cookie
       name:
         description:
-          - For C(cookie). The cookie's name (an RFC 9110 token).
-          - For C(header). The field's name (an RFC 9110 token of 1 to 64 characters).
+          - For C(cookie). Name of the cookie (an RFC 9110 token of 1 to 64 characters). Defaults to C(BALLAST).
+          - For C(header). Name of the header (an RFC 9110 token of 1 to 64 characters).
           - >-
-            For C(application_cookie). The cookie's name (an RFC 9110 token of 1 to 64 characters), such as
-            C(JSESSIONID).
+            For C(application_cookie). Name of the cookie, such as C(JSESSIONID) (an RFC 9110 token of 1 to 64
+            characters).
         type: str
       ttl_s:
         description:
-          - For C(cookie). C(Max-Age), in seconds; 0 makes a session cookie.
+          - >-
+            For C(cookie). Cookie lifetime (C(Max-Age)), in seconds (up to 400 days). If 0 or omitted, it is a session
+            cookie.
         type: int
       idle_timeout_s:
         description:
-          - For C(source). How long a client is remembered without a request, in seconds, 1 to 30 days, default 1800.
-          - For C(header). As for C(source).
-          - For C(application_cookie). As for C(source).
+          - >-
+            For C(source). How long a client is remembered after its last request, in seconds (1 second to 30 days).
+            Defaults to 1,800.
+          - >-
+            For C(header). How long a client is remembered after its last request, in seconds (1 second to 30 days).
+            Defaults to 1,800.
+          - >-
+            For C(application_cookie). How long a client is remembered after its last request, in seconds (1 second to
+            30 days). Defaults to 1,800.
         type: int
       ipv4_prefix_bits:
         description:
-          - >-
-            For C(source). Leading bits of an IPv4 address that count, 1 to 32, default 32: clients that share them
-            share a member.
+          - For C(source). Prefix length that groups IPv4 clients onto the same member (1 to 32). Defaults to 32.
         type: int
       ipv6_prefix_bits:
         description:
           - >-
-            For C(source). The same for IPv6, 1 to 128, default 64: what one client is usually given.
+            For C(source). Prefix length that groups IPv6 clients onto the same member (1 to 128). Defaults to 64, the
+            usual allocation for one client.
         type: int
   policies:
     description:
       - >-
-        For C(http) and C(https): policies, at most 16, the first to be tried first. The rules of all of them are
-        tried in turn as if they stood in one: the first with a final action that matches decides.
+        Names of the policies to apply, in order, for C(http) and C(https) (up to 16). Their rules are evaluated as
+        one list, and the first matching rule with a final action decides.
     type: list
     elements: str
   pool:
     description:
-      - The pool that serves it, unless a policy sends a request elsewhere.
-      - Required unless it is there already.
+      - Name of the pool that receives traffic unless a policy routes it elsewhere.
+      - Required unless it is already set.
     type: str
   port_ranges:
     description:
-      - Ranges of ports to listen on besides, such as C(8000-8010); 0 to 16, with at most 20,000 ports together.
+      - >-
+        Additional port ranges to listen on, such as C(8000-8010) (up to 16). Together they can cover up to 20,000
+        ports, or all ports in the kernel modes.
     type: list
     elements: str
   ports:
     description:
-      - Ports to listen on, at each of the addresses. Can be left out with C(port_ranges).
+      - Ports to listen on at each address (up to 64). Can be omitted if C(port_ranges) is set.
     type: list
     elements: int
   priority:
     description:
-      - How much it matters where the node runs short.
+      - Load shedding priority when the node is overloaded.
       - The default is C(normal).
     type: str
     choices:
@@ -635,8 +669,8 @@ options:
       - high
   protocol:
     description:
-      - What is spoken with clients.
-      - Required unless it is there already.
+      - Protocol that clients use.
+      - Required unless it is already set.
     type: str
     choices:
       - http
@@ -648,123 +682,127 @@ options:
   queue_priority:
     description:
       - >-
-        How soon its requests (TCP: connections) get room at members that are all at their C(connection_limit), -100
-        to 100, default 0: the higher, the sooner, whatever virtual server of the pool the others came by; among
-        equals who has waited for longest. Datagrams do not wait.
+        Priority of requests and TCP connections that are queued for a member (-100 to 100). They are queued when all
+        members are at their C(connection_limit). Higher values are served first, across all virtual servers that
+        share the pool; equal values are served in arrival order. UDP datagrams are never queued.
+      - The default is C(0).
     type: int
   source_limits:
     description:
-      - What one source of connections may do.
+      - Connection limits per client IP address or subnet.
       - >-
-        What one source of a virtual server's connections may do, on each node. A source is an address, or all
-        addresses that share its first bits. A node counts up to 262,144 sources at once, all its virtual servers
-        together; of further ones connections are let in, and C(ballast_untracked_sources_total) tells how many.
+        Per-source connection limits, enforced separately on each node. A source is an IP address or a subnet. A node
+        tracks up to 262,144 sources across all virtual servers; connections from further sources are accepted and
+        counted in C(ballast_untracked_sources_total).
     type: dict
     suboptions:
       connection_burst_count:
         description:
           - >-
-            How many new connections may come at once after a time of silence, 1 to 1,000,000; needs
-            C(connection_rate_per_s). Absent: as many as may come in a second.
+            Number of new connections allowed in a burst (1 to 1,000,000). Requires C(connection_rate_per_s), and
+            equals it if omitted.
         type: int
       connection_max_count:
         description:
           - >-
-            Most connections (UDP: sessions) of one source at once, 1 to 1,000,000. Absent: no limit.
+            Maximum number of concurrent connections or UDP sessions per source (1 to 1,000,000). Not available in the
+            kernel modes. If omitted, there is no limit.
         type: int
       connection_rate_per_s:
         description:
           - >-
-            Most new connections of one source per second in the long run, 1 to 1,000,000. Absent: no limit.
+            Maximum sustained rate of new connections per source, per second (1 to 1,000,000). If omitted, there is no
+            limit.
         type: int
       ipv4_prefix_length:
         description:
-          - First bits of an IPv4 address that make a source, 8 to 32.
+          - Prefix length that groups IPv4 addresses into one source (8 to 32).
           - The default is C(32).
         type: int
       ipv6_prefix_length:
         description:
-          - First bits of an IPv6 address that make a source, 16 to 128. One subscriber usually has a /64.
+          - Prefix length that groups IPv6 addresses into one source (16 to 128). A subscriber usually has a /64.
           - The default is C(64).
         type: int
   tcp:
     description:
-      - For C(tcp), C(tls) and C(tls_passthrough).
-      - Settings for C(tcp), C(tls) and C(tls_passthrough).
+      - TCP settings, for the C(tcp), C(tls) and C(tls_passthrough) protocols.
+      - Settings for the C(tcp), C(tls) and C(tls_passthrough) protocols.
     type: dict
     suboptions:
       connect_attempt_max_count:
         description:
-          - Members that are tried, one after another, before the client is turned away, 1 to 16.
+          - Maximum number of members to try, one after another, before the client's connection fails (1 to 16).
           - The default is C(3).
         type: int
       handshake_timeout_ms:
         description:
-          - >-
-            For C(tls): longest handshake with a client, in ms.
+          - Timeout for the client's TLS handshake with protocol C(tls), in milliseconds (100 ms to 1 day).
           - The default is C(10000).
         type: int
       idle_timeout_ms:
         description:
-          - Longest silence, both ways, of a connection, in ms.
+          - Idle timeout for a connection, in milliseconds (100 ms to 1 day). Traffic in either direction resets it.
           - The default is C(3600000).
         type: int
       keep_alive_s:
         description:
           - >-
-            Silence after which the kernel asks clients and members whether they are still there (C(SO_KEEPALIVE), RFC
-            9293 §3.8.4), in seconds, 1 to 32,767. Absent: it does not ask.
+            Idle time before TCP keepalive probes are sent to clients and members, in seconds (1 to 32,767). If
+            omitted, keepalive (C(SO_KEEPALIVE), RFC 9293 §3.8.4) is disabled.
         type: int
       lifetime_max_ms:
         description:
           - >-
-            Longest life of a connection, however busy, in ms. Absent: no limit.
+            Maximum lifetime of a connection, even an active one, in milliseconds (1 second to 1 day). Not available
+            in the kernel modes. If omitted, there is no limit.
         type: int
   tls:
     description:
       - >-
-        For C(https): versions, names, and certificates of clients. Absent: TLS 1.2 and 1.3, clients are not asked who
-        they are.
-      - >-
-        TLS with clients. A change is for new connections: those that are there go on as they began.
+        TLS versions, per-name settings and client certificates (mTLS), for C(https) and C(tls). If omitted, TLS 1.2
+        and 1.3 are enabled and no client certificate is requested.
+      - TLS termination settings. Changes apply to new connections only.
     type: dict
     suboptions:
       alpn_protocols:
         description:
           - >-
-            For C(tls): what clients may have agreed on by ALPN (RFC 7301), the most wanted first, up to 8, such as
-            C(postgresql). A client that offers only others fails. Empty: nothing is agreed on.
+            ALPN protocols (RFC 7301) for protocol C(tls), such as C(postgresql), in order of preference (up to 8).
+            The handshake fails if a client offers only other protocols. If empty, ALPN is not negotiated.
         type: list
         elements: str
       by_name:
         description:
           - >-
-            Other settings for clients that ask for certain names (SNI), in up to 64 groups. A name itself comes
-            before wildcards, a longer wildcard before a shorter one.
+            Separate TLS settings for specific server names (up to 64 entries). They are selected by SNI: exact names
+            take precedence over wildcards, and longer wildcards over shorter ones.
         type: list
         elements: dict
         suboptions:
           server_names:
             description:
-              - The names; C(*.example.com) stands for every name that ends in C(.example.com). None may stand twice.
+              - >-
+                Server names that use these settings. The wildcard C(*.example.com) matches every name that ends in
+                C(.example.com). Each name can be listed only once.
             type: list
             elements: str
             required: true
           tls:
             description:
               - >-
-                All that holds for them: what is not said here has its default, whatever holds for other names.
-                C(unknown_name) and C(by_name) can't be set here; with protocol C(tls), C(client_auth) is the same for
-                all.
-              - >-
-                TLS with clients. A change is for new connections: those that are there go on as they began.
+                Complete TLS settings for these names. Omitted fields take their defaults; nothing is inherited from
+                the outer settings. C(unknown_name) and C(by_name) are not allowed here, and with protocol C(tls),
+                C(client_auth) must be the same for all names.
+              - TLS termination settings. Changes apply to new connections only.
             type: dict
             required: true
       cipher_suites:
         description:
           - >-
-            Cipher suites by their IANA names, the most wanted first: of those that a client offers, it gets the first
-            in this list. Each version that is allowed needs one. Empty: all of them, in the client's order.
+            Cipher suites by IANA name, in order of preference. The first one that the client also offers is used.
+            Each enabled TLS version needs at least one. If empty, all supported suites are enabled and the client's
+            order applies.
         type: list
         elements: str
         choices:
@@ -779,35 +817,36 @@ options:
           - TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256
       client_auth:
         description:
-          - >-
-            Certificates of clients (mutual TLS). Absent: clients are not asked for one.
-          - Certificates of clients.
+          - Client certificate authentication (mutual TLS, mTLS). If omitted, no client certificate is requested.
+          - Client certificate authentication (mutual TLS, mTLS).
         type: dict
         suboptions:
           ca_pem:
             description:
-              - Certificates of the authorities that are trusted, in PEM, up to 256 KiB and 64 certificates.
-              - Required unless it is there already.
+              - CA certificates used to verify client certificates, in PEM format (up to 64 certificates and 256 KiB).
+              - Required unless it is already set.
             type: str
           crl_pem:
             description:
               - >-
-                What those authorities have revoked (RFC 5280), in PEM, up to 256 KiB. A certificate of which no list
-                tells is taken to be good; a list that is out of date is refused with what it covers.
+                Certificate revocation lists (CRLs, RFC 5280) of those CAs, in PEM format (up to 256 KiB). A
+                certificate that no CRL covers is accepted. If a CRL has expired, all certificates that it covers are
+                rejected.
             type: str
           identity_headers:
             description:
               - >-
-                Whether members are told who clients are: C(X-Client-Verify) (C(SUCCESS) or C(NONE)) and, of a client
-                with a certificate, C(X-Client-Subject), C(X-Client-Issuer), C(X-Client-Serial), C(X-Client-SAN),
-                C(X-Client-Fingerprint) and C(X-Client-Not-After). What clients send under these names is dropped in
-                any case. Policies see the true values.
+                Whether to pass the client's identity to members in request headers. C(X-Client-Verify) is C(SUCCESS)
+                or C(NONE). If the client presented a certificate, members also receive C(X-Client-Subject),
+                C(X-Client-Issuer), C(X-Client-Serial), C(X-Client-SAN), C(X-Client-Fingerprint) and
+                C(X-Client-Not-After). Headers with these names sent by clients are always removed, and policies see
+                the verified values.
               - The default is C(true).
             type: bool
           mode:
             description:
-              - Whether clients must show one.
-              - Required unless it is there already.
+              - Whether a client certificate is required or optional.
+              - Required unless it is already set.
             type: str
             choices:
               - optional
@@ -815,8 +854,8 @@ options:
       key_exchange_groups:
         description:
           - >-
-            Groups for the exchange of keys by their IANA names, in any order: the client's order counts. Each version
-            that is allowed needs one. Empty: C(x25519), C(secp256r1), C(secp384r1) and C(X25519MLKEM768).
+            Key exchange groups by IANA name. The client's order of preference applies. Each enabled TLS version needs
+            at least one. If empty, C(x25519), C(secp256r1), C(secp384r1) and C(X25519MLKEM768) are enabled.
         type: list
         elements: str
         choices:
@@ -827,7 +866,7 @@ options:
           - SecP256r1MLKEM768
       max_version:
         description:
-          - The highest version.
+          - Maximum TLS version.
           - The default is C(1.3).
         type: str
         choices:
@@ -837,7 +876,7 @@ options:
             1.3
       min_version:
         description:
-          - The lowest version.
+          - Minimum TLS version.
           - The default is C(1.2).
         type: str
         choices:
@@ -847,7 +886,7 @@ options:
             1.3
       unknown_name:
         description:
-          - What becomes of clients that ask for a name for which there is no certificate.
+          - How to handle clients that request a server name (SNI) with no matching certificate.
           - The default is C(default).
         type: str
         choices:
@@ -855,47 +894,49 @@ options:
           - refuse
   tls_passthrough:
     description:
+      - SNI routing, for the C(tls_passthrough) protocol. If omitted, all connections go to C(pool).
       - >-
-        For C(tls_passthrough). Absent: every connection goes to C(pool).
-      - >-
-        For C(tls_passthrough): which pool gets a connection, by what the client's first message shows
-        (C(ClientHello), RFC 8446 §4.1.2). With Encrypted Client Hello that is the outer name.
+        SNI routing for C(tls_passthrough): selects a pool from the TLS C(ClientHello) (RFC 8446 §4.1.2). With
+        Encrypted Client Hello (ECH), the outer name is used.
     type: dict
     suboptions:
       hello_timeout_ms:
         description:
-          - Longest wait for the client's first message, in ms.
+          - Timeout for receiving the C(ClientHello), in milliseconds (100 ms to 1 day).
           - The default is C(5000).
         type: int
       routes:
         description:
           - >-
-            An exact name comes before a wildcard, a longer wildcard before a shorter one; of routes with one name the
-            first that fits counts.
+            Routes from server names to pools (up to 1,000 routes and 10,000 names in total). Exact names take
+            precedence over wildcards, and longer wildcards over shorter ones. Among routes for the same name, the
+            first match wins.
         type: list
         elements: dict
         suboptions:
           alpn_protocols:
             description:
               - >-
-                Only for clients that offer one of these application protocols (ALPN, RFC 7301), such as C(h2); empty:
-                for all.
+                Application protocols to match (ALPN, RFC 7301), such as C(h2) (up to 16). The client must offer at
+                least one of them. If empty, the route matches regardless of ALPN.
             type: list
             elements: str
           pool:
             description:
-              - The pool that serves them.
+              - Name of the pool that receives matching connections.
             type: str
             required: true
           server_names:
             description:
-              - Names (SNI, RFC 6066 §3); C(*.example.com) stands for every name that ends in C(.example.com).
+              - >-
+                Server names to match (SNI, RFC 6066 §3). The wildcard C(*.example.com) matches every name that ends
+                in C(.example.com).
             type: list
             elements: str
             required: true
       unmatched:
         description:
-          - What becomes of connections that no route fits, or that name no server.
+          - How to handle connections that match no route or send no server name.
           - The default is C(pool).
         type: str
         choices:
@@ -904,35 +945,38 @@ options:
   translate_port:
     description:
       - >-
-        Whether members are reached at the port that is declared of them; otherwise at the one that the client came
-        to, which C(http) and C(https) can't do. Monitors go by the member's own port all the same. Default true.
+        Whether traffic is sent to each member's configured port. If false, it goes to the port that the client
+        connected to, which C(http) and C(https) do not support. Monitors use the member's configured port either way.
+      - The default is C(true).
     type: bool
   udp:
     description:
-      - For C(udp).
+      - UDP settings, for the C(udp) protocol.
       - >-
-        Settings for C(udp). What a client sends from one port to one address is a session: one member serves it. A
-        session counts as a connection wherever those are limited.
+        Settings for the C(udp) protocol. Datagrams from one client port to one address form a session, which is
+        served by one member. A session counts as a connection for all connection limits.
     type: dict
     suboptions:
       first_answer_timeout_ms:
         description:
           - >-
-            The same while its member has not answered yet, in ms. Absent: C(idle_timeout_ms), and 5 s at most, as
-            anybody can send in others' names.
+            Idle timeout for a session before the member has responded, in milliseconds (100 ms to 1 day). If omitted,
+            it is C(idle_timeout_ms) capped at 5 seconds, because UDP source addresses can be spoofed.
         type: int
       idle_timeout_ms:
         description:
-          - Longest silence, both ways, of a session, in ms, once its member has answered.
+          - >-
+            Idle timeout for a session after the member has responded, in milliseconds (100 ms to 1 day). Traffic in
+            either direction resets it.
           - The default is C(30000).
         type: int
       responses:
         description:
           - >-
-            Datagrams that a member sends for each that it gets, 0 to 1,000,000: once they have passed, the session
-            has ended, and the next datagram goes to whichever member is chosen then. For DNS: 1. 0 is for what is
-            never answered, such as syslog: each datagram goes to a member of its own choice, and answers are dropped.
-            Absent: sessions end by silence only.
+            Number of response datagrams expected for each client datagram (0 to 1,000,000). Once they have been
+            forwarded, the session ends and the next datagram is load balanced again. Use 1 for DNS. Use 0 for one-way
+            protocols such as syslog: each datagram is balanced separately and responses are dropped. The kernel modes
+            allow only 0. If omitted, sessions end only by idle timeout.
         type: int
 """
 
@@ -947,7 +991,7 @@ EXAMPLES = r"""
     policies: [shop]
     pool: web
 
-- name: Have the kernel forward DNS, but not that of bots
+- name: Forward DNS in the kernel, and block bots
   ballast.lb.virtual_server:
     name: dns
     mode: nat
@@ -961,28 +1005,28 @@ EXAMPLES = r"""
 
 RETURN = r"""
 resource:
-  description: The resource, or in check mode what it would be. Secrets are left out.
+  description: The resource, without secrets. In check mode, the resource as it would be after the change.
   returned: unless C(state) is C(absent)
   type: dict
   contains:
     name:
-      description: The name.
+      description: The resource name.
       type: str
     labels:
-      description: Pairs of key and value.
+      description: Key-value labels.
       type: dict
     description:
-      description: Free text.
+      description: A free-form description.
       type: str
     spec:
-      description: The settings, also those that were not given.
+      description: All settings, including those that the task did not specify.
       type: dict
     revision:
-      description: The index of its last change.
+      description: The index of the last change to the resource.
       type: int
 unconfirmed:
-  description: The index to confirm with M(ballast.lb.confirm).
-  returned: if C(confirm_within) was given and something has changed
+  description: The index of the unconfirmed change, to pass to M(ballast.lb.confirm).
+  returned: when C(confirm_within) is set and something changed
   type: int
 """
 

@@ -33,6 +33,7 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_ha_group_without_standby", "there are no floating addresses"),
     ("ballast_ha_hook_failing", "there are no floating addresses"),
     ("ballast_ha_interface_faults", "there are no floating addresses"),
+    ("ballast_packet_dropped_total", "no virtual server is in a kernel mode"),
     ("ballast_packet_handshake_failing_members", "no virtual server is in a kernel mode"),
     ("ballast_packet_sysctl", "no virtual server is in a kernel mode"),
     ("ballast_pool_failures_total", "no request has failed"),

@@ -170,6 +170,8 @@ async fn video_goes_directly_to_a_viewer_who_stays_on_one_cache_until_it_fails()
         let cache = seen.strip_prefix(&format!("{SEGMENT_BYTES} {} ", viewer.ip()));
         cache.map(str::to_owned).with_context(|| seen.clone())
     };
+    // The kernel's table follows the members' health a moment later.
+    wait_for("the first segment", LIMIT, async || segment().await.is_ok()).await?;
     let cache = segment().await?;
     for _ in 0..5 {
         ensure!(segment().await? == cache, "the viewer has changed its cache");

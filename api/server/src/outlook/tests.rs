@@ -84,7 +84,9 @@ fn plan_names_the_servers_that_would_turn_clients_away_and_why() {
 
 #[test]
 fn what_nobody_can_know_before_is_no_outage() {
-    assert_eq!(told(pool("web", "alive", &[90])), (vec![], vec![]));
+    assert_eq!(told(pool("web", "alive", &[81, 90])), (vec![], vec![]));
+    let (warnings, codes) = told(pool("web", "alive", &[90]));
+    assert_eq!(codes, ["health_unknown"], "all members are new: {warnings:?}");
     let (warnings, codes) = told(pool("web", "deep", &[81]));
     assert_eq!(codes, ["health_unknown"], "{warnings:?}");
     assert_eq!(told(pool("dead", "alive", &[82, 83])), (vec![], vec![]));

@@ -3,9 +3,15 @@
 //!
 //! Invariant: any bytes are taken, and what is not understood says nothing.
 
+mod der;
+pub(crate) mod state;
+
 use std::net::IpAddr;
 
-use ballast_model::pem::{self, Content};
+use ballast_model::pem::{self, Content, PemFault};
+use serde_json::Value;
+
+pub(crate) use der::to_pem;
 
 const BEGIN: &str = "-----BEGIN ";
 const CERTIFICATE_MARK: &str = " CERTIFICATE-----";
@@ -43,9 +49,35 @@ pub(crate) fn read(text: &str) -> Option<Facts> {
     facts(ders.first()?)
 }
 
+/// The domains of a certificate resource, in lowercase. For ACME they are the requested ones, issued or not.
+pub(crate) fn domains(document: &Value) -> Vec<String> {
+    let spec = &document["spec"];
+    let names = match spec["acme"]["names"].as_array() {
+        Some(names) => names.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+        None => spec["chain_pem"].as_str().and_then(read).unwrap_or_default().names,
+    };
+    names.iter().map(|name| name.to_lowercase()).collect()
+}
+
+/// The `hosts` that a certificate for `names` does not cover. A wildcard covers exactly one label (RFC 9525 §6.3).
+pub(crate) fn uncovered(names: &[String], hosts: &[String]) -> Vec<String> {
+    let is_covered = |host: &String| {
+        let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+        let mut accepted = std::iter::once(host).chain(&wildcard);
+        accepted.any(|it| names.iter().any(|name| name.eq_ignore_ascii_case(it)))
+    };
+    hosts.iter().filter(|host| !is_covered(host)).cloned().collect()
+}
+
 /// The texts of files as one, without what stands in several of them. Who issued a certificate must stand behind it.
 /// A key that comes alone goes with the certificate that is `there`, and the other way round.
 pub(crate) fn joined(there: &str, mut files: Vec<(String, String)>) -> String {
+    // Joined with other files, PKCS #12 would no longer be recognized, and the error would name the wrong cause.
+    let is_pkcs12 =
+        |text: &str| matches!(pem::read(text, Content::Certificate), Err(PemFault::Pkcs12));
+    if let Some(at) = files.iter().position(|(_, text)| is_pkcs12(text)) {
+        return files.swap_remove(at).1;
+    }
     let has = |mark: &str| files.iter().any(|(_, text)| text.contains(mark));
     let (brings, lacks) = match (has(CERTIFICATE_MARK), has(KEY_MARK)) {
         (true, false) => (CERTIFICATE_MARK, KEY_MARK),

@@ -1,6 +1,6 @@
 //! What Ctrl-K finds: pages, resources, and resources to be made.
 //!
-//! Invariant: whatever is found holds every word that was typed.
+//! Invariant: whatever is found holds every word that was typed, or a wildcard domain that matches it.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,7 @@ use crate::format::sentence;
 use crate::i18n::{either, texts};
 use crate::index::{Index, reference};
 use crate::kind;
+use crate::site::hosts::{Hosts, is_subdomain};
 use crate::summary::unserved;
 
 /// Most entries that are shown; who types on finds the others.
@@ -87,7 +88,7 @@ impl Entry {
 
     /// A page by its address and its name.
     pub(crate) fn page(path: &str, title: &str) -> Self {
-        Self::new(Goal::Page(path.to_owned()), title.to_owned(), "", String::new())
+        Self::new(Goal::Page(path.to_owned()), title.to_owned(), "", format!("\n{}", tasks(path)))
     }
 
     /// How well it fits a word, the smaller the better, and the line that holds the word where its name does not.
@@ -109,14 +110,75 @@ impl Entry {
         if self.what.contains(word) {
             return Some((4, None));
         }
-        let line = self.others_lower.lines().position(|line| line.contains(word))?;
-        Some((5, Some(line)))
+        if let Some(line) = self.others_lower.lines().position(|line| line.contains(word)) {
+            return Some((5, Some(line)));
+        }
+        let covers = |line: &str| is_subdomain(line.split(' ').next().unwrap_or_default(), word);
+        let line = self.others_lower.lines().position(covers)?;
+        Some((6, Some(line)))
     }
 
     fn shown(&self, line: Option<usize>) -> Shown {
         let note = self.others.lines().nth(line.unwrap_or(0)).unwrap_or_default().to_owned();
         let (goal, title) = (self.goal.clone(), self.title.clone());
         Shown { goal, title, note, is_wrong: false }
+    }
+}
+
+/// The tasks that a page is for, one per line.
+fn tasks(path: &str) -> &'static str {
+    match path {
+        "/account" => either(
+            "Change password\nSet up two-factor authentication (2FA, MFA)",
+            "修改密码\n设置双因素认证（2FA、MFA）",
+        ),
+        "/certificates" => {
+            either("Renew or replace a TLS (SSL) certificate", "续期或更换 TLS（SSL）证书")
+        }
+        "/changes" => either(
+            "History\nRoll back a change (rollback, undo)\nApply drafts",
+            "历史记录\n回滚或撤销更改\n应用草稿",
+        ),
+        "/ha" => either(
+            "Failover and switchover\nVirtual IP addresses (VIP, VRRP)",
+            "故障转移与切换\n虚拟 IP（VIP、VRRP）",
+        ),
+        "/new-site" => either(
+            "Add a domain\nSet up HTTPS with Let's Encrypt (ACME)",
+            "添加域名\n使用 Let's Encrypt（ACME）启用 HTTPS",
+        ),
+        "/nodes" => either(
+            "Join, replace or remove a node\nRestore quorum",
+            "加入、替换或移除节点\n恢复法定人数",
+        ),
+        "/settings" => either(
+            "Back up the cluster (backup)\nRestore a backup\nImport or export the configuration\nDownload a support bundle",
+            "备份（backup）\n从备份恢复（restore）\n导入或导出配置\n下载支持包",
+        ),
+        _ => "",
+    }
+}
+
+/// Makes virtual servers, policies and certificates findable by the host names that they serve.
+pub(crate) fn add_hosts(entries: &mut [Entry], hosts: &Hosts, declared: Option<&Declared>) {
+    let servers = declared.iter().flat_map(|declared| &declared.virtual_servers);
+    let servers: BTreeMap<_, _> = servers.map(|server| (&server.name, server)).collect();
+    for entry in entries {
+        let Goal::Resource(ResourceRef { kind, name }) = &entry.goal else { continue };
+        let lines: Vec<String> = match kind {
+            Kind::Certificate => hosts.certificates.get(name).cloned().unwrap_or_default(),
+            Kind::Policy => {
+                let word = either("rule", "规则");
+                let rules = hosts.policies.get(name).into_iter().flatten();
+                rules.map(|it| format!("{} · {word} {}", it.host, it.rule)).collect()
+            }
+            Kind::VirtualServer => {
+                servers.get(name).into_iter().flat_map(|it| hosts.of_server(it)).collect()
+            }
+            _ => continue,
+        };
+        entry.others.extend(lines.iter().flat_map(|line| ["\n", line.as_str()]));
+        entry.others_lower = entry.others.to_lowercase();
     }
 }
 

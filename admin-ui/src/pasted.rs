@@ -17,6 +17,17 @@ pub(crate) struct Pasted {
     pub(crate) dns_members: Vec<Value>,
     /// Lines that could not be taken, counted from 1.
     pub(crate) faults: Vec<(usize, Fault)>,
+    /// Lines of a configuration that contain an address but do not define a server, counted from 1.
+    pub(crate) ignored: Vec<usize>,
+    /// Set if the text asks for TLS to the servers, with `https://` or HAProxy's `ssl`.
+    pub(crate) tls: Option<Tls>,
+}
+
+/// TLS to the servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Tls {
+    /// False only if every server has `verify none`.
+    pub(crate) verify: bool,
 }
 
 /// Why a line could not be taken.
@@ -26,6 +37,8 @@ pub(crate) enum Fault {
     Backup,
     NoAddress,
     NoPort,
+    /// Other servers use TLS, which is a setting of the whole pool.
+    NoTls,
 }
 
 impl Fault {
@@ -37,6 +50,10 @@ impl Fault {
             ),
             Self::NoAddress => either("no address found", "找不到地址"),
             Self::NoPort => either("the port is missing", "缺少端口"),
+            Self::NoTls => either(
+                "this server does not use TLS, but others do; a pool uses TLS for all of its members or for none",
+                "该服务器未使用 TLS，而其他服务器使用；同一服务器池的成员必须一致",
+            ),
         }
     }
 }
@@ -47,19 +64,47 @@ impl Pasted {
         let mut pasted = Self::default();
         let text = text.trim_start_matches('\u{feff}');
         // A configuration has lines that are about something else.
-        let is_configuration = text.lines().any(|line| server(line).is_some());
-        for (i, line) in text.lines().enumerate() {
-            let line = if is_configuration { server(line) } else { Some(line) };
-            let words = words(line.unwrap_or_default());
-            if words.is_empty() {
-                continue;
-            }
-            match entry(&words, port) {
-                Ok(entry) if entry.get("host").is_some() => pasted.dns_members.push(entry),
-                Ok(entry) => pasted.members.push(entry),
-                Err(fault) => pasted.faults.push((i + 1, fault)),
+        let all = || text.lines().flat_map(statements);
+        let is_configuration = all().any(|it| server(it).is_some());
+        let is_default =
+            |words: &Vec<&str>| matches!(words.first(), Some(&("default-server" | "proxy_pass")));
+        let defaults: Vec<_> = all().map(words).filter(is_default).flatten().collect();
+        let mut plain_lines = Vec::new();
+        for (number, line) in (1..).zip(text.lines()) {
+            let parts = if is_configuration { statements(line).collect() } else { vec![line] };
+            for part in parts {
+                let directive = server(part);
+                let words = words(directive.unwrap_or(part));
+                let Some(first) = words.first() else { continue };
+                if is_configuration && directive.is_none() && !is_endpoint(first) {
+                    if words.iter().any(|word| is_endpoint(word)) && !is_default(&words) {
+                        pasted.ignored.push(number);
+                    }
+                    continue;
+                }
+                for words in split_servers(&words, directive.is_some()) {
+                    match entry(words, port) {
+                        Ok(entry) if entry.get("host").is_some() => pasted.dns_members.push(entry),
+                        Ok(entry) => pasted.members.push(entry),
+                        Err(fault) => {
+                            pasted.faults.push((number, fault));
+                            continue;
+                        }
+                    }
+                    match tls(&[&defaults[..], words].concat()) {
+                        Some(tls) if pasted.tls.is_none() || tls.verify => pasted.tls = Some(tls),
+                        Some(_) => {}
+                        None => plain_lines.push((number, Fault::NoTls)),
+                    }
+                }
             }
         }
+        if pasted.tls.is_some() {
+            pasted.faults.extend(plain_lines);
+            pasted.faults.sort_by_key(|(number, _)| *number);
+        }
+        pasted.faults.dedup();
+        pasted.ignored.dedup();
         pasted
     }
 
@@ -107,6 +152,64 @@ fn holds(list: &[Value], entry: &Value) -> bool {
 fn server(line: &str) -> Option<&str> {
     let rest = line.trim_start().strip_prefix("server")?;
     rest.starts_with(char::is_whitespace).then_some(rest)
+}
+
+/// The statements on a line of a configuration; nginx allows several.
+fn statements(line: &str) -> impl Iterator<Item = &str> {
+    line.split('#').next().unwrap_or_default().split([';', '{', '}'])
+}
+
+/// The TLS settings that a server's words ask for. Later words override earlier ones.
+fn tls(words: &[&str]) -> Option<Tls> {
+    let (mut is_on, mut verify) = (false, true);
+    for (i, word) in words.iter().enumerate() {
+        match *word {
+            "ssl" => is_on = true,
+            "no-ssl" => is_on = false,
+            "verify" => verify = words.get(i + 1) != Some(&"none"),
+            // The URL after HAProxy's `redir` is for clients.
+            _ => is_on |= is_https(word) && words[..i].last() != Some(&"redir"),
+        }
+    }
+    is_on.then_some(Tls { verify })
+}
+
+fn is_https(word: &str) -> bool {
+    word.split_once("://").is_some_and(|(scheme, _)| scheme.eq_ignore_ascii_case("https"))
+}
+
+/// Whether a word can only be meant as a server: an IP address (even a mistyped one), a URL, or a host with a port.
+fn is_endpoint(word: &str) -> bool {
+    match Place::read(word) {
+        Some(Place::Host(_, None)) => word.contains("://"),
+        Some(_) => true,
+        None => word.starts_with(|c: char| c.is_ascii_digit()) && word.matches('.').count() >= 3,
+    }
+}
+
+/// Splits the words of a line into those of each server on it.
+fn split_servers<'a, 'b>(words: &'a [&'b str], is_directive: bool) -> Vec<&'a [&'b str]> {
+    // Next to an IP address, a dotted name without a port is the member's name.
+    let has_address =
+        words.iter().any(|word| matches!(Place::read(word), Some(Place::Address(..))));
+    let is_host = |word: &str| word.contains('.') && Place::read(word).is_some();
+    let is_server =
+        |word: &str| is_endpoint(word) || (!has_address && !is_directive && is_host(word));
+    let Some(first) = words.iter().position(|word| is_server(word)) else { return vec![words] };
+    let (mut servers, mut start, mut previous) = (Vec::new(), 0, first);
+    for at in (first + 1..words.len()).filter(|at| is_server(words[*at])) {
+        let follows_server = at == previous + 1;
+        // In a directive, other addresses are arguments of options such as `source`.
+        if is_directive && !follows_server {
+            break;
+        }
+        let is_named = first > 0 && !follows_server && words[at - 1].parse::<u16>().is_err();
+        let next = at - usize::from(is_named);
+        servers.push(&words[start..next]);
+        (start, previous) = (next, at);
+    }
+    servers.push(&words[start..]);
+    servers
 }
 
 fn words(line: &str) -> Vec<&str> {
@@ -203,7 +306,7 @@ fn entry(words: &[&str], default_port: Option<u16>) -> Result<Value, Fault> {
             },
         }
     }
-    let port = port.or(default_port).ok_or(Fault::NoPort)?;
+    let port = port.or(default_port).or(is_https(words[at]).then_some(443)).ok_or(Fault::NoPort)?;
     entry.insert("port".to_owned(), json!(port));
     Ok(Value::Object(entry))
 }

@@ -1,5 +1,8 @@
 //! A new site: what is typed, and the resources that it makes, all of them in one declaration.
 
+pub(crate) mod hosts;
+pub(crate) mod sharing;
+
 use std::net::IpAddr;
 
 use ballast_model::{Kind, Protocol};
@@ -8,14 +11,19 @@ use serde_json::{Value, json};
 use crate::declared::{Declared, ServerView};
 use crate::index::Index;
 use crate::pasted::{self, Pasted};
+use sharing::Shared;
 
 /// The port that browsers come to without TLS.
-const HTTP_PORT: u16 = 80;
+pub(crate) const HTTP_PORT: u16 = 80;
+/// How many domains the description of a new virtual server lists.
+const DESCRIBED_MAX_COUNT: usize = 4;
 
 /// What was typed and chosen.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Site {
     pub(crate) name: String,
+    /// Empty if the site serves any host.
+    pub(crate) domains: Vec<String>,
     pub(crate) protocol: Protocol,
     pub(crate) address: String,
     pub(crate) port: String,
@@ -27,10 +35,51 @@ pub(crate) struct Site {
     pub(crate) members: Pasted,
     /// How they are checked.
     pub(crate) check: Check,
-    /// A certificate that is there; none for a new one.
-    pub(crate) certificate: Option<String>,
-    /// The new one and its key, in PEM.
-    pub(crate) pem: String,
+    pub(crate) certificate: Source,
+}
+
+/// Where the site's certificate comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// It is ordered with this existing ACME account.
+    Acme(String),
+    /// It is ordered with an ACME account that is created along with the site.
+    AcmeWithNewAccount { directory_url: String, email: String, terms_agreed: bool },
+    /// The name of an existing certificate.
+    Existing(String),
+    /// A chain and its key.
+    Pem(String),
+}
+
+impl Source {
+    pub(crate) fn is_acme(&self) -> bool {
+        matches!(self, Self::Acme(_) | Self::AcmeWithNewAccount { .. })
+    }
+}
+
+/// A declaration under construction.
+struct Documents<'a> {
+    declaration: Value,
+    index: &'a Index,
+    labels: Value,
+}
+
+impl Documents<'_> {
+    fn push(&mut self, kind: Kind, document: Value) {
+        match &mut self.declaration[kind.field()] {
+            Value::Array(list) => list.push(document),
+            none => *none = Value::Array(vec![document]),
+        }
+    }
+
+    /// Adds a new resource, and returns the unused name that it gets.
+    fn create(&mut self, kind: Kind, wanted: &str, spec: Value) -> String {
+        let name = free_name(self.index, kind, wanted);
+        let mut document = json!({ "name": name, "labels": self.labels });
+        document["spec"] = spec;
+        self.push(kind, document);
+        name
+    }
 }
 
 /// How the members of a new pool are checked.
@@ -51,54 +100,43 @@ pub(crate) enum Part {
     Address,
     Certificate,
     Check,
+    Directory,
+    Domains,
+    Email,
     Members,
     Name,
     Redirect,
+    Terms,
 }
 
 impl Site {
-    /// Everything that it needs and that is not there yet. New resources get names that nobody has.
-    pub(crate) fn declaration(&self, index: &Index) -> Value {
-        let free = |kind| free_name(index, kind, &self.name);
-        let mut declaration = json!({});
-        let mut declare = |kind: Kind, name: &str, spec: Value| {
-            if declaration.get(kind.field()).is_none() {
-                declaration[kind.field()] = json!([]);
-            }
-            if let Some(list) = declaration[kind.field()].as_array_mut() {
-                list.push(json!({ "name": name, "spec": spec }));
-            }
-            name.to_owned()
-        };
-        let pool = self.pool.clone().unwrap_or_else(|| {
-            let check = match &self.check {
-                Check::Http(path) => json!({ "type": "http", "http": { "path": path } }),
-                Check::Tcp => json!({ "type": "tcp" }),
-                Check::Monitor(_) | Check::None => Value::Null,
-            };
-            let monitors = match &self.check {
-                Check::Monitor(name) => vec![name.clone()],
-                Check::None => Vec::new(),
-                _ => vec![declare(Kind::Monitor, &free(Kind::Monitor), check)],
-            };
-            let mut spec = json!({ "monitors": monitors, "members": [] });
-            self.members.add_to(&mut spec);
-            declare(Kind::Pool, &free(Kind::Pool), spec)
-        });
-        let mut spec = json!({
-            "protocol": self.protocol,
-            "addresses": [self.address.trim()],
-            "ports": [typed_number(&self.port)],
-            "pool": pool,
-        });
-        if self.protocol.ends_tls() {
-            let certificate = self.certificate.clone().unwrap_or_else(|| {
-                let spec = json!({ "chain_pem": self.pem });
-                declare(Kind::Certificate, &free(Kind::Certificate), spec)
+    /// Everything that the site needs: a new virtual server, or the changes to a `shared` one. New resources get
+    /// unused names.
+    pub(crate) fn declaration(&self, index: &Index, shared: Option<&Shared>) -> Value {
+        let labels = shared.map_or_else(|| json!({}), Shared::labels);
+        let mut documents = Documents { declaration: json!({}), index, labels };
+        let pool = self.pool.clone().unwrap_or_else(|| self.create_pool(&mut documents));
+        let certificate = self.protocol.ends_tls().then(|| self.certificate_name(&mut documents));
+        if let Some(shared) = shared {
+            let (server, policy) = shared.with_site(self, index, &pool, certificate.as_deref());
+            documents.push(Kind::VirtualServer, server);
+            documents.push(Kind::Policy, policy);
+        } else {
+            let mut spec = json!({
+                "protocol": self.protocol,
+                "addresses": [self.address.trim()],
+                "ports": [typed_number(&self.port)],
+                "pool": pool,
             });
-            spec["certificates"] = json!([certificate]);
+            if let Some(certificate) = certificate {
+                spec["certificates"] = json!([certificate]);
+            }
+            // The first site gets all requests. A host rule would keep policies that are added later from running.
+            let described = &self.domains[..self.domains.len().min(DESCRIBED_MAX_COUNT)];
+            let server =
+                json!({ "name": self.name, "description": described.join(", "), "spec": spec });
+            documents.push(Kind::VirtualServer, server);
         }
-        declare(Kind::VirtualServer, &self.name, spec);
         if self.is_redirected {
             let spec = json!({
                 "protocol": "http",
@@ -107,21 +145,61 @@ impl Site {
                 "pool": pool,
                 "http": { "force_https": { "port": typed_number(&self.port) } },
             });
-            let name = free_name(index, Kind::VirtualServer, &format!("{}-http", self.name));
-            declare(Kind::VirtualServer, &name, spec);
+            documents.create(Kind::VirtualServer, &format!("{}-http", self.name), spec);
         }
-        declaration
+        documents.declaration
+    }
+
+    fn create_pool(&self, documents: &mut Documents<'_>) -> String {
+        let mut monitor = |spec| vec![documents.create(Kind::Monitor, &self.name, spec)];
+        let monitors = match &self.check {
+            Check::Http(path) => monitor(json!({ "type": "http", "http": { "path": path } })),
+            Check::Tcp => monitor(json!({ "type": "tcp" })),
+            Check::Monitor(name) => vec![name.clone()],
+            Check::None => Vec::new(),
+        };
+        let mut spec = json!({ "monitors": monitors, "members": [] });
+        self.members.add_to(&mut spec);
+        if let Some(tls) = self.members.tls {
+            spec["tls"] = json!({ "verify": tls.verify });
+        }
+        documents.create(Kind::Pool, &self.name, spec)
+    }
+
+    /// Creates the certificate unless it exists, and returns its name.
+    fn certificate_name(&self, documents: &mut Documents<'_>) -> String {
+        let acme = |account: &str| json!({ "acme": { "account": account, "names": self.domains } });
+        let spec = match &self.certificate {
+            Source::Existing(name) => return name.clone(),
+            Source::Pem(pem) => json!({ "chain_pem": pem }),
+            Source::Acme(account) => acme(account),
+            Source::AcmeWithNewAccount { directory_url, email, terms_agreed } => {
+                let spec = json!({
+                    "directory_url": directory_url.trim(),
+                    "contacts": email.split_whitespace().collect::<Vec<_>>(),
+                    "terms_of_service_agreed": terms_agreed,
+                });
+                acme(&documents.create(Kind::AcmeAccount, "acme", spec))
+            }
+        };
+        documents.create(Kind::Certificate, &self.name, spec)
     }
 
     /// What can be seen to be missing.
     pub(crate) fn missing(&self, index: &Index) -> Vec<Part> {
         let is_taken = index.find(Kind::VirtualServer, &self.name).is_some();
-        let needs_certificate = self.protocol.ends_tls() && self.certificate.is_none();
+        let source = Some(&self.certificate).filter(|_| self.protocol.ends_tls());
         let faults = [
             (self.name.is_empty() || is_taken, Part::Name),
             (self.address.trim().parse::<IpAddr>().is_err(), Part::Address),
             (self.port.trim().parse::<u16>().is_err(), Part::Address),
-            (needs_certificate && self.pem.trim().is_empty(), Part::Certificate),
+            (!self.domains.iter().all(|domain| hosts::is_domain(domain)), Part::Domains),
+            (self.domains.is_empty() && source.is_some_and(Source::is_acme), Part::Domains),
+            (matches!(source, Some(Source::Pem(pem)) if pem.trim().is_empty()), Part::Certificate),
+            (
+                matches!(source, Some(Source::AcmeWithNewAccount { terms_agreed: false, .. })),
+                Part::Terms,
+            ),
             (self.pool.is_none() && self.members.count() == 0, Part::Members),
             (self.pool.is_none() && !self.members.faults.is_empty(), Part::Members),
         ];
@@ -136,9 +214,13 @@ fn typed_number(text: &str) -> Value {
 
 /// `wanted`, or that with a number behind it, such as `shop-2`.
 fn free_name(index: &Index, kind: Kind, wanted: &str) -> String {
+    unused_name(wanted, |name| index.find(kind, name).is_some())
+}
+
+fn unused_name(wanted: &str, is_used: impl Fn(&str) -> bool) -> String {
     let numbered = (2_u32..).map(|number| format!("{wanted}-{number}"));
     let mut names = std::iter::once(wanted.to_owned()).chain(numbered);
-    names.find(|name| index.find(kind, name).is_none()).unwrap_or_default()
+    names.find(|name| !is_used(name)).unwrap_or_default()
 }
 
 /// Which part of the form a fault of the declaration belongs to.
@@ -147,6 +229,13 @@ pub(crate) fn part_of(pointer: &str) -> Part {
     match (path.next(), path.next(), path.next(), path.next()) {
         // All that is new has its name from the site.
         (Some("pools" | "monitors" | "certificates"), _, Some("name"), _) => Part::Name,
+        (Some("policies"), ..) if pointer.ends_with("/name") => Part::Name,
+        (Some("policies"), ..) if pointer.ends_with("/pool") => Part::Members,
+        (Some("policies"), ..) => Part::Domains,
+        (Some("certificates"), ..) if pointer.contains("/acme/names") => Part::Domains,
+        (Some("acme_accounts"), _, _, Some("contacts")) => Part::Email,
+        (Some("acme_accounts"), ..) => Part::Directory,
+        (_, Some("0"), Some("description"), _) => Part::Domains,
         (Some("pools"), ..) => Part::Members,
         (Some("monitors"), ..) => Part::Check,
         (Some("certificates"), ..) => Part::Certificate,

@@ -74,3 +74,58 @@ fn files_that_belong_together_become_one_chain() {
     assert_eq!(joined(&key, vec![file("cert.pem", &leaf)]), format!("{key}{leaf}"));
     assert_eq!(joined(&both, vec![file("new.pem", &authority)]), authority);
 }
+
+#[test]
+fn der_files_are_converted_to_pem() {
+    let der = pem::read(PEM, Content::Certificate).unwrap().into_ders().remove(0);
+    assert_eq!(to_pem(&der).as_deref(), Some(PEM));
+    let key = [0x30, 7, 2, 1, 0, 0x30, 0, 4, 0];
+    let text = to_pem(&key).unwrap();
+    assert_eq!(pem::read(&text, Content::PrivateKey).unwrap().into_ders(), [key]);
+    for other in [PEM.as_bytes(), &der[..100], b"", b"0.0.0.0:80"] {
+        assert_eq!(to_pem(other), None);
+    }
+}
+
+#[test]
+fn a_wildcard_covers_one_label() {
+    let hosts = ["A.shop.test", "shop.test", "a.b.shop.test", "*.shop.test"].map(str::to_owned);
+    assert_eq!(uncovered(&["*.shop.test".to_owned()], &hosts), ["shop.test", "a.b.shop.test"]);
+    assert_eq!(uncovered(&hosts[..3], &hosts), ["*.shop.test"]);
+}
+
+#[test]
+fn problems_and_early_expiry_rank_first() {
+    use ballast_model::Diagnostic;
+    use state::{DAY_MS, Validity};
+
+    use crate::list::Cell;
+
+    let ending = |day: u64| {
+        let facts = Facts { not_after_ms: day * DAY_MS, ..Facts::default() };
+        Validity { facts: Some(facts), is_acme: false, warning_days: 30 }
+    };
+    let awaited = Validity { is_acme: true, ..Validity::default() };
+    let failed = Diagnostic {
+        code: "certificate_not_obtained".to_owned(),
+        ..Diagnostic::text_only("refused")
+    };
+    let cases: [(Validity, &[&Diagnostic], &str); 8] = [
+        (ending(99), &[], "Expired"),
+        (awaited.clone(), &[&failed], "Order failed"),
+        (ending(105), &[], "Expiring soon"),
+        (Validity { is_acme: true, ..ending(120) }, &[], "Renewal due"),
+        (awaited, &[], "Ordering"),
+        (ending(140), &[], "Valid"),
+        (ending(500), &[], "Valid"),
+        (ending(90_000), &[], "Valid"),
+    ];
+    let ranks = cases.map(|(validity, problems, expected)| {
+        let Cell::State { rank, text, .. } = validity.state(problems, 100 * DAY_MS) else {
+            panic!()
+        };
+        assert_eq!(text, expected);
+        rank
+    });
+    assert!(ranks.is_sorted_by(|a, b| a < b), "{ranks:?}");
+}

@@ -8,6 +8,7 @@ use web_sys::js_sys::Uint8Array;
 use web_sys::{File, FileList, HtmlInputElement};
 
 use super::{Icon, Labelled, Symbol, fresh_id};
+use crate::certificate::to_pem;
 use crate::i18n::{say, words};
 
 /// Largest file that is read, in bytes.
@@ -150,7 +151,7 @@ async fn read(files: Vec<File>) -> Result<Texts, String> {
             return Err(say!("Could not read {name}", "无法读取 {name}"));
         };
         let content = Uint8Array::new(&content).to_vec();
-        texts.push((name, text_of(&content).into_owned()));
+        texts.push((name, to_pem(&content).unwrap_or_else(|| text_of(&content).into_owned())));
     }
     Ok(texts)
 }

@@ -1,6 +1,7 @@
 //! Certificates as clients see them: for which hosts, from whom, how long; and how one is replaced in time.
 
 mod issuance;
+mod list;
 
 use std::sync::Arc;
 
@@ -12,21 +13,25 @@ use web_sys::js_sys::Date;
 use super::change::{ChangeDialog, Edit};
 use super::object::pair;
 use crate::certificate::{self, joined};
-use crate::components::{Button, Said, Symbol, TextOrFiles};
+use crate::components::{Button, Icon, Said, Symbol, TextOrFiles};
 use crate::editor::Editor;
 use crate::format;
 use crate::i18n::{either, say, texts, words};
 use crate::live::Live;
-use issuance::{Issuance, RenewButton};
+pub(super) use issuance::{Issuance, RenewButton};
+pub(super) use list::CertificateTable;
 
 words! {
     /// What stands at a certificate.
     Words {
+        confirm: "Replace it anyway", "仍然更换";
+        current: "Current certificate", "当前证书";
         hosts: "Domains", "域名";
         issuer: "Issuer", "颁发者";
+        new: "New certificate", "新证书";
         replace: "Replace…", "更换……";
         text: "Certificate and key", "证书和私钥";
-        text_hint: "Use PEM format, in one or more files. Omit the key to keep the current one.", "PEM 格式，可以是一个或多个文件。不含私钥时，保留现有私钥。";
+        text_hint: "Paste PEM, or choose PEM or DER files. Omit the key to keep the current one.", "PEM 或 DER 格式，可以是一个或多个文件。不含私钥时，保留现有私钥。";
         title: "Certificate details", "证书详情";
         valid: "Validity", "有效期";
     }
@@ -51,7 +56,13 @@ pub(crate) fn PemFacts(#[prop(into)] pem: Signal<String>) -> impl IntoView {
     move || {
         let facts = facts.get()?;
         let (from, until) = (day(facts.not_before_ms), day(facts.not_after_ms));
-        let valid = view! { {from} " – " {until} " · " {left} };
+        let valid = view! {
+            <span class="unbroken">{from}</span>
+            " – "
+            <span class="unbroken">{until}</span>
+            " · "
+            <span class="unbroken">{left}</span>
+        };
         Some(view! {
             <dl class="facts-list">
                 {pair(words.hosts, facts.names.join(", ").into_any())}
@@ -125,13 +136,13 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
                 <Issuance name=obtained.get_value() />
             </Show>
         </section>
-        <ReplaceDialog name open=replacing />
+        <ReplaceDialog name current=chain open=replacing />
     }
 }
 
 /// Puts another certificate in the place of one, for all who use it.
 #[component]
-fn ReplaceDialog(name: String, open: RwSignal<bool>) -> impl IntoView {
+fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) -> impl IntoView {
     let words = Words::chosen();
     let pem = RwSignal::new(String::new());
     let edit: Edit = Arc::new(move |document: &mut Value| {
@@ -144,8 +155,27 @@ fn ReplaceDialog(name: String, open: RwSignal<bool>) -> impl IntoView {
     });
     let title = say!("Replace certificate {name}", "更换证书 {name}");
     let saved = Callback::new(move |()| pem.set(String::new()));
+    let new = Memo::new(move |_| pem.with(|pem| certificate::read(pem)));
+    let lost = Memo::new(move |_| {
+        let both = new.get().zip(current.with(|pem| certificate::read(pem)));
+        both.map(|(new, old)| certificate::uncovered(&new.names, &old.names)).unwrap_or_default()
+    });
+    // A confirmation applies only to the domains that were listed when it was given.
+    let confirmed = RwSignal::new(Vec::<String>::new());
+    let is_confirmed = move || confirmed.get() == lost.get();
+    let is_blocked = Signal::derive(move || !lost.with(Vec::is_empty) && !is_confirmed());
+    let confirm = move |event| {
+        confirmed.set(if event_target_checked(&event) { lost.get_untracked() } else { Vec::new() });
+    };
+    let warning = move || {
+        let names = lost.get().join(", ");
+        say!(
+            "The new certificate does not cover {names}. Clients that request these domains will get a certificate error, unless another certificate covers them.",
+            "新证书不包含 {names}。除非其他证书包含这些域名，否则访问它们的客户端会遇到证书错误。"
+        )
+    };
     view! {
-        <ChangeDialog kind=Kind::Certificate name title=title.as_str() open edit saved>
+        <ChangeDialog kind=Kind::Certificate name title=title.as_str() open edit saved is_blocked>
             <TextOrFiles
                 label=words.text
                 value=pem
@@ -154,7 +184,30 @@ fn ReplaceDialog(name: String, open: RwSignal<bool>) -> impl IntoView {
                 placeholder="-----BEGIN CERTIFICATE-----"
                 focus=true
             />
-            <PemFacts pem />
+            <div class="certificate-pair">
+                <div role="group" aria-label=words.current>
+                    <strong>{words.current}</strong>
+                    <PemFacts pem=current />
+                </div>
+                <Show when=move || new.with(Option::is_some)>
+                    <div role="group" aria-label=words.new>
+                        <strong>{words.new}</strong>
+                        <PemFacts pem />
+                    </div>
+                </Show>
+            </div>
+            <Show when=move || !lost.with(Vec::is_empty)>
+                <div class="notice warning">
+                    <Icon symbol=Symbol::Warning />
+                    <div class="stack">
+                        <p role="alert">{warning}</p>
+                        <label class="check">
+                            <input type="checkbox" prop:checked=is_confirmed on:change=confirm />
+                            <span>{words.confirm}</span>
+                        </label>
+                    </div>
+                </div>
+            </Show>
         </ChangeDialog>
     }
 }

@@ -214,6 +214,9 @@ pub(crate) fn ChangeDialog(
     /// It was made.
     #[prop(optional)]
     saved: Option<Callback<()>>,
+    /// Disables saving, for example until the user confirms a warning.
+    #[prop(optional, into)]
+    is_blocked: Signal<bool>,
     children: ChildrenFn,
 ) -> impl IntoView {
     let change = Change {
@@ -242,7 +245,7 @@ pub(crate) fn ChangeDialog(
     let button = move || {
         let look = if is_grave.get() { Look::Danger } else { Look::Primary };
         let text = text.unwrap_or(texts().save);
-        view! { <Button look text submit=true busy=change.busy /> }
+        view! { <Button look text submit=true busy=change.busy disabled=is_blocked /> }
     };
     let children = StoredValue::new(children);
     view! {
@@ -263,7 +266,8 @@ pub(crate) fn ChangeDialog(
 
 fn faults(faults: &[String]) -> Option<AnyView> {
     let lines: Vec<_> = faults.iter().map(|fault| view! { <li>{fault.clone()}</li> }).collect();
-    (!lines.is_empty()).then(|| view! { <ul class="unplaced" role="alert">{lines}</ul> }.into_any())
+    (!lines.is_empty())
+        .then(|| view! { <div role="alert"><ul class="unplaced">{lines}</ul></div> }.into_any())
 }
 
 fn refusal(change: Change) -> Option<AnyView> {

@@ -2,40 +2,52 @@
 //!
 //! Invariant: all that it needs is made at once or not at all, and what was typed outlives a look at other pages.
 
+mod certificate;
 mod made;
 mod parts;
+mod sharing;
 
-use ballast_model::{FieldError, Kind, Problem, Protocol};
+use ballast_model::{FieldError, Kind, Problem, Protocol, Resource};
 use gloo_timers::callback::Timeout;
 use leptos::ev::SubmitEvent;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use leptos_router::components::A;
 use serde_json::Value;
+use web_sys::Url;
 
 use super::name_page;
 use crate::components::{Button, Concerns, Failure, Icon, Look, Symbol, focus_first_fault};
+use crate::declared::ServerView;
 use crate::editor::Editor;
+use crate::heed::heed;
 use crate::i18n::{either, say, texts, words};
 use crate::kind;
 use crate::live::Live;
 use crate::outlook::Outlook;
 use crate::pasted::Pasted;
 use crate::session::{Session, may_be_done};
-use crate::site::{self, Check, Part, Site, part_of, server_at};
+use crate::site::hosts::{self, Hosts};
+use crate::site::sharing::{receiver, server_for};
+use crate::site::{self, Check, HTTP_PORT, Part, Site, Source, part_of, server_at};
 use crate::writing::Writer;
+use certificate::CertificatePart;
 use made::{Made, MadeSite};
-use parts::{AddressPart, CertificatePart, ServersPart};
+use parts::{AddressPart, ServersPart};
+use sharing::{Prepared, Refusal};
 
 /// How long nothing must be typed before the cluster is asked what it thinks of it, in ms.
 const PAUSE_MS: u32 = 500;
 
 /// Choices that stand for something else than a name, which never holds a blank.
 const NEW: &str = " new";
+const ACME: &str = " acme";
 const HTTP_CHECK: &str = " http";
 const TCP_CHECK: &str = " tcp";
 const NO_CHECK: &str = " none";
 const OTHER_ADDRESS: &str = " other";
+
+const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 
 words! {
     /// What the page says.
@@ -44,7 +56,7 @@ words! {
         maybe_made: "Could not confirm that the site was created", "可能已创建";
         not_made: "Could not create the site", "未能创建";
         title: "New site", "新建站点";
-        what: "Choose the address that clients connect to and the backend servers that handle their requests. You can change everything later.", "客户端访问一个地址，由服务器响应。以后都可以更改。";
+        what: "Enter the site's domains and the backend servers that handle its requests. Several sites can share one port.", "填写站点的域名和处理请求的后端服务器。多个站点可以共用一个端口。";
     }
 }
 
@@ -52,6 +64,7 @@ words! {
 #[derive(Clone, Copy)]
 pub(crate) struct SiteForm {
     name: RwSignal<String>,
+    domains: RwSignal<String>,
     /// `http`, `https` or `tcp`.
     protocol: RwSignal<String>,
     /// An address that was proposed, or [`OTHER_ADDRESS`].
@@ -63,12 +76,18 @@ pub(crate) struct SiteForm {
     pool: RwSignal<String>,
     servers: RwSignal<String>,
     server_port: RwSignal<String>,
+    verifies_servers: RwSignal<bool>,
     /// One of the checks, or the name of a monitor.
     check: RwSignal<String>,
     check_path: RwSignal<String>,
-    /// [`NEW`], or the name of one.
+    /// [`ACME`], [`NEW`], or the name of one.
     certificate: RwSignal<String>,
     pem: RwSignal<String>,
+    /// The name of an ACME account, or [`NEW`] while there is none.
+    account: RwSignal<String>,
+    directory_url: RwSignal<String>,
+    email: RwSignal<String>,
+    terms_agreed: RwSignal<bool>,
     /// What was made last.
     made: RwSignal<Option<Made>>,
 }
@@ -78,6 +97,7 @@ impl SiteForm {
         let text = |text: &str| RwSignal::new(text.to_owned());
         Self {
             name: text(""),
+            domains: text(""),
             protocol: text("http"),
             place: text("0.0.0.0"),
             address: text(""),
@@ -86,10 +106,15 @@ impl SiteForm {
             pool: text(NEW),
             servers: text(""),
             server_port: text(""),
+            verifies_servers: RwSignal::new(true),
             check: text(HTTP_CHECK),
             check_path: text("/"),
             certificate: text(NEW),
             pem: text(""),
+            account: text(NEW),
+            directory_url: text(LETS_ENCRYPT),
+            email: text(""),
+            terms_agreed: RwSignal::new(false),
             made: RwSignal::new(None),
         }
     }
@@ -101,14 +126,15 @@ impl SiteForm {
 
     /// Begins anew where the last one was made.
     fn clear(self) {
-        for text in [self.name, self.servers, self.pem] {
+        for text in [self.name, self.domains, self.servers, self.pem] {
             text.set(String::new());
         }
+        self.verifies_servers.set(true);
         self.pool.set(NEW.to_owned());
         self.certificate.set(NEW.to_owned());
     }
 
-    fn site(self, can_redirect: bool) -> Site {
+    fn site(self) -> Site {
         let chosen = |name: String| (name != NEW).then_some(name);
         let protocol = match self.protocol.get().as_str() {
             "https" => Protocol::Https,
@@ -123,17 +149,37 @@ impl SiteForm {
             monitor => Check::Monitor(monitor.to_owned()),
         };
         let port = self.server_port.get().trim().parse().ok();
+        let mut members = self.servers.with(|servers| Pasted::read(servers, port));
+        if let Some(tls) = &mut members.tls {
+            tls.verify &= self.verifies_servers.get();
+        }
+        let to_ascii =
+            |name: &str| Url::new(&format!("http://{name}")).ok().map(|url| url.hostname());
+        let domains = if protocol.is_http() { self.domains.get() } else { String::new() };
         Site {
             name: self.name.get().trim().to_owned(),
+            domains: hosts::parse(&domains, to_ascii),
             protocol,
             address: self.chosen_address(),
             port: self.port.get(),
-            is_redirected: protocol == Protocol::Https && self.is_redirected.get() && can_redirect,
+            is_redirected: protocol == Protocol::Https && self.is_redirected.get(),
             pool: chosen(self.pool.get()),
-            members: self.servers.with(|servers| Pasted::read(servers, port)),
+            members,
             check,
-            certificate: chosen(self.certificate.get()),
-            pem: self.pem.get(),
+            certificate: self.source(),
+        }
+    }
+
+    fn source(self) -> Source {
+        match (self.certificate.get().as_str(), self.account.get().as_str()) {
+            (ACME, NEW) => Source::AcmeWithNewAccount {
+                directory_url: self.directory_url.get(),
+                email: self.email.get(),
+                terms_agreed: self.terms_agreed.get(),
+            },
+            (ACME, account) => Source::Acme(account.to_owned()),
+            (NEW, _) => Source::Pem(self.pem.get()),
+            (name, _) => Source::Existing(name.to_owned()),
         }
     }
 
@@ -190,8 +236,13 @@ struct Checks {
     is_tried: RwSignal<bool>,
     problem: RwSignal<Option<Problem>>,
     busy: RwSignal<bool>,
-    /// Whether clients without TLS can be led to it.
-    can_redirect: Memo<bool>,
+    /// The virtual server that already handles plain HTTP on the address, which rules out a redirect.
+    http_server: Memo<Option<String>>,
+    /// The virtual server that already listens on the site's address and port.
+    shared: Memo<Option<Resource<ServerView>>>,
+    hosts: RwSignal<Hosts>,
+    /// Why the site can't be added to that virtual server.
+    conflict: RwSignal<Option<(Part, String)>>,
     writer: Writer,
     session: Session,
     live: Live,
@@ -200,11 +251,24 @@ struct Checks {
 impl Checks {
     fn new(form: SiteForm) -> Self {
         let live = Live::here();
-        let can_redirect = Memo::new(move |_| {
-            let address = form.chosen_address();
-            live.declared.with(|it| it.as_ref().is_some_and(|it| site::can_redirect(it, &address)))
+        let typed = Memo::new(move |_| form.site());
+        let shared = Memo::new(move |_| {
+            live.declared.with(|it| typed.with(|site| server_for(it.as_ref()?, site).cloned()))
         });
-        let site = Memo::new(move |_| form.site(can_redirect.get()));
+        let http_server = Memo::new(move |_| {
+            let (address, is_shared) = (form.chosen_address(), shared.with(Option::is_some));
+            live.declared.with(|declared| {
+                // A second site must not take HTTP clients away from a wildcard listener either.
+                let declared = declared
+                    .as_ref()
+                    .filter(|it| is_shared || !site::can_redirect(it, &address))?;
+                receiver(declared, &address, HTTP_PORT).map(str::to_owned)
+            })
+        });
+        let site = Memo::new(move |_| {
+            let site = typed.get();
+            Site { is_redirected: site.is_redirected && http_server.with(Option::is_none), ..site }
+        });
         let missing =
             Memo::new(move |_| site.with(|site| live.index.with(|index| site.missing(index))));
         let checks = Self {
@@ -215,7 +279,10 @@ impl Checks {
             is_tried: RwSignal::new(false),
             problem: RwSignal::new(None),
             busy: RwSignal::new(false),
-            can_redirect,
+            http_server,
+            shared,
+            hosts: hosts::watch(),
+            conflict: RwSignal::new(None),
             writer: Writer::here(),
             session: Session::here(),
             live,
@@ -228,20 +295,34 @@ impl Checks {
     fn plan_in_pauses(self) {
         let pause = StoredValue::new_local(None::<Timeout>);
         Effect::new(move |_| {
-            self.site.track();
+            heed(self.site);
+            heed(self.shared);
+            self.conflict.set(None);
             pause.set_value(None);
             if self.missing.with(|missing| !missing.is_empty()) {
-                return;
+                // The last plan was about other input.
+                return self.take(Value::Null, Ok(Outlook::default()));
             }
             let ask = move || {
                 let Some(site) = self.site.try_get_untracked() else { return };
-                let index = self.live.index;
-                let declaration = index.with_untracked(|index| site.declaration(index));
+                let hosts = self.hosts.get_untracked();
                 spawn_local(async move {
-                    let planned = self.writer.plan_all(&declaration).await;
+                    let planned = match self.prepare(&site, Some(hosts)).await {
+                        Ok(it) => Ok((self.writer.plan_all(&it.declaration).await, it.declaration)),
+                        Err(refusal) => Err(refusal),
+                    };
                     // It may be another one by now.
-                    if self.site.try_get_untracked() == Some(site) {
-                        self.take(declaration, planned);
+                    if self.site.try_get_untracked() != Some(site) {
+                        return;
+                    }
+                    match planned {
+                        Ok((planned, declaration)) => self.take(declaration, planned),
+                        Err(Refusal::Conflict(part, why)) => {
+                            self.take(Value::Null, Ok(Outlook::default()));
+                            self.conflict.set(Some((part, why)));
+                        }
+                        // Reported if it happens again when the site is created.
+                        Err(Refusal::Failed(_)) => {}
                     }
                 });
             };
@@ -266,6 +347,9 @@ impl Checks {
                 || (part == Part::Name && self.site.with(|site| !site.name.is_empty()));
             if is_due && self.missing.with(|missing| missing.contains(&part)) {
                 return Some(self.text_of(part));
+            }
+            if let Some((_, why)) = self.conflict.get().filter(|(at, _)| *at == part) {
+                return Some(why);
             }
             self.told.with(|(declaration, errors)| {
                 let here = errors.iter().filter(|error| part_of(&error.pointer) == part);
@@ -301,7 +385,23 @@ impl Checks {
                 either("requires at least one server", "至少需要一台服务器")
             }
             Part::Members => either("has invalid lines", "有些行无法识别"),
-            Part::Check | Part::Redirect => either("is not valid", "无法使用"),
+            Part::Domains => {
+                let domains = self.site.with(|site| site.domains.clone());
+                if let Some(domain) = domains.iter().find(|domain| !hosts::is_domain(domain)) {
+                    return say!("“{domain}” is not a valid domain", "“{domain}”不是有效的域名");
+                }
+                either(
+                    "An automatic certificate needs at least one domain",
+                    "自动证书至少需要一个域名",
+                )
+            }
+            Part::Terms => either(
+                "You must accept the terms to order a certificate",
+                "必须接受条款才能申请证书",
+            ),
+            Part::Check | Part::Directory | Part::Email | Part::Redirect => {
+                either("is not valid", "无法使用")
+            }
         };
         text.to_owned()
     }
@@ -316,28 +416,54 @@ impl Checks {
             return focus_first_fault();
         }
         let site = self.site.get_untracked();
-        let declaration = self.live.index.with_untracked(|index| site.declaration(index));
-        let name = site.name.clone();
-        let title = say!("Site {name} created", "站点 {name} 已创建");
         self.busy.set(true);
         spawn_local(async move {
-            let created = self.writer.create_all(&declaration, title).await;
+            let created = self.write(form, &site).await;
             self.busy.try_set(false);
             match created {
-                Ok(()) => {
-                    form.made.try_set(Some(Made::new(&site, &declaration)));
-                    form.clear();
+                Ok(()) => {}
+                Err(Refusal::Conflict(part, why)) => {
+                    self.conflict.try_set(Some((part, why)));
+                    focus_first_fault();
                 }
-                Err(problem) if problem.status == 401 => self.session.expired(),
-                Err(problem) if problem.errors.is_empty() => {
-                    self.problem.try_set(Some(problem));
+                Err(Refusal::Failed(problem)) if problem.status == 401 => self.session.expired(),
+                Err(Refusal::Failed(problem)) if problem.errors.is_empty() => {
+                    self.problem.try_set(Some(*problem));
                 }
-                Err(problem) => {
-                    self.told.try_set((declaration, problem.errors));
+                Err(Refusal::Failed(problem)) => {
+                    self.told.try_update(|(_, errors)| *errors = problem.errors);
                     focus_first_fault();
                 }
             }
         });
+    }
+
+    /// Creates the site. It stops instead if that endangers existing sites in a way that has not been shown yet.
+    async fn write(self, form: SiteForm, site: &Site) -> Result<(), Refusal> {
+        let Prepared { declaration, updated } = self.prepare(site, None).await?;
+        self.told.try_set((declaration.clone(), Vec::new()));
+        if !updated.is_empty() {
+            let outlook = self.writer.plan_all(&declaration).await?;
+            let is_risky =
+                outlook.is_grave() || outlook.concerns.iter().any(|it| it.code == "guard_bypassed");
+            let is_shown = |shown: &Outlook| {
+                outlook
+                    .concerns
+                    .iter()
+                    .all(|it| shown.concerns.iter().any(|old| old.code == it.code))
+            };
+            if is_risky && self.outlook.try_with_untracked(is_shown) != Some(true) {
+                self.outlook.try_set(outlook);
+                return Ok(());
+            }
+        }
+        let name = &site.name;
+        let title = say!("Site {name} created", "站点 {name} 已创建");
+        self.writer.create_all(&declaration, &updated, title).await?;
+        if form.made.try_set(Some(Made::new(site, &declaration))).is_none() {
+            form.clear();
+        }
+        Ok(())
     }
 }
 

@@ -9,12 +9,14 @@ use leptos::task::spawn_local;
 use leptos_router::hooks::use_params_map;
 use serde_json::Value;
 
+use super::certificate::CertificateTable;
 use super::object::fact;
 use super::{NewButton, NotFound, deletions, name_page};
 use crate::components::{Column, Empty, Failure, List, Loading, symbol_of};
 use crate::editor::forms;
 use crate::facts;
 use crate::forms::{Field, Forms};
+use crate::heed::heed;
 use crate::i18n::{either, texts};
 use crate::index::Index;
 use crate::kind;
@@ -51,9 +53,14 @@ fn OfKind(kind: Kind) -> impl IntoView {
     let (session, live) = (Session::here(), Live::here());
     let read = RwSignal::new(None::<Read>);
     let problem = RwSignal::new(None::<Problem>);
+    // Issuing an ACME certificate advances the log, and may leave the resource index as it is.
+    let log_index = Memo::new(move |_| {
+        live.status.with(|it| it.as_ref().filter(|_| kind == Kind::Certificate).map(|it| it.index))
+    });
     Effect::new(move |_| {
         // It changes with every resource.
         live.index.track();
+        heed(log_index);
         let client = session.client();
         spawn_local(async move {
             match read_all(&client, kind).await {
@@ -86,6 +93,10 @@ fn OfKind(kind: Kind) -> impl IntoView {
             let title = either("None yet", "尚无");
             return view! { <Empty symbol=symbol_of(kind) title hint=kind::purpose(kind) /> }
                 .into_any();
+        }
+        if kind == Kind::Certificate {
+            let documents = Signal::derive(move || read.get().map(|it| it.1).unwrap_or_default());
+            return view! { <CertificateTable documents /> }.into_any();
         }
         view! { <ObjectTable kind read /> }.into_any()
     };

@@ -19,6 +19,7 @@ use crate::kind;
 use crate::live::Live;
 use crate::palette::{self, Entry, Goal, SHOWN_MAX_COUNT, Shown};
 use crate::parts::{Later, Piece, Tool};
+use crate::site::hosts;
 
 /// How many pages of resources are remembered.
 const RECENT_MAX_COUNT: usize = 6;
@@ -26,7 +27,7 @@ const RECENT_MAX_COUNT: usize = 6;
 words! {
     /// What stands around the search.
     Words {
-        hint: "Search by name, address, label or page", "名称、地址、标签……或页面";
+        hint: "Search by name, domain, address, label or task", "名称、域名、地址、标签或任务";
         keys: "↑ ↓ select · Enter open · Shift-Enter edit · Esc close", "↑ ↓ 选择 · Enter 打开 · Shift-Enter 编辑 · Esc 关闭";
         nothing: "No results", "没有找到匹配项";
         open: "Search everything (Ctrl-K)", "搜索全部（Ctrl-K）";
@@ -105,13 +106,17 @@ impl Search {
         let Opener { is_open, recent } = opener;
         let (live, editor) = (Live::here(), Editor::here());
         let typed = RwSignal::new(String::new());
+        let hosts = hosts::watch();
         let entries = Memo::new(move |_| {
             let is_possible = |kind: &Kind| kind::can_be_made(*kind) && editor.may_write(*kind);
             let can_make: Vec<Kind> = Kind::ALL.iter().copied().filter(is_possible).collect();
             let pages = pages(editor.may_write(Kind::VirtualServer));
             live.declared.with(|declared| {
-                live.index
-                    .with(|index| palette::entries(index, declared.as_ref(), pages, &can_make))
+                let declared = declared.as_ref();
+                let mut entries =
+                    live.index.with(|index| palette::entries(index, declared, pages, &can_make));
+                hosts.with(|hosts| palette::add_hosts(&mut entries, hosts, declared));
+                entries
             })
         });
         let found = Memo::new(move |_| {

@@ -4,7 +4,8 @@ use leptos::prelude::*;
 use serde_json::Value;
 
 use crate::document::member_name;
-use crate::i18n::say;
+use crate::facts::listed;
+use crate::i18n::{either, say};
 use crate::pasted::Pasted;
 
 /// Most servers that are named.
@@ -24,7 +25,12 @@ pub(crate) fn appended(there: &str, files: Vec<(String, String)>) -> String {
 
 /// Which servers were found in what was pasted, and what could not be taken.
 #[component]
-pub(crate) fn PastedServers(#[prop(into)] pasted: Signal<Pasted>) -> impl IntoView {
+pub(crate) fn PastedServers(
+    #[prop(into)] pasted: Signal<Pasted>,
+    /// Whether the servers form a new pool, whose TLS setting follows the pasted text.
+    #[prop(optional)]
+    is_new_pool: bool,
+) -> impl IntoView {
     move || {
         pasted.with(|pasted| {
             let found = found_text(pasted);
@@ -35,9 +41,22 @@ pub(crate) fn PastedServers(#[prop(into)] pasted: Signal<Pasted>) -> impl IntoVi
             });
             let faults: Vec<_> = faults.collect();
             let faults = (!faults.is_empty()).then(|| view! { <ul class="unplaced">{faults}</ul> });
+            let tls = pasted.tls.map(|_| match is_new_pool {
+                true => either("The pool will connect to these servers over TLS.", "服务器池将通过 TLS 连接这些服务器。"),
+                false => either(
+                    "“https://” and “ssl” are ignored here: new members use the pool's TLS settings. If TLS is off, edit the pool to turn it on.",
+                    "此处会忽略“https://”和“ssl”：新成员沿用服务器池的 TLS 设置。如果尚未启用 TLS，请编辑服务器池。",
+                ),
+            });
+            let ignored = (!pasted.ignored.is_empty()).then(|| {
+                let lines = listed(pasted.ignored.iter().map(usize::to_string));
+                say!("Ignored lines that do not define a server: {lines}", "已忽略未定义服务器的行：{lines}")
+            });
             view! {
                 <div role="status">
                     <p class="quiet small">{found}</p>
+                    {tls.map(|text| view! { <p class="small">{text}</p> })}
+                    {ignored.map(|text| view! { <p class="small">{text}</p> })}
                     {faults}
                 </div>
             }

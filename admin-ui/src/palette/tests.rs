@@ -103,3 +103,36 @@ fn what_is_wrong_is_offered_first_then_what_was_seen_last() {
     assert_eq!(shown, [("shop", true), ("cobweb", true), ("web", false), ("Pools", false)]);
     assert_eq!(offered[0].note, "All members are down");
 }
+
+#[test]
+fn a_host_name_finds_what_serves_it() {
+    let names =
+        [(Kind::VirtualServer, "shop"), (Kind::Policy, "routes"), (Kind::Certificate, "any")];
+    let server = ServerView {
+        policies: vec!["routes".to_owned()],
+        certificates: vec!["any".to_owned()],
+        ..ServerView::new(Protocol::Https, ([192, 0, 2, 1], 443).into(), "web")
+    };
+    let declared =
+        Declared { virtual_servers: vec![resource("shop", server)], ..Declared::default() };
+    let rule = json!({ "name": "blog", "when": { "host": ["blog.a.test"] } });
+    let hosts = Hosts::new(
+        &[json!({ "name": "routes", "spec": { "rules": [rule] } })],
+        &[json!({ "name": "any", "spec": { "acme": { "names": ["*.a.test"] } } })],
+    );
+    let mut all = entries(&index(&names), Some(&declared), Vec::new(), &[]);
+    add_hosts(&mut all, &hosts, Some(&declared));
+    let (found, _) = find(&all, "blog.a.test");
+    let found: Vec<_> = found.iter().map(|it| (&*it.title, &*it.note)).collect();
+    assert_eq!(
+        found,
+        [("shop", "blog.a.test"), ("routes", "blog.a.test · rule blog"), ("any", "*.a.test")]
+    );
+}
+
+#[test]
+fn a_task_finds_its_page() {
+    let pages = [Entry::page("/settings", "Settings")];
+    assert_eq!(find(&pages, "restore").0[0].note, "Restore a backup");
+    assert_eq!(find(&pages, "settings").0[0].note, "");
+}

@@ -96,3 +96,43 @@ fn only_new_servers_are_added() {
     assert_eq!(spec["dns_members"], json!([{ "host": "app.test", "port": 80 }]));
     assert_eq!(pasted.add_to(&mut spec), 0);
 }
+
+#[test]
+fn every_address_on_a_line_is_taken_or_reported() {
+    for text in [
+        "10.0.0.1:80,10.0.0.2:80",
+        "10.0.0.1:80 10.0.0.2:80",
+        "a.test, b.test",
+        "a 10.0.0.1 80; b 10.0.0.2 80",
+        "upstream web { server 10.0.0.1:80; server 10.0.0.2:80; }",
+        "server a 10.0.0.1:80 source 10.0.0.9\n10.0.0.2:80",
+    ] {
+        let pasted = Pasted::read(text, Some(80));
+        assert_eq!((pasted.count(), pasted.faults), (2, Vec::new()), "{text:?}");
+    }
+    assert_eq!(Pasted::read("a 10.0.0.1:80, b 10.0.0.2:80", None).members[1]["name"], "b");
+    assert_eq!(Pasted::read("10.0.0.1:80 10.0.0.300:80", None).faults, [(1, Fault::NoAddress)]);
+    let pasted =
+        Pasted::read("bind 10.0.0.9:80\nserver a 10.0.0.1:80\n10.0.0.2:80 10.0.0.3:80", None);
+    assert_eq!((pasted.count(), pasted.ignored), (3, vec![1]));
+}
+
+#[test]
+fn https_and_ssl_ask_for_tls() {
+    for (text, verify) in [
+        ("https://10.0.0.1", Some(true)),
+        ("server a 10.0.0.1:443 ssl verify none", Some(false)),
+        ("server a 10.0.0.1:443 ssl\nserver b 10.0.0.2:443 ssl verify none", Some(true)),
+        ("default-server ssl verify none\nserver a 10.0.0.1:443", Some(false)),
+        ("server 10.0.0.1:443;\nproxy_pass https://web;", Some(true)),
+        ("bind :443 ssl\nserver a 10.0.0.1:80 check-ssl redir https://a.test", None),
+    ] {
+        let pasted = Pasted::read(text, None);
+        assert_eq!(
+            (pasted.tls.map(|tls| tls.verify), pasted.faults),
+            (verify, Vec::new()),
+            "{text:?}"
+        );
+    }
+    assert_eq!(Pasted::read("10.0.0.1:80\nhttps://10.0.0.2", None).faults, [(1, Fault::NoTls)]);
+}

@@ -6,6 +6,7 @@ use super::*;
 fn site() -> Site {
     Site {
         name: "shop".to_owned(),
+        domains: Vec::new(),
         protocol: Protocol::Http,
         address: "0.0.0.0".to_owned(),
         port: "80".to_owned(),
@@ -13,8 +14,7 @@ fn site() -> Site {
         pool: None,
         members: Pasted::read("web-1 10.0.0.1:8080\napp.example.com:8080", None),
         check: Check::Http("/health".to_owned()),
-        certificate: None,
-        pem: String::new(),
+        certificate: Source::Pem(String::new()),
     }
 }
 
@@ -33,7 +33,7 @@ fn index(there: &[(Kind, &str)]) -> Index {
 
 /// What the model makes of it.
 fn declared(site: &Site, index: &Index) -> Declaration {
-    serde_json::from_value(site.declaration(index)).unwrap()
+    serde_json::from_value(site.declaration(index, None)).unwrap()
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn with_tls_there_is_a_certificate_and_clients_are_led_to_it() {
     let index = index(&[]);
     assert_eq!(secure.missing(&index), [Part::Certificate]);
     let pem = "-----BEGIN CERTIFICATE-----".to_owned();
-    let made = declared(&Site { pem, ..secure }, &index);
+    let made = declared(&Site { certificate: Source::Pem(pem), ..secure }, &index);
     assert_eq!(made.virtual_servers[0].spec.certificates, ["shop"]);
     let redirecting = &made.virtual_servers[1];
     assert_eq!((redirecting.name.as_str(), &redirecting.spec.ports[..]), ("shop-http", &[80][..]));
@@ -96,12 +96,15 @@ fn faults_of_the_declaration_stand_where_they_can_be_mended() {
         ("/virtual_servers/0/spec/certificates/0", Part::Certificate),
         ("/virtual_servers/1/spec/addresses", Part::Redirect),
         ("/pools/0/spec/members/0/port", Part::Members),
+        ("/certificates/0/spec/acme/names/1", Part::Domains),
+        ("/policies/0/spec/rules/0/when/host/0", Part::Domains),
+        ("/acme_accounts/0/spec/contacts/0", Part::Email),
         ("/monitors/0/spec/http/path", Part::Check),
         ("/certificates/0/spec/chain_pem", Part::Certificate),
     ] {
         assert_eq!(part_of(pointer), part, "{pointer}");
     }
-    let declaration = site().declaration(&index(&[]));
+    let declaration = site().declaration(&index(&[]), None);
     let server = |pointer: &str| server_at(&declaration, pointer);
     assert_eq!(server("/pools/0/spec/members/0/port").as_deref(), Some("10.0.0.1"));
     assert_eq!(server("/pools/0/spec/dns_members/0").as_deref(), Some("app.example.com"));
@@ -123,4 +126,81 @@ fn clients_are_led_to_a_site_where_nobody_else_has_their_port() {
     let declared = Declared { virtual_servers: vec![server], ..Declared::default() };
     assert!(!can_redirect(&declared, "192.0.2.1"));
     assert!(can_redirect(&declared, "192.0.2.2") && can_redirect(&declared, "0.0.0.0"));
+}
+
+fn blog(domains: &[&str]) -> Site {
+    Site {
+        name: "blog".to_owned(),
+        domains: domains.iter().map(|it| (*it).to_owned()).collect(),
+        protocol: Protocol::Https,
+        port: "443".to_owned(),
+        certificate: Source::Acme("ca".to_owned()),
+        ..site()
+    }
+}
+
+fn shop(policies: &[&str], policy: Option<Value>) -> Shared {
+    let spec = json!({
+        "protocol": "https", "addresses": ["0.0.0.0"], "ports": [443], "pool": "shop",
+        "certificates": ["shop"], "policies": policies, "connection_limit": 7,
+    });
+    let labels = json!({ "team": "web", "shared": "true" });
+    let server = json!({ "name": "shop", "labels": labels, "revision": 4, "spec": spec });
+    Shared { server, policy, hosts: ["shop.a.test".to_owned()].into() }
+}
+
+#[test]
+fn a_second_site_keeps_the_default_pool_and_certificate() {
+    let made = blog(&["blog.a.test"]).declaration(&index(&[]), Some(&shop(&["paths"], None)));
+    let mut expected = shop(&["shop-sites", "paths"], None).server["spec"].clone();
+    expected["certificates"] = json!(["shop", "blog"]);
+    assert_eq!(made["virtual_servers"][0]["spec"], expected);
+    let rule = json!({ "name": "blog", "when": { "host": ["blog.a.test"] }, "action": { "pool": "blog" } });
+    assert_eq!(made["policies"][0]["spec"]["rules"], json!([rule]));
+    assert_eq!(
+        made["certificates"][0]["spec"]["acme"],
+        json!({ "account": "ca", "names": ["blog.a.test"] })
+    );
+    assert_eq!(made["pools"][0]["labels"], json!({ "team": "web" }));
+    serde_json::from_value::<Declaration>(made).unwrap();
+}
+
+#[test]
+fn further_sites_share_one_policy_and_wildcards_leave_existing_hosts_alone() {
+    let old =
+        json!({ "name": "blog", "when": { "host": ["old.test"] }, "action": { "pool": "old" } });
+    let policy = json!({ "name": "shop-sites", "revision": 5, "spec": { "rules": [old] } });
+    let shared = shop(&["guards", "shop-sites"], Some(policy));
+    let made = blog(&["*.a.test"]).declaration(&index(&[]), Some(&shared));
+    assert_eq!(made["virtual_servers"][0]["spec"]["policies"], json!(["guards", "shop-sites"]));
+    let when = json!({ "all": [{ "host": ["*.a.test"] }, { "not": { "host": ["shop.a.test"] } }] });
+    let new = json!({ "name": "blog-2", "when": when, "action": { "pool": "blog" } });
+    assert_eq!(made["policies"][0]["spec"]["rules"], json!([new, old]));
+    let revisions: Vec<_> = shared.revisions().into_iter().map(|(_, revision)| revision).collect();
+    assert_eq!(revisions, [Some(5), Some(4)]);
+}
+
+#[test]
+fn an_acme_certificate_needs_domains_and_an_account() {
+    let index = index(&[]);
+    assert_eq!(blog(&[]).missing(&index), [Part::Domains]);
+    let with_account = |terms_agreed| {
+        let (directory_url, email) = ("https://ca.test/dir".to_owned(), "ops@a.test".to_owned());
+        let certificate = Source::AcmeWithNewAccount { directory_url, email, terms_agreed };
+        Site { certificate, ..blog(&["blog.a.test"]) }
+    };
+    assert_eq!(with_account(false).missing(&index), [Part::Terms]);
+    let made = declared(&with_account(true), &index);
+    assert_eq!(made.acme_accounts[0].spec.contacts, ["ops@a.test"]);
+    assert_eq!(
+        made.certificates[0].spec.acme.as_ref().unwrap().account,
+        made.acme_accounts[0].name
+    );
+}
+
+#[test]
+fn https_servers_turn_on_tls_to_members() {
+    let members = Pasted::read("https://10.0.0.1:8443", None);
+    let made = declared(&Site { members, ..site() }, &index(&[]));
+    assert!(made.pools[0].spec.tls.as_ref().unwrap().verify);
 }

@@ -3,7 +3,7 @@
 use ballast_client::{ApplyOptions, Client, WriteOptions, Written};
 use ballast_model::api::ApplyReport;
 use ballast_model::plan::PlanAction;
-use ballast_model::{PlanOptions, Problem};
+use ballast_model::{PlanOptions, Problem, ResourceRef};
 use serde_json::Value;
 
 use super::Writer;
@@ -23,19 +23,21 @@ impl Writer {
         plan.map(|plan| Outlook::new(&plan)).map_err(|error| explain(&error))
     }
 
-    /// Makes all of `declaration`, unless any of it is there already. `title` says so.
+    /// Makes all of `declaration`, unless any of it is there already. `title` says so. The only existing resources
+    /// that it may change are those in `updated`, and only while they still have the given revisions.
     pub(crate) async fn create_all(
         self,
         declaration: &Value,
+        updated: &[(ResourceRef, Option<u64>)],
         title: String,
     ) -> Result<(), Problem> {
         let client = self.session.client();
-        let mut tried = try_create(&client, declaration).await;
+        let mut tried = try_create(&client, declaration, updated).await;
         for _ in 1..TRY_MAX_COUNT {
             if !matches!(&tried, Err(problem) if problem.code == "configuration_changed") {
                 break;
             }
-            tried = try_create(&client, declaration).await;
+            tried = try_create(&client, declaration, updated).await;
         }
         self.live.refresh();
         let made = tried?;
@@ -45,10 +47,28 @@ impl Writer {
     }
 }
 
-async fn try_create(client: &Client, declaration: &Value) -> Result<Written<ApplyReport>, Problem> {
+async fn try_create(
+    client: &Client,
+    declaration: &Value,
+    updated: &[(ResourceRef, Option<u64>)],
+) -> Result<Written<ApplyReport>, Problem> {
     let plan = client.plan(declaration, &PlanOptions::default()).await;
     let plan = plan.map_err(|error| explain(&error))?;
-    if let Some(there) = plan.items.iter().find(|item| item.action != PlanAction::Create) {
+    // Checked after the plan: `if_index` then guards against every later change.
+    for (resource, revision) in updated {
+        let current = client.get_value(resource.kind, &resource.name).await;
+        if current.map_err(|error| explain(&error))?["revision"].as_u64() != *revision {
+            let name = kind::title(resource.kind, &resource.name);
+            let title = say!(
+                "Someone else just changed {name}. Try again.",
+                "{name} 刚被他人更改，请重试。"
+            );
+            return Err(Problem::new(412, "changed_since", &title, title.as_str()));
+        }
+    }
+    let mut others =
+        plan.items.iter().filter(|item| updated.iter().all(|(it, _)| *it != item.resource));
+    if let Some(there) = others.find(|item| item.action != PlanAction::Create) {
         let name = kind::title(there.resource.kind, &there.resource.name);
         let title = say!("{name} already exists", "{name} 已存在");
         return Err(Problem::new(409, "already_exists", &title, title.as_str()));

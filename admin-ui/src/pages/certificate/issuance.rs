@@ -28,9 +28,13 @@ words! {
 
 /// How far it is, read again whenever the cluster has gone on with something.
 #[component]
-pub(super) fn Issuance(name: String) -> impl IntoView {
+pub(crate) fn Issuance(
+    name: String,
+    /// Receives each report, for a page that depends on it.
+    #[prop(optional)]
+    report: RwSignal<Option<IssuanceReport>>,
+) -> impl IntoView {
     let (session, live) = (Session::here(), Live::here());
-    let report = RwSignal::new(None::<IssuanceReport>);
     let index =
         Memo::new(move |_| live.status.with(|status| status.as_ref().map(|status| status.index)));
     Effect::new(move |_| {
@@ -82,7 +86,7 @@ fn facts(report: &IssuanceReport) -> AnyView {
 
 /// Orders the next one now; only for users who may.
 #[component]
-pub(super) fn RenewButton(name: String) -> impl IntoView {
+pub(crate) fn RenewButton(name: String) -> impl IntoView {
     let (session, writer) = (Session::here(), Writer::here());
     let busy = RwSignal::new(false);
     let press = Callback::new(move |()| {

@@ -1,6 +1,7 @@
 //! What was made: where it is, how its servers are, and what it answers.
 
-use ballast_model::{Kind, Protocol};
+use ballast_model::issuance::{IssuanceReport, IssuanceState};
+use ballast_model::{Kind, Protocol, ResourceRef};
 use leptos::prelude::*;
 use leptos_router::hooks::use_location;
 use serde_json::Value;
@@ -11,8 +12,10 @@ use crate::components::{Button, HealthBar, ObjectLink, Symbol};
 use crate::i18n::{either, say};
 use crate::index::reference;
 use crate::live::Live;
+use crate::pages::certificate::{Issuance, RenewButton};
+use crate::pages::pool::checks::failing_checks;
 use crate::pages::test_request::TestRequest;
-use crate::site::Site;
+use crate::site::{Site, Source};
 use crate::summary::{Reports, counts};
 
 /// Where the page is.
@@ -22,20 +25,42 @@ const PATH: &str = "/new-site";
 #[derive(Clone, PartialEq)]
 pub(super) struct Made {
     name: String,
+    /// The virtual server, which is named differently if the site shares it.
+    server: String,
     pool: String,
+    /// The resources that were created or changed.
+    resources: Vec<ResourceRef>,
+    /// The certificate that is being ordered.
+    ordered: Option<String>,
     protocol: Protocol,
-    /// The host that its certificate names first.
+    /// The host to test: the site's first domain, or else the certificate's.
     host: String,
 }
 
 impl Made {
     pub(super) fn new(site: &Site, declaration: &Value) -> Self {
-        let pool = declaration.pointer("/virtual_servers/0/spec/pool").and_then(Value::as_str);
-        let names = certificate::read(&site.pem).map(|facts| facts.names).unwrap_or_default();
-        let host = names.into_iter().find(|name| !name.starts_with('*'));
+        let first = |kind: Kind| declaration[kind.field()][0]["name"].as_str().map(str::to_owned);
+        let server = first(Kind::VirtualServer).unwrap_or_default();
+        let pool = site.pool.clone().or_else(|| first(Kind::Pool)).unwrap_or_default();
+        let mut resources =
+            vec![reference(Kind::VirtualServer, &server), reference(Kind::Pool, &pool)];
+        for kind in [Kind::Policy, Kind::Certificate] {
+            resources.extend(first(kind).map(|name| reference(kind, &name)));
+        }
+        let names = match &site.certificate {
+            Source::Pem(pem) if site.domains.is_empty() => {
+                certificate::read(pem).unwrap_or_default().names
+            }
+            _ => site.domains.clone(),
+        };
+        let host = names.iter().find(|name| !name.starts_with('*')).cloned();
+        let host = host.or_else(|| names.first().map(|name| name.replace('*', "test")));
         Self {
             name: site.name.clone(),
-            pool: pool.unwrap_or_default().to_owned(),
+            server,
+            pool,
+            resources,
+            ordered: first(Kind::Certificate).filter(|_| site.certificate.is_acme()),
             protocol: site.protocol,
             host: host.unwrap_or_default(),
         }
@@ -53,9 +78,17 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
             form.made.try_set(None);
         }
     });
-    let Made { name, pool, protocol, host } = made;
-    let resources = [reference(Kind::VirtualServer, &name), reference(Kind::Pool, &pool)];
-    let links = resources.map(|resource| view! { <li><ObjectLink resource /></li> });
+    let Made { name, server, pool, resources, ordered, protocol, host } = made;
+    let links = resources.into_iter().map(|resource| view! { <li><ObjectLink resource /></li> });
+    let report = RwSignal::new(None::<IssuanceReport>);
+    let is_ordered = ordered.is_some();
+    // Before the certificate is issued, a test request could only fail.
+    let is_testable = Memo::new(move |was: Option<&bool>| {
+        let is_issued =
+            report.with(|it| it.as_ref().is_some_and(|it| it.state == IssuanceState::Current));
+        protocol.is_http() && (!is_ordered || is_issued || was == Some(&true))
+    });
+    let checks = failing_checks(pool.clone());
     let members = Memo::new(move |_| {
         live.declared.with(|declared| {
             let mut pools = declared.iter().flat_map(|declared| &declared.pools);
@@ -73,6 +106,7 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
             <h2 id="made-head">{title}</h2>
             <ul class="objects">{links.collect_view()}</ul>
             {health}
+            {checks}
             <div class="button-row start">
                 <Button
                     symbol=Symbol::Add
@@ -81,6 +115,39 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
                 />
             </div>
         </section>
-        {protocol.is_http().then(|| view! { <TestRequest name host /> })}
+        {ordered.map(|name| view! { <Order name report /> })}
+        <Show when=move || is_testable.get()>
+            <TestRequest name=server.clone() host=host.clone() />
+        </Show>
+    }
+}
+
+/// The progress of the certificate order.
+#[component]
+fn Order(name: String, report: RwSignal<Option<IssuanceReport>>) -> impl IntoView {
+    let state = Memo::new(move |_| report.with(|it| it.as_ref().map(|it| it.state)));
+    let text = move || match state.get() {
+        Some(IssuanceState::Current) => either("The certificate was issued.", "证书已签发。"),
+        Some(IssuanceState::Failed) => either(
+            "The order failed. Clients get a certificate error until it succeeds.",
+            "证书申请失败。申请成功之前，客户端会遇到证书错误。",
+        ),
+        _ => either(
+            "Ordering the certificate. You can leave this page.",
+            "正在申请证书，您可以离开此页面。",
+        ),
+    };
+    let renewed = name.clone();
+    view! {
+        <section class="card" aria-labelledby="order-head">
+            <div class="card-head">
+                <h2 id="order-head">{either("Certificate", "证书")}</h2>
+                <Show when=move || state.get() == Some(IssuanceState::Failed)>
+                    <RenewButton name=renewed.clone() />
+                </Show>
+            </div>
+            <p role="status">{text}</p>
+            <Issuance name report />
+        </section>
     }
 }

@@ -1,15 +1,14 @@
-//! The parts of the form: where clients come to, the certificate that they are shown, the servers that answer.
+//! The parts of the form: the site's domains and listener, and its backend servers.
 
 use ballast_model::Kind;
 use leptos::prelude::*;
 
+use super::sharing::SharingNotice;
 use super::{Checks, HTTP_CHECK, NEW, NO_CHECK, OTHER_ADDRESS, SiteForm, TCP_CHECK};
-use crate::certificate::joined;
 use crate::components::{Fault, SelectField, TextField, TextOrFiles, fresh_id};
 use crate::declared::Declared;
 use crate::i18n::{either, say, texts, words};
 use crate::live::Live;
-use crate::pages::certificate::PemFacts;
 use crate::pages::servers::{PastedServers, appended};
 use crate::site::Part;
 
@@ -18,14 +17,12 @@ words! {
     Words {
         address: "Address", "地址";
         address_hint: "For example, 192.0.2.10.", "例如 192.0.2.10。";
-        certificate_hint: "Use PEM format: one combined file, as for HAProxy, or separate certificate and key files.", "PEM 格式。可以是含证书和私钥的单个文件（如 HAProxy 所用），也可以是多个文件。";
-        certificate_text: "Certificate and key", "证书和私钥";
         check: "Health check", "健康检查";
         check_path: "Health check path", "健康检查路径";
-        choose_certificate: "Certificate", "证书";
         choose_pool: "Pool", "服务器池";
+        domains: "Domains", "域名";
+        domains_hint: "Comma-separated. Required to share a port or to order a certificate.", "多个域名用逗号或空格分隔。共用端口或申请证书时必填。";
         new: "New", "新建";
-        no_redirect: "Port 80 is already in use on this address, so HTTP requests will not be redirected to HTTPS.", "该地址的 80 端口已被占用，因此 HTTP 请求不会重定向到 HTTPS。";
         port: "Port", "端口";
         protocol: "Protocol", "协议";
         redirect: "Redirect HTTP to HTTPS", "将 HTTP 重定向到 HTTPS";
@@ -33,7 +30,8 @@ words! {
         servers: "Servers", "服务器";
         servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste HAProxy or nginx server lines, or a table.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
         site_name: "Use letters, digits, “.”, “-” and “_”.", "字母、数字、“.”、“-”和“_”。";
-        where_to: "Listen address", "监听地址";
+        verify: "Verify the servers' certificates", "验证服务器证书";
+        where_to: "Domains and listener", "域名与监听";
     }
 }
 
@@ -61,11 +59,12 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
     };
     let is_other = Memo::new(move |_| form.place.with(|place| place == OTHER_ADDRESS));
     let is_secure = Memo::new(move |_| form.protocol.with(|protocol| protocol == "https"));
+    let is_tcp = Memo::new(move |_| form.protocol.with(|protocol| protocol == "tcp"));
     let protocols = ["http", "https", "tcp"].map(|it| (it.to_owned(), it.to_uppercase()));
     view! {
         <section class="card stack" aria-labelledby="where-head">
             <h2 id="where-head">{words.where_to}</h2>
-            <div class="grid">
+            <div class="site-names">
                 <TextField
                     label=texts().name
                     value=form.name
@@ -75,6 +74,15 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
                     hint=words.site_name
                     error=checks.error(Part::Name)
                 />
+                <TextField
+                    label=words.domains
+                    value=form.domains
+                    placeholder="shop.example.com, www.shop.example.com"
+                    hint=words.domains_hint
+                    error=checks.error(Part::Domains)
+                />
+            </div>
+            <div class="grid">
                 <SelectField label=words.protocol value=form.protocol choices=protocols.to_vec() />
                 {place}
                 <Show when=move || is_other.get()>
@@ -95,6 +103,12 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
             <Show when=move || is_secure.get()>
                 <Redirect form checks />
             </Show>
+            <Show when=move || is_tcp.get() && form.domains.with(|it| !it.trim().is_empty())>
+                <p class="quiet small">
+                    {either("Domains are ignored for TCP sites.", "TCP 站点会忽略域名。")}
+                </p>
+            </Show>
+            <SharingNotice checks />
         </section>
     }
 }
@@ -103,27 +117,37 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
 #[component]
 fn Redirect(form: SiteForm, checks: Checks) -> impl IntoView {
     let words = Words::chosen();
-    move || {
-        if !checks.can_redirect.get() {
-            return view! { <p class="quiet small">{words.no_redirect}</p> }.into_any();
+    move || match checks.http_server.get() {
+        Some(name) => {
+            let text = say!(
+                "Virtual server {name} already handles port 80 on this address, so it determines whether HTTP is redirected to HTTPS.",
+                "该地址的 80 端口已由虚拟服务器 {name} 处理，是否将 HTTP 重定向到 HTTPS 取决于它的设置。"
+            );
+            view! { <p class="quiet small">{text}</p> }.into_any()
         }
-        view! {
-            <div class="field">
-                <label class="check">
-                    <input
-                        type="checkbox"
-                        prop:checked=move || form.is_redirected.get()
-                        on:change=move |event| {
-                            form.is_redirected.set(event_target_checked(&event));
-                        }
-                    />
-                    <span>{words.redirect}</span>
-                </label>
-                <Fault id=fresh_id() error=checks.error(Part::Redirect) takes_focus=true />
-            </div>
-        }
-        .into_any()
+        None => checkbox(words.redirect, form.is_redirected, checks.error(Part::Redirect)),
     }
+}
+
+pub(super) fn checkbox(
+    label: &'static str,
+    value: RwSignal<bool>,
+    error: Signal<Option<String>>,
+) -> AnyView {
+    view! {
+        <div class="field">
+            <label class="check">
+                <input
+                    type="checkbox"
+                    prop:checked=move || value.get()
+                    on:change=move |event| value.set(event_target_checked(&event))
+                />
+                <span>{label}</span>
+            </label>
+            <Fault id=fresh_id() error takes_focus=true />
+        </div>
+    }
+    .into_any()
 }
 
 fn default_port(protocol: &str) -> &'static str {
@@ -138,7 +162,7 @@ fn default_check(protocol: &str) -> &'static str {
     if protocol == "tcp" { TCP_CHECK } else { HTTP_CHECK }
 }
 
-/// The addresses that most sites have: all of the nodes, and those that float between them.
+/// The addresses that most sites have: all node addresses, VIPs, and those of existing HTTP virtual servers.
 fn places(declared: Option<&Declared>) -> Vec<(String, String)> {
     let all = either("All node addresses", "节点的所有地址").to_owned();
     let mut places = vec![("0.0.0.0".to_owned(), all)];
@@ -150,33 +174,18 @@ fn places(declared: Option<&Declared>) -> Vec<(String, String)> {
             (address, text)
         }));
     }
+    let servers = declared.into_iter().flat_map(|declared| &declared.virtual_servers);
+    for server in servers.filter(|it| it.spec.enabled && it.spec.protocol.is_http()) {
+        for address in server.spec.addresses.iter().map(ToString::to_string) {
+            if places.iter().all(|(known, _)| *known != address) {
+                let name = &server.name;
+                let text = say!("{address} (used by {name})", "{address}（{name} 正在使用）");
+                places.push((address, text));
+            }
+        }
+    }
     places.push((OTHER_ADDRESS.to_owned(), either("Other…", "其他……").to_owned()));
     places
-}
-
-/// The certificate that clients are shown.
-#[component]
-pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
-    let words = Words::chosen();
-    let is_new = Memo::new(move |_| form.certificate.with(|name| name == NEW));
-    let error = error_unless(is_new, checks.error(Part::Certificate));
-    view! {
-        <section class="card stack" aria-labelledby="certificate-head">
-            <h2 id="certificate-head">{words.choose_certificate}</h2>
-            {choice(words.choose_certificate, Kind::Certificate, form.certificate, Vec::new(), error)}
-            <Show when=move || is_new.get()>
-                <TextOrFiles
-                    label=words.certificate_text
-                    value=form.pem
-                    joined
-                    hint=words.certificate_hint
-                    placeholder="-----BEGIN CERTIFICATE-----"
-                    error=checks.error(Part::Certificate)
-                />
-                <PemFacts pem=form.pem />
-            </Show>
-        </section>
-    }
 }
 
 /// The servers that answer, and how they are checked.
@@ -193,6 +202,10 @@ pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
         ]
     };
     let pasted = Signal::derive(move || checks.site.with(|site| site.members.clone()));
+    // Hidden if the pasted text itself turns verification off.
+    let can_verify = Memo::new(move |_| {
+        pasted.get().tls.is_some_and(|tls| tls.verify || !form.verifies_servers.get())
+    });
     let pool_error = error_unless(is_new, checks.error(Part::Members));
     let check_error = error_unless(by_path, checks.error(Part::Check));
     view! {
@@ -208,7 +221,10 @@ pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
                     placeholder="10.0.0.1:8080"
                     error=checks.error(Part::Members)
                 />
-                <PastedServers pasted />
+                <PastedServers pasted is_new_pool=true />
+                <Show when=move || can_verify.get()>
+                    {checkbox(words.verify, form.verifies_servers, Signal::default())}
+                </Show>
                 <div class="grid">
                     <TextField
                         label=words.server_port
@@ -231,12 +247,15 @@ pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
 }
 
 /// What is wrong with a part, while the input that shows it otherwise is not there.
-fn error_unless(has_input: Memo<bool>, error: Signal<Option<String>>) -> Signal<Option<String>> {
+pub(super) fn error_unless(
+    has_input: Memo<bool>,
+    error: Signal<Option<String>>,
+) -> Signal<Option<String>> {
     Signal::derive(move || error.get().filter(|_| !has_input.get()))
 }
 
 /// The choice between resources that are there and `others`, without which it is that of a new one.
-fn choice(
+pub(super) fn choice(
     label: &'static str,
     kind: Kind,
     value: RwSignal<String>,

@@ -2,11 +2,15 @@
 //!
 //! Its dialogs are part of the frame: going to another page loses nothing that was typed.
 
+mod claims;
 mod deleting;
 mod dialog;
 mod fields;
 mod inputs;
 mod lists;
+mod policy;
+mod rule_form;
+mod rule_table;
 mod state;
 
 use std::sync::OnceLock;
@@ -27,6 +31,7 @@ use crate::session::{Session, explain};
 use state::FormState;
 
 pub(crate) use dialog::{EditorDialogs, Form};
+pub(crate) use policy::PolicyRules;
 
 /// What pages call; cheap to copy.
 #[derive(Clone, Copy)]
@@ -42,6 +47,10 @@ pub(crate) struct Editor {
     deleting: RwSignal<Option<(Kind, Vec<String>)>>,
     /// A new token's name and secret, which nobody can read again.
     secret: RwSignal<Option<(String, String)>>,
+    /// The editor that opens on top of this one, to create a resource that the form refers to.
+    related: StoredValue<Option<Editor>>,
+    /// Whether its form is part of a page, and so stays open after saving.
+    is_inline: bool,
 }
 
 /// What was opened.
@@ -50,6 +59,9 @@ pub(crate) struct Opened {
     kind: Kind,
     title: String,
     origin: Origin,
+    editor: Editor,
+    /// Receives the name of the resource once it is saved.
+    created: Option<Callback<String>>,
 }
 
 #[derive(Clone)]
@@ -77,6 +89,8 @@ struct Subject {
 enum Origin {
     /// What the user fills in from the beginning.
     Blank,
+    /// The same, with the name filled in.
+    Named(String),
     Copy(String),
     There(String),
 }
@@ -84,6 +98,10 @@ enum Origin {
 impl Editor {
     /// With nothing opened.
     pub(crate) fn new() -> Self {
+        Self::below(Some(Self::below(None)))
+    }
+
+    fn below(related: Option<Self>) -> Self {
         Self {
             session: Session::here(),
             live: Live::here(),
@@ -93,6 +111,8 @@ impl Editor {
             is_leaving: RwSignal::new(false),
             deleting: RwSignal::new(None),
             secret: RwSignal::new(None),
+            related: StoredValue::new(related),
+            is_inline: false,
         }
     }
 
@@ -128,7 +148,14 @@ impl Editor {
     }
 
     fn open(self, kind: Kind, title: String, origin: Origin) {
-        self.opened.set(Some(Opened { kind, title, origin }));
+        self.opened.set(Some(Opened { kind, title, origin, editor: self, created: None }));
+    }
+
+    /// Creates a resource in a second dialog, leaving the current form as it is.
+    fn create_related(self, kind: Kind, name: String, created: Callback<String>) {
+        let Some(editor) = self.related.get_value() else { return };
+        let (title, origin) = (kind::new_text(kind), Origin::Named(name));
+        editor.opened.set(Some(Opened { kind, title, origin, editor, created: Some(created) }));
     }
 
     /// What that form is about.
@@ -154,6 +181,11 @@ impl Editor {
                     groups.map(|group| group.spec.virtual_router_id).collect::<Vec<_>>()
                 });
                 (begun(kind, &taken), None)
+            }
+            Origin::Named(name) => {
+                let mut document = begun(kind, &[]);
+                document["name"] = Value::from(name);
+                (document, None)
             }
             Origin::Copy(name) => (copied(&client.get_value(kind, &name).await?), None),
             Origin::There(name) => {
@@ -187,6 +219,10 @@ impl Editor {
             self.secret.try_set(Some((name, secret)));
         }
         if is_open {
+            let created = self.opened.try_get_untracked().flatten().and_then(|it| it.created);
+            if let (Some(created), Some(name)) = (created, text("name")) {
+                created.try_run(name);
+            }
             self.is_leaving.try_set(false);
             self.opened.try_set(None);
         }

@@ -4,8 +4,10 @@
 //! texts and places, a line for each field. Both are read when the first form opens. A field that is noted nowhere is
 //! shown all the same, behind the others.
 
+pub(crate) mod claims;
 mod notes;
 mod places;
+pub(crate) mod rules;
 mod schema;
 
 use std::collections::BTreeMap;

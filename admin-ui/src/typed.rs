@@ -4,7 +4,30 @@
 
 use serde_json::{Map, Number, Value};
 
-use crate::forms::{Forms, Shape};
+use crate::forms::{Field, Forms, Shape};
+
+mod idn;
+
+/// List fields whose values contain no spaces or commas. Other lists take one value per line.
+const WORD_LISTS: [&str; 17] = [
+    "allowed_networks",
+    "alpn_protocols",
+    "cidrs",
+    "contacts",
+    "content_type",
+    "expect_status",
+    "method",
+    "port_ranges",
+    "remove",
+    "request_headers",
+    "resolvers",
+    "response_headers",
+    "scopes",
+    "source",
+    "trusted_proxies",
+    "trusted_sources",
+    "upgrades",
+];
 
 /// How a value is written in an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +40,12 @@ pub(crate) enum Manner {
     Lines(Entry),
     /// A line `name = value` for each.
     Pairs,
+    /// One `Name: value` or `Name = value` per line.
+    Headers,
+    /// A host name, which may be internationalized.
+    Host,
+    /// An IP address, optionally with a prefix length that goes into another field.
+    Prefixed,
     Json,
     Text,
     /// A text that has no blanks around it, such as a name.
@@ -30,6 +59,10 @@ pub(crate) enum Entry {
     Address,
     /// The same between numbers.
     Number,
+    /// Host names, separated in the same way.
+    Host,
+    /// Other values that never contain a separator, such as scopes, methods and networks.
+    Word,
     Text,
 }
 
@@ -54,9 +87,26 @@ impl Manner {
         })
     }
 
+    /// The same for a field, which also tells where whitespace is significant.
+    pub(crate) fn of_field(forms: &Forms, field: &Field) -> Option<Self> {
+        Some(match (Self::of(forms, &field.shape)?, field.name.as_str()) {
+            (Self::Text, _) if is_verbatim(field) => Self::Text,
+            (Self::Text, "host" | "server_name") if field.shape == Shape::Text => Self::Host,
+            (Self::Text, _) => Self::Word,
+            (Self::Pairs, "add" | "set") => Self::Headers,
+            (Self::Lines(Entry::Text), "host" | "names" | "server_names") => {
+                Self::Lines(Entry::Host)
+            }
+            (Self::Lines(Entry::Text), name) if WORD_LISTS.contains(&name) => {
+                Self::Lines(Entry::Word)
+            }
+            (manner, _) => manner,
+        })
+    }
+
     /// Whether it takes more than a line.
     pub(crate) fn is_tall(self) -> bool {
-        !matches!(self, Self::Number { .. } | Self::Text | Self::Word)
+        !matches!(self, Self::Number { .. } | Self::Host | Self::Prefixed | Self::Text | Self::Word)
     }
 
     /// What was typed; none where that is nothing.
@@ -67,7 +117,10 @@ impl Manner {
         Some(match self {
             Self::Number { is_whole } => number(typed, is_whole),
             Self::Lines(entry) => Value::Array(lines(entry, typed)),
-            Self::Pairs => pairs(typed).unwrap_or_else(|| Value::from(typed)),
+            Self::Pairs => pairs(typed, &['=']).unwrap_or_else(|| Value::from(typed)),
+            Self::Headers => pairs(typed, &[':', '=']).unwrap_or_else(|| Value::from(typed)),
+            Self::Host => Value::from(idn::to_ascii(typed.trim())),
+            Self::Prefixed => Value::from(split_prefix(typed).map_or(typed.trim(), |it| it.0)),
             Self::Json => serde_json::from_str(typed).unwrap_or_else(|_| Value::from(typed)),
             Self::Text => Value::from(typed),
             Self::Word => Value::from(typed.trim()),
@@ -88,13 +141,30 @@ impl Manner {
                 lines.join("\n")
             }
             Some(Value::Object(pairs)) => {
+                let separator = if self == Self::Headers { ": " } else { " = " };
                 let line = |(name, value): (&String, &Value)| {
-                    format!("{name} = {}", Self::Text.write(Some(value)))
+                    format!("{name}{separator}{}", Self::Text.write(Some(value)))
                 };
                 pairs.iter().map(line).collect::<Vec<_>>().join("\n")
             }
             Some(other) => other.to_string(),
         }
+    }
+}
+
+/// Splits `192.0.2.1/24` into the address and the prefix length.
+pub(crate) fn split_prefix(typed: &str) -> Option<(&str, u8)> {
+    let (address, length) = typed.trim().split_once('/')?;
+    Some((address, length.parse().ok()?))
+}
+
+/// Whether leading and trailing whitespace can be part of the value.
+fn is_verbatim(field: &Field) -> bool {
+    match field.name.as_str() {
+        "equals" | "expect" | "expect_body" | "send" => true,
+        // Optional in a header, cookie or query match; required in a path match, and paths have no spaces.
+        "prefix" | "regex" => !field.is_required,
+        _ => field.is_long() || field.is_secret(),
     }
 }
 
@@ -115,21 +185,24 @@ fn number(typed: &str, is_whole: bool) -> Value {
 fn lines(entry: Entry, typed: &str) -> Vec<Value> {
     let is_end = |c: char| match entry {
         Entry::Text => c == '\n',
-        Entry::Address | Entry::Number => c.is_whitespace() || matches!(c, ',' | ';' | '，'),
+        Entry::Address | Entry::Host | Entry::Number | Entry::Word => {
+            c.is_whitespace() || matches!(c, ',' | ';' | '，')
+        }
     };
     let found = typed.split(is_end).map(str::trim).filter(|text| !text.is_empty());
     let value = |text: &str| match entry {
         Entry::Number => number(text, true),
-        Entry::Address | Entry::Text => Value::from(text),
+        Entry::Host => Value::from(idn::to_ascii(text)),
+        Entry::Address | Entry::Text | Entry::Word => Value::from(text),
     };
     found.map(value).collect()
 }
 
-/// None where a line has no `=`.
-fn pairs(typed: &str) -> Option<Value> {
+/// None where a line has no separator.
+fn pairs(typed: &str, separators: &[char]) -> Option<Value> {
     let mut pairs = Map::new();
     for line in typed.lines().filter(|line| !line.trim().is_empty()) {
-        let (name, value) = line.split_once('=')?;
+        let (name, value) = line.split_once(separators)?;
         pairs.insert(name.trim().to_owned(), Value::from(value.trim()));
     }
     Some(Value::Object(pairs))

@@ -7,6 +7,7 @@ use leptos::task::spawn_local;
 
 use super::deleting::DeleteDialog;
 use super::fields::fields;
+use super::policy::InlineRules;
 use super::state::{FormState, Merged};
 use super::{Content, Editor, Opened, Subject};
 use crate::components::{Button, Concerns, Copyable, Dialog, Failure, Icon, Loading, Look, Symbol};
@@ -36,6 +37,17 @@ words! {
 #[component]
 pub(crate) fn EditorDialogs() -> impl IntoView {
     let editor = Editor::here();
+    // The upper dialog comes first: the search for an invalid input stops at the first match.
+    view! {
+        {editor.related.get_value().map(|editor| view! { <FormDialog editor /> })}
+        <FormDialog editor />
+        <DeleteDialog editor />
+        <SecretDialog editor />
+    }
+}
+
+#[component]
+fn FormDialog(editor: Editor) -> impl IntoView {
     let open = Memo::new(move |_| editor.opened.with(Option::is_some));
     let title = Signal::derive(move || {
         editor.opened.with(|it| it.as_ref().map(|it| it.title.clone())).unwrap_or_default()
@@ -50,16 +62,13 @@ pub(crate) fn EditorDialogs() -> impl IntoView {
             {content}
         </Dialog>
         <DiscardDialog editor />
-        <DeleteDialog editor />
-        <SecretDialog editor />
     }
 }
 
 /// The form, once what it is about was read.
 #[component]
 pub(crate) fn Form(opened: Opened) -> impl IntoView {
-    let editor = Editor::here();
-    let Opened { kind, origin, .. } = opened;
+    let Opened { kind, origin, editor, .. } = opened;
     let content = RwSignal::new(Content::Loading);
     spawn_local(async move {
         let read = editor.content(kind, origin).await;
@@ -71,6 +80,9 @@ pub(crate) fn Form(opened: Opened) -> impl IntoView {
         Content::Failed(problem) => {
             view! { <Failure title=Words::chosen().not_opened problem /> }.into_any()
         }
+        Content::Ready(subject) if editor.is_inline => {
+            view! { <InlineRules editor subject /> }.into_any()
+        }
         Content::Ready(subject) => view! { <Fields editor kind subject /> }.into_any(),
     }
 }
@@ -80,13 +92,7 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject) -> impl IntoView {
     let forms = subject.forms;
     let state = FormState::new(editor, kind, subject);
     editor.form.set_value(Some(state));
-    let closing = window_event_listener(leptos::ev::beforeunload, move |event| {
-        if untrack(|| state.is_changed()) {
-            event.prevent_default();
-        }
-    });
     on_cleanup(move || {
-        closing.remove();
         editor.form.try_set_value(None);
     });
     let save = move |event: SubmitEvent| {
@@ -94,34 +100,44 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject) -> impl IntoView {
         state.save();
     };
     let (whole, spec) = (Signal::derive(String::new), Signal::derive(|| "/spec".to_owned()));
+    view! {
+        <form class="editor" novalidate=true on:submit=save>
+            {fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)])}
+            {foot(state, view! { <Button text=texts().cancel press=move || editor.leave() /> }.into_any())}
+        </form>
+    }
+}
+
+/// The impact of the change, any errors, and the buttons that save it, after `cancel`.
+pub(super) fn foot(state: FormState, cancel: AnyView) -> AnyView {
     let is_warned = Memo::new(move |_| state.is_warned());
     let button = move || {
         let (look, text) = match is_warned.get() {
             true => (Look::Danger, Words::chosen().save_anyway),
             false => (Look::Primary, texts().save),
         };
-        view! { <Button look text submit=true busy=state.busy /> }
+        // On a page there is no form to submit, so Enter in an input applies nothing.
+        if state.editor.is_inline {
+            view! { <Button look text busy=state.busy press=move || state.save() /> }.into_any()
+        } else {
+            view! { <Button look text submit=true busy=state.busy /> }.into_any()
+        }
     };
-    // Several screens can be made at once: the page of changes has the drafts.
-    let draft = kind.is_declarable().then(|| {
+    // The form below a related resource can't be saved until that resource exists.
+    let is_related = state.editor.related.with_value(Option::is_none);
+    let draft = (state.kind.is_declarable() && !is_related).then(|| {
         view! { <Button text=Words::chosen().draft press=move || state.keep_as_draft() /> }
     });
     view! {
-        <form class="editor" novalidate=true on:submit=save>
-            {fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)])}
-            <div class="editor-foot">
-                {move || merged(state)}
-                {move || elsewhere(state)}
-                <Concerns outlook=state.outlook />
-                {move || refusal(state)}
-                <div class="dialog-foot">
-                    <Button text=texts().cancel press=move || editor.leave() />
-                    {draft}
-                    {button}
-                </div>
-            </div>
-        </form>
+        <div class="editor-foot">
+            {move || merged(state)}
+            {move || elsewhere(state)}
+            <Concerns outlook=state.outlook />
+            {move || refusal(state)}
+            <div class="dialog-foot">{cancel} {draft} {button}</div>
+        </div>
     }
+    .into_any()
 }
 
 /// What became of somebody else's changes.

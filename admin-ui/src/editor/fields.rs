@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::slice::from_ref;
 use std::sync::Arc;
 
+use ballast_model::Kind;
 use leptos::prelude::*;
 use serde_json::Value;
 
+use super::claims::claims;
 use super::inputs::{choice, moment, select, text, toggle};
 use super::lists::{names, rows, several};
+use super::rule_table::rule_table;
 use super::state::FormState;
 use crate::components::{Fault, fresh_id};
 use crate::document::escaped;
@@ -62,7 +65,7 @@ pub(super) fn fields(state: FormState, objects: &[(&'static [Field], Signal<Stri
 }
 
 /// The pointer to a field of what stands at `parent`.
-fn below(parent: Signal<String>, field: &'static Field) -> Signal<String> {
+pub(super) fn below(parent: Signal<String>, field: &'static Field) -> Signal<String> {
     Signal::derive(move || format!("{}/{}", parent.get(), escaped(&field.name)))
 }
 
@@ -78,14 +81,23 @@ fn one(place: Place, parent: Signal<String>) -> AnyView {
 }
 
 /// What fits what stands in a field.
-fn control(place: Place) -> AnyView {
+pub(super) fn control(place: Place) -> AnyView {
     let Place { state, field, .. } = place;
     let shape = state.forms.resolve(&field.shape);
+    match (state.kind, field.name.as_str()) {
+        (Kind::Policy, "rules") => return rule_table(state),
+        (Kind::Policy, "claims") => return claims(place),
+        (Kind::TrafficGroup, "address")
+            if place.at.with_untracked(|at| at.starts_with("/spec/addresses/")) =>
+        {
+            return text(place, Manner::Prefixed);
+        }
+        _ => {}
+    }
+    let manner = Manner::of_field(state.forms, field);
     match (shape, field.refers) {
         (Shape::List(_), Some(kind)) => return names(place, kind),
-        (Shape::Text, Some(_)) => return text(place, Manner::Word),
         (Shape::Number { .. }, _) if field.is_moment() => return moment(place),
-        (Shape::Text, None) if field.name == "name" => return text(place, Manner::Word),
         _ => {}
     }
     match shape {
@@ -93,12 +105,12 @@ fn control(place: Place) -> AnyView {
         Shape::Object(fields) => object(place, fields),
         Shape::Toggle => toggle(place),
         Shape::Variants(variants) => one_of(place, variants),
-        Shape::List(entry) => match (Manner::of(state.forms, shape), state.forms.resolve(entry)) {
+        Shape::List(entry) => match (manner, state.forms.resolve(entry)) {
             (Some(manner), _) => text(place, manner),
             (None, Shape::Choice(words)) => several(place, words),
             (None, _) => rows(place, entry),
         },
-        _ => text(place, Manner::of(state.forms, shape).unwrap_or(Manner::Json)),
+        _ => text(place, manner.unwrap_or(Manner::Json)),
     }
 }
 
@@ -203,7 +215,7 @@ pub(super) fn group(place: Place, head: AnyView, content: AnyView) -> AnyView {
     let hint = (!hint.is_empty() && !is_bare).then(|| {
         view! {
             <p class="hint">
-                {hint} " " <span class="more">{more}</span>
+                {hint} " " {more}
             </p>
         }
     });

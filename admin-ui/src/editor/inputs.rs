@@ -10,13 +10,14 @@ use web_sys::js_sys::Date;
 
 use super::fields::Place;
 use crate::certificate::joined;
-use crate::components::{Fault, FileButton, Labelled, fresh_id};
+use crate::components::{Button, Fault, FileButton, Labelled, Symbol, fresh_id};
 use crate::drafts::Drafts;
 use crate::format::f64_of;
 use crate::forms::{Word, split_help};
 use crate::i18n::words;
+use crate::kind;
 use crate::live::Live;
-use crate::typed::Manner;
+use crate::typed::{Entry, Manner, split_prefix};
 
 /// Most names that are proposed at once.
 const PROPOSED_MAX_COUNT: usize = 50;
@@ -25,6 +26,8 @@ words! {
     /// What stands in controls that are empty.
     Words {
         not_set: "not set", "未设置";
+        per_line: "One value per line.", "每行一个值。";
+        separators: "Separate values with commas, spaces or line breaks.", "可用逗号、空格或换行分隔。";
     }
 }
 
@@ -43,7 +46,12 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
     };
     let write = move |event: leptos::ev::Event| {
         let text = event_target_value(&event);
-        state.write(at, manner.read(&text));
+        // Removing the only field of a variant would deselect the variant and take this input away.
+        let blank = || is_bare.then(|| state.forms.blank(&field.shape));
+        state.write(at, manner.read(&text).or_else(blank));
+        if manner == Manner::Prefixed {
+            write_prefix_length(place, &typed.get_value(), &text);
+        }
         typed.set_value(text);
     };
     let default = manner.write(field.default.as_ref());
@@ -59,6 +67,11 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
             });
             view! { <FileButton label=field.label.chosen() taken /> }
         });
+        let format = match manner {
+            Manner::Lines(Entry::Host | Entry::Word) => Some(Words::chosen().separators),
+            Manner::Lines(Entry::Text) => Some(Words::chosen().per_line),
+            _ => None,
+        };
         view! {
             <textarea
                 id=id.clone()
@@ -72,6 +85,7 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
                 on:input=write
             ></textarea>
             {files}
+            {format.map(|format| view! { <p class="hint">{format}</p> })}
         }
         .into_any()
     } else {
@@ -101,10 +115,34 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
                 on:input=write
             />
             {names.map(|(_, list)| list)}
+            {create_button(place)}
         }
         .into_any()
     };
     framed(place, id, is_bare, error, input)
+}
+
+/// Keeps the `prefix_length` beside an address in step with the `/24` that is typed after it.
+fn write_prefix_length(place: Place, before: &str, now: &str) {
+    let [before, now] = [before, now].map(|typed| split_prefix(typed).map(|(_, length)| length));
+    let at = place.at.get_untracked();
+    if let Some((parent, _)) = at.rsplit_once('/').filter(|_| before != now) {
+        place.state.write(Signal::stored(format!("{parent}/prefix_length")), now.map(Value::from));
+    }
+}
+
+/// Creates the pool or JWT provider that a rule refers to, without leaving the policy.
+fn create_button(place: Place) -> Option<AnyView> {
+    let Place { state, at, field, .. } = place;
+    let is_offered = |kind: &Kind| state.kind == Kind::Policy && state.editor.may_write(*kind);
+    let kind = untrack(|| field.refers.filter(is_offered))?;
+    let created = Callback::new(move |name: String| state.write(at, Some(Value::from(name))));
+    let press = move || {
+        let name = untrack(|| state.read(at, |value| Manner::Word.write(value)));
+        let exists = state.editor.live.index.with_untracked(|it| it.find(kind, &name).is_some());
+        state.editor.create_related(kind, if exists { String::new() } else { name }, created);
+    };
+    Some(view! { <Button symbol=Symbol::Add text=kind::new_text(kind) press /> }.into_any())
 }
 
 /// The names of a kind that go on from what is typed, and the identifier of their list.
@@ -265,9 +303,9 @@ fn framed(
     let has_unit = !unit.is_empty() && !field.is_moment();
     let label = if has_unit { format!("{label} ({unit})") } else { label.to_owned() };
     // What is bare stands in something that says it already.
-    let (hint, more) = if bare { Default::default() } else { split_help(field.help.chosen()) };
+    let hint = if bare { String::new() } else { field.help.chosen().replace('`', "") };
     view! {
-        <Labelled label id bare hint=Some(hint) more error>
+        <Labelled label id bare hint=Some(hint) error>
             {input}
         </Labelled>
     }

@@ -15,7 +15,7 @@ use super::{Editor, Subject};
 use crate::components::{Toasts, focus_first_fault};
 use crate::document::{self, messages_at};
 use crate::drafts::Drafted;
-use crate::forms::Forms;
+use crate::forms::{Forms, rules};
 use crate::i18n::say;
 use crate::index::reference;
 use crate::kind;
@@ -42,13 +42,13 @@ pub(super) enum Merged {
 pub(super) struct FormState {
     pub(super) forms: &'static Forms,
     pub(super) kind: Kind,
-    editor: Editor,
+    pub(super) editor: Editor,
     toasts: Toasts,
     writer: Writer,
     session: Session,
     pub(super) document: RwSignal<Value>,
     /// The document as it was when the editor opened.
-    begun: StoredValue<Value>,
+    begun: RwSignal<Value>,
     /// What the document was made from.
     base: RwSignal<Value>,
     /// The revision of that; none for a resource that is not there.
@@ -69,13 +69,15 @@ pub(super) struct FormState {
     pub(super) problem: RwSignal<Option<Problem>>,
     pub(super) merged: RwSignal<Option<Merged>>,
     pub(super) busy: RwSignal<bool>,
+    /// The position of the policy rule that is being edited.
+    pub(super) open_rule: RwSignal<Option<usize>>,
 }
 
 impl FormState {
     /// The editor of what was read.
     pub(super) fn new(editor: Editor, kind: Kind, subject: Subject) -> Self {
         let Subject { forms, document, base, revision, draft } = subject;
-        let begun = StoredValue::new(document.clone());
+        let begun = RwSignal::new(document.clone());
         let document = RwSignal::new(document);
         let state = Self {
             forms,
@@ -98,14 +100,78 @@ impl FormState {
             problem: RwSignal::new(None),
             merged: RwSignal::new(None),
             busy: RwSignal::new(false),
+            open_rule: RwSignal::new(None),
         };
         state.plan_in_pauses();
+        let closing = window_event_listener(leptos::ev::beforeunload, move |event| {
+            if untrack(|| state.is_changed()) {
+                event.prevent_default();
+            }
+        });
+        on_cleanup(move || closing.remove());
         state
+    }
+
+    /// Starts over with another version of the resource.
+    pub(super) fn reset(self, subject: Subject) {
+        let Subject { document, base, revision, draft, .. } = subject;
+        self.begun.set(document.clone());
+        self.document.set(document);
+        self.base.set(base);
+        self.revision.set(revision);
+        self.draft.set_value(draft);
+        self.told.set(Vec::new());
+        self.touched.set(BTreeSet::new());
+        self.is_tried.set(false);
+        self.outlook.set(Outlook::default());
+        self.planned.set(None);
+        self.problem.set(None);
+        self.merged.set(None);
+    }
+
+    /// Starts over with a version that is stored in the cluster.
+    fn reset_to(self, stored: Value) {
+        let revision = stored.get("revision").and_then(Value::as_u64);
+        let (forms, document) = (self.forms, stored.clone());
+        self.open_rule.set(None);
+        self.reset(Subject { forms, document, base: stored, revision, draft: None });
+    }
+
+    /// Discards all changes, including the draft.
+    pub(super) fn discard(self) {
+        if let Some(draft) = self.draft.get_value() {
+            self.editor.drafts.remove(&draft);
+        }
+        self.reset_to(self.base.get_untracked());
+    }
+
+    /// Whether the document differs from the stored version, by edits or as a draft.
+    pub(super) fn is_unsaved(self) -> bool {
+        self.document.with(|document| self.base.with(|base| document != base))
+    }
+
+    /// The positions of the policy rules that have errors.
+    pub(super) fn faulty_rules(self) -> BTreeSet<usize> {
+        let positions = |faults: &Vec<FieldError>| -> BTreeSet<usize> {
+            faults.iter().filter_map(|fault| rules::position(&fault.pointer)).collect()
+        };
+        &self.faults.with(positions) | &self.told.with(positions)
+    }
+
+    /// Moves the focus to the first error, after opening the policy rule that has it.
+    fn show_faults(self) {
+        // The form may have been closed during a request.
+        let Some(open) = self.open_rule.try_get_untracked() else { return };
+        let faulty = untrack(|| self.faulty_rules());
+        if !faulty.is_empty() && !open.is_some_and(|open| faulty.contains(&open)) {
+            self.open_rule.set(faulty.first().copied());
+        }
+        focus_first_fault();
     }
 
     /// Whether something would be lost.
     pub(super) fn is_changed(self) -> bool {
-        self.document.with(|document| self.begun.with_value(|begun| document != begun))
+        self.document.with(|document| self.begun.with(|begun| document != begun))
     }
 
     /// Reads what stands at a place.
@@ -221,23 +287,32 @@ impl FormState {
         self.is_tried.set(true);
         let is_faulty = |faults: &Vec<FieldError>| !faults.is_empty();
         if self.faults.with_untracked(is_faulty) || self.told.with_untracked(is_faulty) {
-            return focus_first_fault();
+            return self.show_faults();
         }
-        let (document, revision) = (self.document.get_untracked(), self.revision.get_untracked());
+        let document = self.document.get_untracked();
         let name = document.get("name").and_then(Value::as_str).unwrap_or_default();
         let (resource, before) = (reference(self.kind, name), self.draft.get_value());
         let is_renamed = before.as_ref() != Some(&resource);
         if is_renamed && self.editor.drafts.find(&resource).is_some() {
             self.told.set(vec![name_taken(&document)]);
-            return focus_first_fault();
+            return self.show_faults();
         }
+        self.store_draft(resource);
+        self.editor.opened.set(None);
+    }
+
+    /// Stores the document as the draft of `resource`, valid or not.
+    pub(super) fn store_draft(self, resource: ResourceRef) {
+        let (document, revision) = (self.document.get_untracked(), self.revision.get_untracked());
+        let before = self.draft.get_value();
+        self.begun.set(document.clone());
+        self.draft.set_value(Some(resource.clone()));
         // What is new was made from nothing that others could change.
         let base = revision.map(|_| self.base.get_untracked()).unwrap_or_default();
         let drafted = Drafted { document, base, revision };
         let title = kind::title(self.kind, &resource.name);
         self.toasts.good(say!("{title} saved as a draft", "{title}已存为草稿"));
         self.editor.drafts.put(resource, before.as_ref(), drafted);
-        self.editor.opened.set(None);
     }
 
     /// Whether what the document would lead to has been shown.
@@ -257,7 +332,7 @@ impl FormState {
         self.problem.set(None);
         self.merged.set(None);
         if self.faults.with_untracked(|faults| !faults.is_empty()) {
-            return focus_first_fault();
+            return self.show_faults();
         }
         let is_warned = untrack(|| self.is_warned());
         self.busy.set(true);
@@ -270,7 +345,7 @@ impl FormState {
                 }
                 if is_grave || is_faulty == Some(true) {
                     self.busy.try_set(false);
-                    return focus_first_fault();
+                    return self.show_faults();
                 }
             }
             self.put().await;
@@ -290,19 +365,23 @@ impl FormState {
                 }
                 let is_open = self.document.try_with_untracked(|_| ()).is_some();
                 self.editor.saved(&written, is_open);
+                let is_current = self.document.try_with_untracked(|now| *now == document);
+                if self.editor.is_inline && is_current == Some(true) {
+                    self.reset_to(written);
+                }
             }
             Err(problem) if problem.status == 401 => self.session.expired(),
             Err(problem) if problem.code == "revision_mismatch" => self.take_newest().await,
             Err(problem) if problem.code == "already_exists" => {
                 self.told.try_set(vec![name_taken(&document)]);
-                focus_first_fault();
+                self.show_faults();
             }
             Err(problem) if problem.errors.is_empty() => {
                 self.problem.try_set(Some(problem));
             }
             Err(problem) => {
                 self.told.try_set(problem.errors);
-                focus_first_fault();
+                self.show_faults();
             }
         }
     }
@@ -314,7 +393,24 @@ impl FormState {
         match self.session.client().get_value(self.kind, name).await {
             Ok(newest) => {
                 let Some(base) = self.base.try_get_untracked() else { return };
-                let (merged, both) = document::merged(&base, &mine, &newest);
+                let (mut merged, mut both) = document::merged(&base, &mine, &newest);
+                if self.kind == Kind::Policy {
+                    // The merge reports rules by a position that is about to change.
+                    let name_at =
+                        |at: usize| rules::of(&merged).get(at).map(|it| it["name"].clone());
+                    let names: Vec<_> =
+                        both.iter().map(|it| rules::position(it).and_then(name_at)).collect();
+                    let is_conflict = rules::merge_order(&base, &mine, &newest, &mut merged);
+                    for (pointer, name) in both.iter_mut().zip(names) {
+                        let is_it = |rule: &Value| Some(&rule["name"]) == name.as_ref();
+                        if let Some(at) = rules::of(&merged).iter().position(is_it) {
+                            *pointer = format!("{}/{at}", rules::RULES);
+                        }
+                    }
+                    both.dedup();
+                    both.extend(is_conflict.then(|| rules::RULES.to_owned()));
+                    self.open_rule.set(None);
+                }
                 self.revision.set(newest.get("revision").and_then(Value::as_u64));
                 self.base.set(newest);
                 self.document.set(merged);

@@ -44,3 +44,38 @@ fn what_is_written_reads_as_the_same() {
         assert_eq!(manner.read(&written), Some(value), "{written}");
     }
 }
+
+#[test]
+fn pasted_values_are_read_as_their_field_expects() {
+    let forms = crate::forms::tests::forms();
+    let read = |owner: &str, name: &str, typed: &str| {
+        let field = forms.fields(owner).iter().find(|field| field.name == name).unwrap();
+        Manner::of_field(&forms, field).unwrap().read(typed).unwrap()
+    };
+    assert_eq!(read("HttpProbe", "path", "/health "), json!("/health"));
+    assert_eq!(read("HttpProbe", "expect_body", "ok "), json!("ok "));
+    assert_eq!(read("FieldMatch", "prefix", "Bearer "), json!("Bearer "));
+    assert_eq!(read("UserSpec", "password", " a b "), json!(" a b "));
+    assert_eq!(read("RequireJwt", "scopes", "read write, x"), json!(["read", "write", "x"]));
+    assert_eq!(read("JwtProviderSpec", "audiences", "My API"), json!(["My API"]));
+    assert_eq!(
+        read("AcmeSource", "names", "a.example, *.Bücher.example 例子。中国 münchen-ost.de"),
+        json!([
+            "a.example",
+            "*.xn--bcher-kva.example",
+            "xn--fsqu00a.xn--fiqs8s",
+            "xn--mnchen-ost-9db.de"
+        ])
+    );
+    assert_eq!(
+        read("HeaderEdits", "set", "Cache-Control: max-age=60\nLink = https://a.example"),
+        json!({ "Cache-Control": "max-age=60", "Link": "https://a.example" })
+    );
+}
+
+#[test]
+fn an_address_may_have_a_prefix_length() {
+    assert_eq!(super::split_prefix(" 2001:db8::1/64 "), Some(("2001:db8::1", 64)));
+    assert_eq!(Manner::Prefixed.read("10.77.0.80/24"), Some(json!("10.77.0.80")));
+    assert_eq!(Manner::Prefixed.read("10.77.0.80/x"), Some(json!("10.77.0.80/x")));
+}

@@ -1,0 +1,137 @@
+//! The form for one policy rule: match and action first, then only the optional settings that it uses.
+
+use leptos::prelude::*;
+use serde_json::{Value, json};
+
+use super::fields::{Place, below, control};
+use super::state::FormState;
+use crate::components::{Button, Fault, Look, Symbol, focus_first, fresh_id};
+use crate::forms::rules::{self, RULES};
+use crate::forms::{Field, Shape};
+use crate::i18n::{say, words};
+
+/// The fields that every rule shows.
+const MAIN: [&str; 3] = ["when", "action", "name"];
+
+words! {
+    /// Labels of the form.
+    Words {
+        add_condition: "Add condition", "添加条件";
+        add_setting: "Add setting", "添加设置";
+        done: "Done", "完成";
+        move_rule: "Move", "移动";
+        position: "Position", "位置";
+    }
+}
+
+/// The form for the rule at `index`. `move_to` receives a new index.
+pub(super) fn rule_form(
+    state: FormState,
+    index: usize,
+    move_to: Callback<usize>,
+    done: Callback<()>,
+) -> AnyView {
+    let (words, number) = (Words::chosen(), index + 1);
+    let rule = Signal::stored(format!("{RULES}/{index}"));
+    let fields = state.forms.fields("PolicyRule");
+    let place =
+        move |field: &'static Field| Place { state, at: below(rule, field), field, is_bare: false };
+    let [when, action, name] = MAIN.map(|name| fields.iter().find(|it| it.name == name).map(place));
+    let add_condition = when.map(|Place { at, .. }| {
+        let press = move || {
+            let when = untrack(|| state.read(at, |value| value.cloned())).unwrap_or_default();
+            state.write(at, Some(rules::and_another(&when)));
+        };
+        // A list of conditions has its own button.
+        let is_list = move || state.read(at, |when| when.is_some_and(|it| it.get("all").is_some()));
+        view! {
+            <Show when=move || !is_list()>
+                <Button symbol=Symbol::Add text=words.add_condition press />
+            </Show>
+        }
+    });
+    let optional = fields.iter().filter(|field| !MAIN.contains(&field.name.as_str()));
+    let (settings, buttons): (Vec<_>, Vec<_>) = optional.map(|it| setting(place(it))).unzip();
+    view! {
+        <div class="rule-form" role="group" aria-label=say!("Rule {number}", "规则 {number}")>
+            <Fault id=fresh_id() error=state.error(rule, false) takes_focus=true />
+            <div class="rule-part rule-match">{when.map(control)} {add_condition}</div>
+            <div class="rule-part">{action.map(control)}</div>
+            {settings}
+            <div class="rule-adders" role="group" aria-label=words.add_setting>
+                <span class="quiet small">{words.add_setting}</span>
+                {buttons}
+            </div>
+            <div class="rule-end">
+                {name.map(control)}
+                {position(index, move_to)}
+                <Button look=Look::Primary text=words.done press=done />
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+/// An optional setting, shown once it has a value or is asked for, and the button that asks for it.
+fn setting(place: Place) -> (AnyView, AnyView) {
+    let Place { state, at, field, .. } = place;
+    let is_added = RwSignal::new(false);
+    // Stays when its value is cleared, so that an input doesn't vanish while it is being edited.
+    let is_shown = Memo::new(move |was_shown: Option<&bool>| {
+        was_shown == Some(&true)
+            || is_added.get()
+            || state.read(at, |value| value.is_some_and(rules::is_set))
+    });
+    let id = StoredValue::new(fresh_id());
+    let press = move || {
+        let first: Option<Value> = match state.forms.resolve(&field.shape) {
+            Shape::Object(_) if field.is_nullable => Some(json!({})),
+            Shape::List(_) if field.name == "rate_limits" => Some(json!([{ "key": ["address"] }])),
+            _ => None,
+        };
+        if first.is_some() {
+            state.write(at, first);
+        }
+        is_added.set(true);
+        let selector = format!("#{} :is(input[type=text], select, textarea)", id.get_value());
+        request_animation_frame(move || focus_first(&selector));
+    };
+    let shown = view! {
+        <Show when=move || is_shown.get()>
+            <div class="rule-part rule-setting" id=id.get_value()>{control(place)}</div>
+        </Show>
+    };
+    let button = view! {
+        <Show when=move || !is_shown.get()>
+            <Button symbol=Symbol::Add text=field.label.chosen() press />
+        </Show>
+    };
+    (shown.into_any(), button.into_any())
+}
+
+/// Moves the rule without dragging: on a touch screen, or over a long distance.
+fn position(index: usize, move_to: Callback<usize>) -> AnyView {
+    let (words, id) = (Words::chosen(), fresh_id());
+    let typed = RwSignal::new((index + 1).to_string());
+    let wanted = move || typed.with(|typed| typed.trim().parse::<usize>().ok()?.checked_sub(1));
+    let press = move || {
+        if let Some(to) = untrack(wanted) {
+            move_to.run(to);
+        }
+    };
+    let on_key = move |event: leptos::ev::KeyboardEvent| {
+        if event.key() == "Enter" {
+            event.prevent_default();
+            press();
+        }
+    };
+    let disabled = Signal::derive(move || wanted().is_none_or(|to| to == index));
+    view! {
+        <div class="field rule-position">
+            <label for=id.clone()>{words.position}</label>
+            <input id=id type="text" inputmode="numeric" bind:value=typed on:keydown=on_key />
+            <Button text=words.move_rule disabled press />
+        </div>
+    }
+    .into_any()
+}

@@ -1,0 +1,381 @@
+//! The rules of a policy as a numbered table, in which one rule at a time opens for editing.
+//!
+//! Rows stand for positions, not for rules: after a move, the focus is sent to the rule's new row.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ballast_model::Kind;
+use leptos::ev::{DragEvent, KeyboardEvent};
+use leptos::prelude::*;
+use serde_json::Value;
+
+use super::rule_form::rule_form;
+use super::state::FormState;
+use crate::components::{Badge, Button, Fault, Look, Symbol, Tone, focus_first, fresh_id};
+use crate::forms::rules::{self, Preset, RULES, Span};
+use crate::i18n::{say, texts, words};
+
+/// Rules per page of the table. A policy can have 20,000.
+const PAGE_RULE_COUNT: usize = 200;
+
+words! {
+    /// Labels of the table.
+    Words {
+        action: "Action", "动作";
+        add: "Add rule", "添加规则";
+        condition: "Match", "匹配条件";
+        controls: "Controls", "操作";
+        duplicate: "Duplicate", "复制";
+        empty: "No rules. All requests go to the virtual server's pool.", "没有规则。所有请求都转发到虚拟服务器的服务器池。";
+        insert: "Insert above", "在上方插入";
+        invalid: "Invalid", "有错误";
+        move_hint: "Drag to reorder, or press the up and down arrow keys, Home or End.", "拖动以调整顺序，或按上下方向键、Home 或 End。";
+        name: "Name", "名称";
+        next: "Next", "下一页";
+        order: "Rules are evaluated from top to bottom. The first match that forwards, redirects or responds is final.", "规则自上而下求值，遇到第一条匹配且执行转发、重定向或响应的规则即停止。";
+        previous: "Previous", "上一页";
+        rules: "Rules", "规则";
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Table {
+    state: FormState,
+    id: StoredValue<String>,
+    at: Signal<String>,
+    may_write: bool,
+    count: Memo<usize>,
+    page: RwSignal<usize>,
+    unreachable: Memo<BTreeMap<usize, usize>>,
+    faulty: Memo<BTreeSet<usize>>,
+    /// The row that is being dragged, and the row that it is over.
+    drag: RwSignal<Option<(usize, usize)>>,
+    /// The last change, for screen readers.
+    announced: RwSignal<String>,
+}
+
+pub(super) fn rule_table(state: FormState) -> AnyView {
+    let (words, document) = (Words::chosen(), state.document);
+    let table = Table {
+        state,
+        id: StoredValue::new(fresh_id()),
+        at: Signal::stored(RULES.to_owned()),
+        may_write: untrack(|| state.editor.may_write(Kind::Policy)),
+        count: Memo::new(move |_| document.with(|it| rules::of(it).len())),
+        page: RwSignal::new(0),
+        unreachable: Memo::new(move |_| document.with(|it| rules::unreachable(rules::of(it)))),
+        faulty: Memo::new(move |_| state.faulty_rules()),
+        drag: RwSignal::new(None),
+        announced: RwSignal::new(String::new()),
+    };
+    Effect::new(move |_| {
+        if let Some(open) = state.open_rule.get() {
+            table.page.set(open / PAGE_RULE_COUNT);
+        }
+    });
+    let is_empty = move || table.count.get() == 0;
+    let is_paged = move || table.count.get() > PAGE_RULE_COUNT;
+    let controls = table.may_write.then(|| {
+        view! { <th scope="col" class="rule-controls"><span class="visually-hidden">{words.controls}</span></th> }
+    });
+    view! {
+        <div class="rule-list" class:editable=table.may_write id=table.id.get_value()>
+            <p class="hint">{move || if is_empty() { words.empty } else { words.order }}</p>
+            <Fault id=fresh_id() error=state.error(table.at, false) takes_focus=true />
+            <Show when=is_paged>{table.pager()}</Show>
+            <table class="rule-table" aria-label=words.rules hidden=is_empty>
+                <thead>
+                    <tr>
+                        <th scope="col" class="rule-number">"#"</th>
+                        <th scope="col" class="rule-name">{words.name}</th>
+                        <th scope="col" class="rule-when">{words.condition}</th>
+                        <th scope="col">{words.action}</th>
+                        {controls}
+                    </tr>
+                </thead>
+                <tbody>
+                    <For each=move || table.shown() key=|index| *index children=move |index| table.row(index) />
+                </tbody>
+            </table>
+            {table.may_write.then(|| table.presets())}
+            <p class="visually-hidden" aria-live="polite">{table.announced}</p>
+        </div>
+    }
+    .into_any()
+}
+
+impl Table {
+    /// The positions on the current page.
+    fn shown(self) -> std::ops::Range<usize> {
+        let count = self.count.get();
+        let page = self.page.get().min(count.saturating_sub(1) / PAGE_RULE_COUNT);
+        page * PAGE_RULE_COUNT..count.min((page + 1) * PAGE_RULE_COUNT)
+    }
+
+    fn pager(self) -> AnyView {
+        let words = Words::chosen();
+        let range = move || {
+            let (shown, count) = (self.shown(), self.count.get());
+            let (first, last) = (shown.start + 1, shown.end);
+            say!("Rules {first}–{last} of {count}", "第 {first}–{last} 条，共 {count} 条")
+        };
+        let page = move || untrack(|| self.shown()).start / PAGE_RULE_COUNT;
+        let is_first = Signal::derive(move || self.shown().start == 0);
+        let is_last = Signal::derive(move || self.shown().end == self.count.get());
+        view! {
+            <div class="rule-adders">
+                <Button text=words.previous disabled=is_first press=move || self.page.set(page().saturating_sub(1)) />
+                <Button text=words.next disabled=is_last press=move || self.page.set(page() + 1) />
+                <span class="quiet small">{range}</span>
+            </div>
+        }
+        .into_any()
+    }
+
+    fn presets(self) -> AnyView {
+        let add = Words::chosen().add;
+        let button = move |preset: Preset| {
+            let press = move || self.insert(self.count.get_untracked(), preset);
+            view! { <Button symbol=Symbol::Add text=preset.label() press /> }
+        };
+        view! {
+            <div class="rule-adders rule-presets" role="group" aria-label=add>
+                <span class="quiet small">{add}</span>
+                {Preset::ALL.map(button).collect_view()}
+            </div>
+        }
+        .into_any()
+    }
+
+    fn row(self, index: usize) -> AnyView {
+        let (state, number) = (self.state, index + 1);
+        let rule = Memo::new(move |_| {
+            state.document.with(|it| rules::of(it).get(index).cloned().unwrap_or_default())
+        });
+        let name = Memo::new(move |_| rule.with(|rule| rules::name(rule).to_owned()));
+        let is_open = Memo::new(move |_| state.open_rule.get() == Some(index));
+        let shadowed_by = Memo::new(move |_| self.unreachable.with(|it| it.get(&index).copied()));
+        let toggle = move || {
+            if self.may_write {
+                state.open_rule.set((!is_open.get_untracked()).then_some(index));
+                // Closing a form further up shifts this row, possibly out of view.
+                self.focus(index, ".rule-name button");
+            }
+        };
+        let title = if self.may_write {
+            let label = move || {
+                let name = name.get();
+                say!("Edit rule {number}: {name}", "编辑规则 {number}：{name}")
+            };
+            let expanded = move || is_open.get().to_string();
+            view! { <button type="button" aria-label=label aria-expanded=expanded>{name}</button> }
+                .into_any()
+        } else {
+            view! { <span>{name}</span> }.into_any()
+        };
+        let is_target = move |is_above: bool| {
+            let drag = self.drag.get();
+            drag.is_some_and(|(from, to)| to == index && from != to && (to < from) == is_above)
+        };
+        let form = move || {
+            let move_to = Callback::new(move |to: usize| self.reorder(index, to));
+            rule_form(state, index, move_to, Callback::new(move |()| toggle()))
+        };
+        view! {
+            <tr
+                class="rule"
+                class:open=is_open
+                class:unreachable=move || shadowed_by.get().is_some()
+                class:drop-above=move || is_target(true)
+                class:drop-below=move || is_target(false)
+                data-rule=index.to_string()
+                draggable=self.may_write.then_some("true")
+                on:dragstart=move |event| self.start_drag(index, &event)
+                on:dragenter=move |event| self.drag_over(index, &event)
+                on:dragover=move |event| self.drag_over(index, &event)
+                on:drop=move |event| self.drop_on(index, &event)
+                on:dragend=move |_| self.drag.set(None)
+            >
+                <td class="rule-number">{self.handle(index)}</td>
+                <th scope="row" class="rule-name" on:click=move |_| toggle()>{title}</th>
+                <td class="rule-when" on:click=move |_| toggle()>
+                    {move || spans(rule.with(rules::condition))}
+                </td>
+                <td class="rule-action" on:click=move |_| toggle()>
+                    {move || spans(rule.with(rules::action))}
+                    {self.badges(index, is_open, shadowed_by)}
+                </td>
+                {self.may_write.then(|| self.controls(index))}
+            </tr>
+            <Show when=move || is_open.get()>
+                <tr class="rule-editor">
+                    <td colspan="5">{form()}</td>
+                </tr>
+            </Show>
+        }
+        .into_any()
+    }
+
+    fn badges(
+        self,
+        index: usize,
+        is_open: Memo<bool>,
+        shadowed_by: Memo<Option<usize>>,
+    ) -> AnyView {
+        let unreachable = move || {
+            let by = shadowed_by.get()? + 1;
+            let text = say!("Unreachable: shadowed by rule {by}", "不可达：被规则 {by} 覆盖");
+            Some(view! { " " <Badge tone=Tone::Warning symbol=Symbol::Warning text /> })
+        };
+        let invalid = move || {
+            (!is_open.get() && self.faulty.with(|it| it.contains(&index))).then(|| {
+                view! { " " <Badge tone=Tone::Bad symbol=Symbol::Warning text=Words::chosen().invalid /> }
+            })
+        };
+        view! { {unreachable} {invalid} }.into_any()
+    }
+
+    /// The rule's number, which is also the handle that moves it.
+    fn handle(self, index: usize) -> AnyView {
+        let number = index + 1;
+        if !self.may_write {
+            return number.to_string().into_any();
+        }
+        let on_key = move |event: KeyboardEvent| {
+            let to = match event.key().as_str() {
+                "ArrowUp" => index.saturating_sub(1),
+                "ArrowDown" => index + 1,
+                "Home" => 0,
+                "End" => usize::MAX,
+                _ => return,
+            };
+            event.prevent_default();
+            self.reorder(index, to);
+        };
+        view! {
+            <button
+                type="button"
+                class="rule-handle"
+                aria-label=say!("Move rule {number}", "移动规则 {number}")
+                title=Words::chosen().move_hint
+                on:keydown=on_key
+            >
+                <svg class="icon" viewBox="0 0 16 16" aria-hidden="true">
+                    <path d="M6 3.5h.01M10 3.5h.01M6 8h.01M10 8h.01M6 12.5h.01M10 12.5h.01" />
+                </svg>
+                {number.to_string()}
+            </button>
+        }
+        .into_any()
+    }
+
+    fn controls(self, index: usize) -> AnyView {
+        let (words, number) = (Words::chosen(), index + 1);
+        let button = move |symbol: Symbol, text: &'static str, press: Callback<()>| {
+            let label = say!("{text}: rule {number}", "{text}：规则 {number}");
+            view! { <Button look=Look::Quiet symbol icon_only=true text label press /> }
+        };
+        view! {
+            <td class="rule-controls">
+                {button(Symbol::Add, words.insert, Callback::new(move |()| self.insert(index, Preset::Forward)))}
+                {button(Symbol::Copy, words.duplicate, Callback::new(move |()| self.duplicate(index)))}
+                {button(Symbol::Remove, texts().delete, Callback::new(move |()| self.delete(index)))}
+            </td>
+        }
+        .into_any()
+    }
+
+    fn start_drag(self, index: usize, event: &DragEvent) {
+        // Selected text can be dragged even if the row can't.
+        if !self.may_write {
+            return;
+        }
+        if let Some(transfer) = event.data_transfer() {
+            transfer.set_effect_allowed("move");
+            // Some browsers start no drag without data. This only fails outside `dragstart`.
+            let _ = transfer.set_data("application/x-ballast-rule", &index.to_string());
+        }
+        self.drag.set(Some((index, index)));
+    }
+
+    fn drag_over(self, index: usize, event: &DragEvent) {
+        let Some((from, to)) = self.drag.get_untracked() else { return };
+        event.prevent_default();
+        if to != index {
+            self.drag.set(Some((from, index)));
+        }
+    }
+
+    fn drop_on(self, index: usize, event: &DragEvent) {
+        let Some((from, _)) = self.drag.get_untracked() else { return };
+        event.prevent_default();
+        self.drag.set(None);
+        self.reorder(from, index);
+    }
+
+    fn reorder(self, from: usize, to: usize) {
+        let count = self.count.get_untracked();
+        let to = to.min(count.saturating_sub(1));
+        if from == to {
+            return;
+        }
+        self.edit(None, |list| rules::reorder(list, from, to));
+        let number = to + 1;
+        let text =
+            say!("Moved to position {number} of {count}", "已移到第 {number} 位，共 {count} 条");
+        self.announced.set(text);
+        self.focus(to, ".rule-handle");
+    }
+
+    fn insert(self, index: usize, preset: Preset) {
+        self.edit(Some(index), |list| {
+            let rule = preset.rule(list);
+            list.insert(index, rule);
+        });
+        self.focus(index, "+ tr .rule-match input");
+    }
+
+    fn duplicate(self, index: usize) {
+        self.edit(Some(index + 1), |list| rules::duplicate(list, index));
+        self.focus(index + 1, ".rule-name button");
+    }
+
+    fn delete(self, index: usize) {
+        self.edit(None, |list| drop(list.remove(index)));
+        let number = index + 1;
+        self.announced.set(say!("Rule {number} deleted", "已删除规则 {number}"));
+        match self.count.get_untracked().checked_sub(1) {
+            Some(last) => self.focus(index.min(last), ".rule-name button"),
+            None => focus_first(&format!("#{} .rule-presets button", self.id.get_value())),
+        }
+    }
+
+    /// Changes the list, and then opens the rule at `open`.
+    fn edit(self, open: Option<usize>, edit: impl FnOnce(&mut Vec<Value>)) {
+        let open_rule = self.state.open_rule;
+        open_rule.set(None);
+        self.state.edit_list(self.at, edit);
+        // In a later tick: a form that is open at that position holds the inputs of another rule.
+        if open.is_some() {
+            request_animation_frame(move || {
+                open_rule.try_set(open);
+            });
+        }
+    }
+
+    /// Focuses an element of a row: at once if it exists, so that repeated keys follow the rule, and again after rendering.
+    fn focus(self, index: usize, selector: &str) {
+        self.page.set(index / PAGE_RULE_COUNT);
+        let selector = format!("#{} [data-rule='{index}'] {selector}", self.id.get_value());
+        focus_first(&selector);
+        request_animation_frame(move || focus_first(&selector));
+    }
+}
+
+fn spans(spans: Vec<Span>) -> AnyView {
+    let span = |span: Span| match span {
+        Span::Text(text) => (!text.is_empty()).then_some(text).into_any(),
+        Span::Value(value) => view! { <code>{value}</code> }.into_any(),
+    };
+    spans.into_iter().map(span).collect_view().into_any()
+}

@@ -1,0 +1,185 @@
+//! Operations on the rules of a policy while it is being edited.
+//!
+//! Rules are JSON as it was typed, so any of them may be incomplete.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ballast_model::Condition;
+use ballast_model::spec::policy::reach::{Analysis, Outline};
+use serde_json::{Value, json};
+
+use crate::i18n::either;
+
+mod summary;
+
+pub(crate) use summary::{Span, action, condition};
+
+/// JSON pointer to the rules of a policy.
+pub(crate) const RULES: &str = "/spec/rules";
+/// How much of a rule's name its copy keeps, to leave room for the suffix.
+const STEM_MAX_CHARS: usize = 48;
+
+/// A starting point for a new rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Preset {
+    Forward,
+    Split,
+    Redirect,
+    Respond,
+    RateLimit,
+    Jwt,
+}
+
+impl Preset {
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Forward, Self::Split, Self::Redirect, Self::Respond, Self::RateLimit, Self::Jwt];
+
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Forward => either("Forward", "转发"),
+            Self::Split => either("Split traffic", "分流"),
+            Self::Redirect => either("Redirect", "重定向"),
+            Self::Respond => either("Direct response", "直接响应"),
+            Self::RateLimit => either("Rate limit", "限速"),
+            Self::Jwt => either("Require JWT", "要求 JWT"),
+        }
+    }
+
+    /// A new rule whose name is not among `rules`. Its path is empty, so it can't be saved as a catch-all by accident.
+    pub(crate) fn rule(self, rules: &[Value]) -> Value {
+        let shares = json!([{ "percent": 90 }, { "percent": 10 }]);
+        let (stem, field, value) = match self {
+            Self::Forward => ("forward", "action", json!({ "pool": "" })),
+            Self::Split => ("split", "action", json!({ "split": { "pools": shares } })),
+            Self::Redirect => {
+                ("redirect", "action", json!({ "redirect": { "path": { "set": "" } } }))
+            }
+            Self::Respond => ("respond", "action", json!({ "respond": {} })),
+            Self::RateLimit => ("rate-limit", "rate_limits", json!([{ "key": ["address"] }])),
+            Self::Jwt => ("jwt", "require_jwt", json!({})),
+        };
+        let when = json!({ "path": { "prefix": "" } });
+        json!({ "name": unused_name(rules, stem), "when": when, field: value })
+    }
+}
+
+/// The rules of a policy document.
+pub(crate) fn of(document: &Value) -> &[Value] {
+    entries(&document["spec"]["rules"])
+}
+
+/// The position of the rule that a JSON pointer leads into.
+pub(crate) fn position(pointer: &str) -> Option<usize> {
+    pointer.strip_prefix(RULES)?.split('/').nth(1)?.parse().ok()
+}
+
+/// Inserts a copy of a rule below it.
+pub(crate) fn duplicate(rules: &mut Vec<Value>, at: usize) {
+    let Some(mut copy) = rules.get(at).filter(|rule| rule.is_object()).cloned() else { return };
+    let stem: String = name(&copy).chars().take(STEM_MAX_CHARS).collect();
+    copy["name"] = Value::from(unused_name(rules, &format!("{stem}-copy")));
+    rules.insert(at + 1, copy);
+}
+
+/// Moves a rule so that it ends up at position `to`.
+pub(crate) fn reorder(rules: &mut Vec<Value>, from: usize, to: usize) {
+    if from.max(to) < rules.len() {
+        let rule = rules.remove(from);
+        rules.insert(to, rule);
+    }
+}
+
+/// Extends a condition with a blank one that must also match.
+pub(crate) fn and_another(when: &Value) -> Value {
+    let mut all = match when.get("all") {
+        Some(all) => entries(all).to_vec(),
+        None if when.is_null() => Vec::new(),
+        None => vec![when.clone()],
+    };
+    let has_host = all.iter().any(|it| it.get("host").is_some());
+    all.push(if has_host { json!({ "path": { "prefix": "" } }) } else { json!({ "host": [] }) });
+    json!({ "all": all })
+}
+
+/// Maps the position of each unreachable rule to that of the earlier rule that takes all its requests.
+pub(crate) fn unreachable(rules: &[Value]) -> BTreeMap<usize, usize> {
+    let parse = |rule: &Value| {
+        let when = Some(&rule["when"]).filter(|when| !has_blank(when))?;
+        serde_json::from_value::<Option<Condition>>(when.clone()).ok()
+    };
+    let conditions: Vec<_> = rules.iter().map(parse).collect();
+    let outlines = rules.iter().zip(&conditions).map(|(rule, when)| match when {
+        Some(when) => {
+            let is_guard = ["require_jwt", "rate_limits", "deny_regions"].map(|it| &rule[it]);
+            Outline::new(
+                when.as_ref(),
+                rule["action"].is_object(),
+                is_guard.into_iter().any(is_set),
+            )
+        }
+        // An incomplete condition shadows nothing.
+        None => Outline::new(None, false, false),
+    });
+    Analysis::default().unreachable(&outlines.collect::<Vec<_>>())
+}
+
+/// Restores the order of rules after a three-way merge, which appends new entries and ignores moves.
+///
+/// Returns whether both sides reordered rules differently; `mine` wins then.
+pub(crate) fn merge_order(base: &Value, mine: &Value, theirs: &Value, merged: &mut Value) -> bool {
+    let [base, mine, theirs] =
+        [base, mine, theirs].map(|it| of(it).iter().map(name).collect::<Vec<_>>());
+    let is_moved = !is_same_order(&base, &mine);
+    let is_conflict = is_moved && !is_same_order(&base, &theirs) && !is_same_order(&mine, &theirs);
+    let (mut order, other) = if is_moved { (mine, theirs) } else { (theirs, mine) };
+    let known: BTreeSet<&str> = order.iter().copied().collect();
+    for (at, new) in other.iter().enumerate().filter(|(_, it)| !known.contains(**it)) {
+        let previous =
+            at.checked_sub(1).and_then(|at| order.iter().position(|it| *it == other[at]));
+        order.insert(previous.map_or(0, |at| at + 1), *new);
+    }
+    let ranks: BTreeMap<&str, usize> = order.into_iter().zip(0..).collect();
+    if let Some(Value::Array(rules)) = merged.pointer_mut(RULES) {
+        rules.sort_by_key(|rule| ranks.get(name(rule)).copied());
+    }
+    is_conflict
+}
+
+/// The name of a rule; empty if it has none yet.
+pub(crate) fn name(rule: &Value) -> &str {
+    rule["name"].as_str().unwrap_or_default()
+}
+
+/// Whether a setting of a rule has a value.
+pub(crate) fn is_set(value: &Value) -> bool {
+    !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty())
+}
+
+/// Whether the names that are in both lists are in the same order.
+fn is_same_order(one: &[&str], other: &[&str]) -> bool {
+    let in_one: BTreeSet<_> = one.iter().collect();
+    let in_other: BTreeSet<_> = other.iter().collect();
+    one.iter().filter(|it| in_other.contains(it)).eq(other.iter().filter(|it| in_one.contains(it)))
+}
+
+fn has_blank(value: &Value) -> bool {
+    match value {
+        Value::Array(list) => list.is_empty() || list.iter().any(has_blank),
+        Value::Object(fields) => fields.values().any(has_blank),
+        other => other == "",
+    }
+}
+
+fn unused_name(rules: &[Value], stem: &str) -> String {
+    let taken: BTreeSet<&str> = rules.iter().map(name).collect();
+    let numbered = (2..=rules.len() + 1).map(|number| format!("{stem}-{number}"));
+    let mut candidates = std::iter::once(stem.to_owned()).chain(numbered);
+    candidates.find(|it| !taken.contains(it.as_str())).unwrap_or_default()
+}
+
+fn entries(value: &Value) -> &[Value] {
+    value.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,7 @@
 //! The page's frame: language, session, navigation, and which page is shown.
 
+mod theme;
+
 use ballast_client::{Client, Method, Request};
 use ballast_model::status::ClusterStatus;
 use ballast_model::{Kind, Role};
@@ -24,6 +26,7 @@ use crate::pages::{MustEnrol, Palette, SetUp, SignIn, SignInAgain, SiteForm, Uns
 use crate::parts;
 use crate::route::Page;
 use crate::session::{Session, Stage};
+use theme::ThemeSwitch;
 
 /// Where the browser keeps the language that was chosen.
 const LANGUAGE_KEY: &str = "ballast.language";
@@ -223,6 +226,7 @@ fn Navigation() -> impl IntoView {
                 {link("/settings".to_owned(), Symbol::Settings, either("Settings", "设置"))}
             </Show>
             {link("/account".to_owned(), Symbol::Account, either("My account", "我的账号"))}
+            <ThemeSwitch />
         </nav>
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! A row is made of cells that any list can have, so that there is one list for all kinds.
 
+pub(crate) mod address;
+
 use std::cmp::Ordering;
 use std::ops::Range;
 
@@ -103,7 +105,17 @@ impl Sort {
 pub(crate) fn arranged(rows: &[Row], search: &str, sort: Sort) -> Vec<usize> {
     let search = search.to_lowercase();
     let words: Vec<&str> = search.split_whitespace().collect();
-    let holds = |row: &Row| words.iter().all(|word| row.text.contains(word));
+    // `www.example.com` also finds `*.example.com`.
+    let wildcard = |word: &&str| {
+        let (_, parent) = word.split_once('.').filter(|(_, parent)| parent.contains('.'))?;
+        Some(format!("*.{parent}"))
+    };
+    let wildcards: Vec<_> = words.iter().map(wildcard).collect();
+    let holds = |row: &Row| {
+        words.iter().zip(&wildcards).all(|(word, wildcard)| {
+            row.text.contains(word) || wildcard.as_ref().is_some_and(|it| row.text.contains(it))
+        })
+    };
     let mut found: Vec<usize> = (0..rows.len()).filter(|i| holds(&rows[*i])).collect();
     found.sort_by(|a, b| {
         let (a, b) = (&rows[*a], &rows[*b]);
@@ -113,10 +125,33 @@ pub(crate) fn arranged(rows: &[Row], search: &str, sort: Sort) -> Vec<usize> {
                 _ => Ordering::Equal,
             }
         });
-        let order = by_cell.then_with(|| a.name.cmp(&b.name));
+        let order = by_cell.then_with(|| natural(&a.name, &b.name));
         if sort.is_descending { order.reverse() } else { order }
     });
     found
+}
+
+/// Compares texts with runs of digits as numbers, so that `web-15` comes before `web-147`.
+fn natural(a: &str, b: &str) -> Ordering {
+    /// Each run of digits as its length and digits, without leading zeros; every other byte by itself.
+    fn keys(text: &str) -> impl Iterator<Item = (u8, usize, &[u8])> {
+        let runs = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() && b.is_ascii_digit());
+        runs.map(|run| match run {
+            [byte] if !byte.is_ascii_digit() => (*byte, 0, run),
+            _ => {
+                let digits = &run[run.iter().take_while(|digit| **digit == b'0').count()..];
+                (b'0', digits.len(), digits)
+            }
+        })
+    }
+    keys(a).cmp(keys(b)).then_with(|| a.cmp(b))
+}
+
+/// The names from `anchor` to `name` in either direction, for Shift-click. `None` if either is not listed.
+pub(crate) fn range<'a>(order: &'a [String], anchor: &str, name: &str) -> Option<&'a [String]> {
+    let position = |name: &str| order.iter().position(|it| it == name);
+    let (a, b) = (position(anchor)?, position(name)?);
+    order.get(a.min(b)..=a.max(b))
 }
 
 fn compare(a: &Cell, b: &Cell) -> Ordering {
@@ -124,7 +159,7 @@ fn compare(a: &Cell, b: &Cell) -> Ordering {
         (Cell::Number(a, _), Cell::Number(b, _)) => a.total_cmp(b),
         (Cell::State { rank: a, .. }, Cell::State { rank: b, .. }) => a.cmp(b),
         (Cell::Member(a, _), Cell::Member(b, _)) => urgency(*a).cmp(&urgency(*b)),
-        (Cell::Link(a, _), Cell::Link(b, _)) | (Cell::Text(a), Cell::Text(b)) => a.cmp(b),
+        (Cell::Link(a, _), Cell::Link(b, _)) | (Cell::Text(a), Cell::Text(b)) => natural(a, b),
         (Cell::Rate(a, _), Cell::Rate(b, _)) => {
             let now = |rates: &[f64]| rates.last().copied().unwrap_or_default();
             now(a).total_cmp(&now(b))

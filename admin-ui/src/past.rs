@@ -1,5 +1,7 @@
 //! What was done and what happened, as lines, the newest first: the history, the audit trail, and what nodes saw.
 
+pub(crate) mod digest;
+
 use ballast_model::history::{AuditEntry, HistoryEntry, Refusal};
 use ballast_model::measurements::Mark;
 use ballast_model::{AdminState, Kind, ResourceRef};
@@ -7,6 +9,7 @@ use ballast_model::{AdminState, Kind, ResourceRef};
 use crate::i18n::{either, say, texts};
 use crate::kind;
 use crate::measured::marks::{self, Happening, happenings};
+use digest::Digest;
 
 /// What the history calls a change of what operators want of members.
 const SET_MEMBER: &str = "set_member_state";
@@ -145,6 +148,17 @@ impl Line {
     /// Whether it holds every word of `search`, which is in lower case.
     pub(crate) fn holds(&self, search: &str) -> bool {
         search.split_whitespace().all(|word| self.text.contains(word))
+    }
+
+    /// The same, also searching the details of the change.
+    pub(crate) fn holds_with(&self, search: &str, digest: Option<&Digest>) -> bool {
+        let in_digest = |word: &str| digest.is_some_and(|digest| digest.text.contains(word));
+        search.split_whitespace().all(|word| self.holds(word) || in_digest(word))
+    }
+
+    /// Whether it is an edit of resources, whose details can be summed up.
+    pub(crate) fn is_edit(&self) -> bool {
+        matches!(&self.what, What::Done { action, .. } if matches!(action.as_str(), "edit" | "edit_until_confirmed" | "undo"))
     }
 
     /// What it tells, in a few words. The resources stand beside it.

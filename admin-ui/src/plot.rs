@@ -127,15 +127,6 @@ pub(crate) fn grid(scale: &Scale, step_count: usize) -> String {
     path
 }
 
-/// Lines from top to bottom, at places that are counted in steps.
-pub(crate) fn uprights(places: impl Iterator<Item = f64>) -> String {
-    let mut path = String::new();
-    for place in places {
-        let _infallible = write!(path, "M{place:.2} 0V{HEIGHT}");
-    }
-    path
-}
-
 /// Areas over the steps that are `false`. Those at the very end are still to come.
 pub(crate) fn gaps(known: &[bool]) -> String {
     /// How many steps may be on their way.

@@ -1,6 +1,8 @@
 //! What is wrong, put together: one entry for each thing that has a fault, with all that is said of it and with the virtual
 //! servers that turn clients away because of it.
 
+pub(crate) mod check;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 

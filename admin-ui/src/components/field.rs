@@ -17,19 +17,14 @@ pub(crate) fn Labelled(
     #[prop(optional)]
     bare: bool,
     hint: Option<String>,
-    /// What else there is to say, shown while the input has the focus.
-    #[prop(optional)]
-    more: String,
     error: Signal<Option<String>>,
     children: Children,
 ) -> impl IntoView {
     let (hint_id, error_id) = (format!("{id}-hint"), format!("{id}-error"));
     let hint = hint.filter(|hint| !hint.is_empty()).map(|hint| {
-        let more = (!more.is_empty()).then(|| view! { <span class="more">" " {more}</span> });
         view! {
             <p class="hint" id=hint_id>
                 {hint}
-                {more}
             </p>
         }
     });

@@ -41,6 +41,9 @@ pub(crate) enum Symbol {
     Search,
     Settings,
     SignOut,
+    ThemeDark,
+    ThemeLight,
+    ThemeSystem,
     Tokens,
     Undo,
     Up,
@@ -72,6 +75,11 @@ impl Symbol {
                 "M8 14.25S3 9.75 3 6.5a5 5 0 0 1 10 0c0 3.25-5 7.75-5 7.75ZM8 5a1.5 1.5 0 1 0 0 3 1.5 1.5 0 0 0 0-3"
             }
             Self::Search => "M7 2.5a4.5 4.5 0 1 0 0 9 4.5 4.5 0 0 0 0-9M10.25 10.25l3.5 3.5",
+            Self::ThemeDark => "M13.75 9.5A6 6 0 1 1 6.5 2.25a4.9 4.9 0 0 0 7.25 7.25Z",
+            Self::ThemeLight => {
+                "M8 5.25a2.75 2.75 0 1 0 0 5.5 2.75 2.75 0 0 0 0-5.5M8 1.25v1.5M8 13.25v1.5M1.25 8h1.5M13.25 8h1.5M3.25 3.25l1 1M11.75 11.75l1 1M3.25 12.75l1-1M11.75 4.25l1-1"
+            }
+            Self::ThemeSystem => "M1.75 2.75h12.5v8.5H1.75ZM5.5 14h5M8 11.25V14",
             Self::Tokens => "M5.25 7a3 3 0 1 0 0 6 3 3 0 0 0 0-6M7.5 7.9l6-5.9M11 4.5l1.75 1.75",
             Self::Undo => "M5.5 3.25l-3 3 3 3M2.5 6.25h7a4 4 0 0 1 0 8h-3",
             Self::Users => "M8 2a3 3 0 1 0 0 6 3 3 0 0 0 0-6M2.5 14a5.5 5.5 0 0 1 11 0",

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use leptos_router::components::A;
-use web_sys::Element;
+use web_sys::{Element, HtmlInputElement};
 
 use super::recall::recalled;
 use super::{
@@ -71,6 +71,8 @@ struct View {
     search: RwSignal<String>,
     sort: RwSignal<Sort>,
     selected: RwSignal<BTreeSet<String>>,
+    /// The row whose checkbox was clicked last: a Shift-click selects from there.
+    anchor: StoredValue<String>,
     /// Where the view begins and how high it is, in px.
     place: RwSignal<(usize, usize)>,
     /// The names of the rows that the search leaves, in order.
@@ -87,8 +89,8 @@ struct Drawn {
 }
 
 impl View {
-    fn new(name: &str, rows: Signal<Arc<Vec<Row>>>, sort: Sort) -> Self {
-        let search = recalled(name);
+    fn new(rows: Signal<Arc<Vec<Row>>>, sort: Sort) -> Self {
+        let search = recalled();
         let sort = RwSignal::new(sort);
         let order = Memo::new(move |_| {
             rows.with(|rows| {
@@ -101,6 +103,7 @@ impl View {
             search,
             sort,
             selected: RwSignal::new(BTreeSet::new()),
+            anchor: StoredValue::new(String::new()),
             place: RwSignal::new((0, view_height())),
             order,
         }
@@ -161,7 +164,7 @@ pub(crate) fn List(
     #[prop(optional)]
     row_actions: Option<RowActions>,
 ) -> impl IntoView {
-    let view = View::new(&caption, rows, Sort { column: first, is_descending: false });
+    let view = View::new(rows, Sort { column: first, is_descending: false });
     let can_select = !actions.is_empty();
     let has_buttons = row_actions.is_some();
     let width = columns.len() + 1 + usize::from(can_select) + usize::from(has_buttons);
@@ -363,19 +366,27 @@ fn Pick(view: View, name: String) -> impl IntoView {
     let label = say!("Select {name}", "选择 {name}");
     let name = StoredValue::new(name);
     let is_chosen = move || view.selected.with(|names| names.contains(&*name.read_value()));
-    let toggle = move |event| {
+    let toggle = move |event: leptos::ev::MouseEvent| {
         let name = name.get_value();
+        let is_checked = event_target::<HtmlInputElement>(&event).checked();
+        let range = view.order.with_untracked(|order| {
+            let range = list::range(order, &view.anchor.read_value(), &name);
+            range.filter(|_| event.shift_key()).map(<[String]>::to_vec)
+        });
+        view.anchor.set_value(name.clone());
         view.selected.update(|names| {
-            if event_target_checked(&event) {
-                names.insert(name);
-            } else {
-                names.remove(&name);
+            for name in range.unwrap_or_else(|| vec![name]) {
+                if is_checked {
+                    names.insert(name);
+                } else {
+                    names.remove(&name);
+                }
             }
         });
     };
     view! {
         <td class="pick">
-            <input type="checkbox" aria-label=label prop:checked=is_chosen on:change=toggle />
+            <input type="checkbox" aria-label=label prop:checked=is_chosen on:click=toggle />
         </td>
     }
 }

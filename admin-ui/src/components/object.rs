@@ -34,7 +34,7 @@ pub(crate) fn ObjectLink(resource: ResourceRef) -> impl IntoView {
     view! {
         <A href attr:class="object">
             <Icon symbol=symbol_of(kind) />
-            <span class="visually-hidden">{kind::one(kind)} " "</span>
+            <span class="visually-hidden kind">{kind::one(kind)} " "</span>
             {name}
         </A>
     }

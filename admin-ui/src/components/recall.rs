@@ -1,42 +1,46 @@
-//! What was looked for in a list, for who comes back to its page: the browser's history keeps it.
+//! Keeps a list's filter in the URL, so that it can be shared and survives Back and reload.
 
 use std::time::Duration;
 
 use leptos::prelude::*;
-use web_sys::js_sys::{Object, Reflect};
-use web_sys::wasm_bindgen::JsValue;
+use leptos_router::NavigateOptions;
+use leptos_router::hooks::{use_navigate, use_url};
+use web_sys::js_sys::{decode_uri_component, encode_uri_component};
 
-/// How long nobody types before it is kept: that takes the browser longer than a key may.
-const PAUSE: Duration = Duration::from_millis(400);
+use crate::list::address;
 
-/// A text that is the same again when somebody comes back to this entry of the history. `name` is that of nothing else on
-/// the page.
-pub(super) fn recalled(name: &str) -> RwSignal<String> {
-    let key = format!("search:{name}");
-    let kept = state().and_then(|state| Reflect::get(&state, &JsValue::from_str(&key)).ok());
-    let text = RwSignal::new(kept.and_then(|kept| kept.as_string()).unwrap_or_default());
+/// Updating the URL is too slow to do on every keystroke.
+const DEBOUNCE: Duration = Duration::from_millis(400);
+
+/// The filter text, kept in sync with the `q` query parameter. A page can have only one.
+pub(super) fn recalled() -> RwSignal<String> {
+    let (url, navigate) = (use_url(), use_navigate());
+    let in_url = Memo::new(move |_| {
+        let encoded = url.with(|url| address::filter_in(url.search()).replace('+', " "));
+        decode_uri_component(&encoded).map_or(encoded, String::from)
+    });
+    let text = RwSignal::new(in_url.get_untracked());
     Effect::new(move |before: Option<()>| {
+        let wanted = in_url.get();
+        if before.is_some() && text.with_untracked(|text| *text != wanted) {
+            text.set(wanted);
+        }
+    });
+    Effect::new(move |_| {
         let text = text.get();
-        // At first the page may not have its own entry yet.
-        if before.is_none() {
+        let filter = String::from(encode_uri_component(&text));
+        url.with_untracked(|url| address::remember(url.path(), &filter));
+        if in_url.with_untracked(|in_url| *in_url == text) {
             return;
         }
-        let key = key.clone();
-        // Whatever the browser refuses costs nothing but the memory.
-        let write = move || drop(keep(&key, &text));
-        if let Ok(waiting) = set_timeout_with_handle(write, PAUSE) {
-            on_cleanup(move || waiting.clear());
+        let navigate = navigate.clone();
+        let write = move || {
+            let to = url.with_untracked(|it| address::with_filter(it.path(), it.search(), &filter));
+            navigate(&to, NavigateOptions { replace: true, scroll: false, ..Default::default() });
+        };
+        if let Ok(timer) = set_timeout_with_handle(write, DEBOUNCE) {
+            on_cleanup(move || timer.clear());
         }
     });
     text
-}
-
-fn keep(key: &str, text: &str) -> Result<(), JsValue> {
-    let state = state().unwrap_or_else(|| Object::new().into());
-    Reflect::set(&state, &JsValue::from_str(key), &JsValue::from_str(text))?;
-    window().history()?.replace_state(&state, "")
-}
-
-fn state() -> Option<JsValue> {
-    window().history().and_then(|history| history.state()).ok().filter(JsValue::is_object)
 }

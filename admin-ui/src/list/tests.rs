@@ -79,3 +79,31 @@ fn a_row_is_found_by_its_name_in_any_order() {
         assert_eq!(super::row(&rows, "delta"), None);
     }
 }
+
+#[test]
+fn numbers_in_names_sort_as_numbers() {
+    let sorted = ["10.0.0.9:80", "10.0.0.10:80", "a", "a-02", "a-2", "a-15", "a-147", "a-b", "b"];
+    let mut names = sorted;
+    names.reverse();
+    names.sort_by(|a, b| natural(a, b));
+    assert_eq!(names, sorted);
+}
+
+#[test]
+fn a_range_runs_in_either_direction() {
+    let order = ["a", "b", "c", "d"].map(str::to_owned);
+    assert_eq!(range(&order, "b", "d"), Some(&order[1..]));
+    assert_eq!(range(&order, "c", "a"), Some(&order[..3]));
+    assert_eq!(range(&order, "filtered-out", "a"), None);
+}
+
+#[test]
+fn a_filter_replaces_only_its_own_parameter() {
+    assert_eq!(address::with_filter("/p", "q=a&tab=yaml", "b"), "/p?tab=yaml&q=b");
+    assert_eq!(address::with_filter("/p", "q=a", ""), "/p");
+    assert_eq!(address::filter_in("faq=1&q=a%20b"), "a%20b");
+    address::remember("/p", "b");
+    assert_eq!(address::last_used("/p"), "/p?q=b");
+    address::remember("/p", "");
+    assert_eq!(address::last_used("/p"), "/p");
+}

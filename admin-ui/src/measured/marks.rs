@@ -4,6 +4,7 @@ use ballast_model::measurements::{Mark, MarkBody};
 use ballast_model::status::Health;
 use ballast_model::{Kind, ResourceRef};
 
+use crate::format::f64_of;
 use crate::i18n::say;
 use crate::index::reference;
 use crate::kind;
@@ -13,6 +14,12 @@ use crate::past::About;
 const SAME_WITHIN_MS: u64 = 60_000;
 /// Most resources that are named of a change.
 const NAMED_MAX_COUNT: usize = 3;
+/// The API lists at most this many resources in a mark, and no total.
+const LISTED_MAX_COUNT: usize = 20;
+/// Events closer than this share a tick, in percent of the axis.
+const TICK_SPACING: f64 = 3.0;
+/// Most events in a tick's tooltip.
+const TOOLTIP_MAX_COUNT: usize = 5;
 
 /// Something that happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,23 +38,42 @@ pub(crate) struct Happening {
 }
 
 /// What kind of thing it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+///
+/// Ordered by importance: a tick that groups several events takes the colour of the greatest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum What {
-    /// The configuration was changed.
-    Changed,
-    /// A member went down.
-    Down,
-    /// Addresses moved to another node.
-    Moved,
     /// A member came back.
     Up,
+    /// The configuration was changed.
+    Changed,
+    /// Addresses moved to another node.
+    Moved,
+    /// A member went down.
+    Down,
+}
+
+/// A marker on the time axis, for one event or several that are close together.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Tick {
+    /// The position of the first event, in percent of the axis.
+    pub(crate) left: f64,
+    pub(crate) what: What,
+    /// The events, oldest first.
+    pub(crate) texts: Vec<String>,
+}
+
+impl Tick {
+    /// The tooltip: one line per event.
+    pub(crate) fn title(&self) -> String {
+        let mut lines: Vec<_> = self.texts.iter().take(TOOLTIP_MAX_COUNT).cloned().collect();
+        let more = self.texts.len() - lines.len();
+        lines.extend((more > 0).then(|| say!("and {more} more", "等另外 {more} 项")));
+        lines.join("\n")
+    }
 }
 
 impl What {
-    /// All, in the order in which they are drawn.
-    pub(crate) const ALL: [Self; 4] = [Self::Up, Self::Moved, Self::Changed, Self::Down];
-
-    /// The class of its lines in charts.
+    /// The class of its ticks.
     pub(crate) fn class(self) -> &'static str {
         match self {
             Self::Changed => "chart-mark changed",
@@ -78,6 +104,22 @@ pub(crate) fn happenings(marks: &[Mark]) -> Vec<Happening> {
     found
 }
 
+/// The ticks for `events`, which are newest first, on an axis from `since_ms` to `until_ms`.
+pub(crate) fn ticks(events: &[Happening], since_ms: u64, until_ms: u64) -> Vec<Tick> {
+    let mut ticks = Vec::<Tick>::new();
+    for event in events.iter().rev().filter(|it| (since_ms..until_ms).contains(&it.at_ms)) {
+        let left = f64_of(event.at_ms - since_ms) * 100.0 / f64_of(until_ms - since_ms);
+        match ticks.last_mut().filter(|tick| left - tick.left < TICK_SPACING) {
+            Some(tick) => {
+                tick.what = tick.what.max(event.what);
+                tick.texts.push(event.text.clone());
+            }
+            None => ticks.push(Tick { left, what: event.what, texts: vec![event.text.clone()] }),
+        }
+    }
+    ticks
+}
+
 fn happening(mark: &Mark) -> Happening {
     let (what, text, why, seen, path) = match &mark.body {
         MarkBody::Config { index, actor, note, changed } => {
@@ -86,6 +128,10 @@ fn happening(mark: &Mark) -> Happening {
             let names = names.join(", ");
             let text = match changed.len().saturating_sub(NAMED_MAX_COUNT) {
                 0 => say!("{actor} changed {names}", "{actor} 更改了 {names}"),
+                more if changed.len() >= LISTED_MAX_COUNT => say!(
+                    "{actor} changed {names} and at least {more} more",
+                    "{actor} 更改了 {names} 及另外至少 {more} 项"
+                ),
                 more => say!(
                     "{actor} changed {names} and {more} more",
                     "{actor} 更改了 {names} 等另外 {more} 项"

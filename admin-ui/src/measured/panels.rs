@@ -246,9 +246,9 @@ impl Drawing<'_> {
             self.line(name, class, &|it| times(it).map(|it| format::f64_of(part(it))))
         };
         let lines = vec![
-            line("p99", "line accent", |it| it.p99_us),
-            line("p95", "line accent dashed", |it| it.p95_us),
-            line("p50", "line neutral dotted", |it| it.p50_us),
+            line("p99", "line p99", |it| it.p99_us),
+            line("p95", "line p95", |it| it.p95_us),
+            line("p50", "line p50", |it| it.p50_us),
         ];
         Some(Panel { title, unit: Unit::Time, lines, has_area: false })
     }

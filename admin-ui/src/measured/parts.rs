@@ -8,7 +8,7 @@ use ballast_model::status::{ClusterStatus, Health, NodeStatus};
 
 use crate::index::Index;
 use crate::rates::{Meter, Subject};
-use crate::summary::unserved;
+use crate::summary::{Reports, unserved};
 use crate::virtual_server::problems::needed;
 
 /// Most parts that are offered.
@@ -21,6 +21,8 @@ pub(crate) struct Part {
     pub(crate) name: String,
     /// Something is wrong with it.
     pub(crate) is_bad: bool,
+    /// It is a virtual server that has had traffic.
+    pub(crate) is_busy: bool,
 }
 
 /// The parts of `of`: of everything the busiest virtual servers, of these their pools, of pools their members.
@@ -43,7 +45,7 @@ pub(crate) fn parts(
             let needed = needed(index, name).into_iter().filter(|it| it.kind == Kind::Pool);
             let part = |name: String| {
                 let is_bad = is_out(&name);
-                Part { of: Subject::Pool(name.clone()), name, is_bad }
+                Part { of: Subject::Pool(name.clone()), name, is_bad, is_busy: false }
             };
             needed.map(|pool| part(pool.name)).collect()
         }
@@ -62,8 +64,10 @@ pub(crate) fn settled(before: Option<&[Part]>, now: Vec<Part>) -> Vec<Part> {
     };
     // Of more than there is room for, which ones are shown may wait.
     let is_cut = now.len() >= PART_MAX_COUNT;
+    let busy_count = |parts: &[Part]| parts.iter().filter(|part| part.is_busy).count();
     let same = before.filter(|before| {
         of(before, true) == of(&now, true)
+            && busy_count(before) == busy_count(&now)
             && before.len() == now.len()
             && (is_cut || of(before, false) == of(&now, false))
     });
@@ -78,7 +82,7 @@ fn members(pool: &str, nodes: &[&NodeStatus]) -> Vec<Part> {
     }
     let part = |(name, is_bad): (&str, bool)| {
         let (pool, name) = (pool.to_owned(), name.to_owned());
-        Part { of: Subject::Member { pool, member: name.clone() }, name, is_bad }
+        Part { of: Subject::Member { pool, member: name.clone() }, name, is_bad, is_busy: false }
     };
     members.into_iter().map(part).collect()
 }
@@ -86,6 +90,7 @@ fn members(pool: &str, nodes: &[&NodeStatus]) -> Vec<Part> {
 /// Virtual servers that turn clients away, then those with the most failures, then those with the most requests.
 fn busiest(index: &Index, status: Option<&ClusterStatus>, meter: &Meter) -> Vec<Part> {
     let unserved = status.map(unserved).unwrap_or_default();
+    let reports = Reports::new(status);
     let mut found: Vec<_> = index
         .names(Kind::VirtualServer)
         .into_iter()
@@ -95,9 +100,22 @@ fn busiest(index: &Index, status: Option<&ClusterStatus>, meter: &Meter) -> Vec<
             let is_bad = unserved.contains_key(&name);
             // In thousandths: whole numbers have an order.
             let busy = [rates.failures, rates.requests].map(|rate| (rate * 1e3) as u64);
-            (Reverse((is_bad, busy)), Part { of, name, is_bad })
+            // Rates need two samples; the counter is there at once.
+            let total = reports.traffic(&name).requests_total;
+            let is_busy = total > 0 || busy != [0, 0];
+            (Reverse((is_bad, busy, total)), Part { of, name, is_bad, is_busy })
         })
         .collect();
     found.sort_by_key(|(order, _)| *order);
-    found.into_iter().map(|(_, part)| part).take(PART_MAX_COUNT).collect()
+    shortlist(found.into_iter().map(|(_, part)| part).collect())
+}
+
+/// The first of `ranked`, in which faulty parts lead. Up to half of the places are kept for healthy, busy ones.
+pub(super) fn shortlist(ranked: Vec<Part>) -> Vec<Part> {
+    let (mut parts, healthy): (Vec<_>, Vec<_>) = ranked.into_iter().partition(|part| part.is_bad);
+    let busy_count = healthy.iter().filter(|part| part.is_busy).count();
+    parts.truncate(PART_MAX_COUNT - busy_count.min(PART_MAX_COUNT / 2));
+    parts.extend(healthy);
+    parts.truncate(PART_MAX_COUNT);
+    parts
 }

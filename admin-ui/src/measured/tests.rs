@@ -7,9 +7,9 @@ use ballast_model::status::Health;
 use ballast_model::{Kind, ResourceRef};
 use serde_json::{Value, json};
 
-use super::marks::{What, happenings};
+use super::marks::{Happening, What, happenings, ticks};
 use super::panels::{Panel, Unit, csv, errors_lately, facts, panels};
-use super::parts::{Part, parts, settled};
+use super::parts::{Part, parts, settled, shortlist};
 use super::view::{HOUR_MS, Period, View};
 use crate::index::Index;
 use crate::rates::{Meter, Subject};
@@ -228,7 +228,12 @@ fn a_virtual_server_leads_to_every_pool_that_serves_it() {
 
 #[test]
 fn links_stay_where_they_are_until_there_is_news() {
-    let part = |name: &str, is_bad| Part { of: Subject::All, name: name.to_owned(), is_bad };
+    let part = |name: &str, is_bad| Part {
+        of: Subject::All,
+        name: name.to_owned(),
+        is_bad,
+        is_busy: false,
+    };
     let before = [part("a", false), part("b", false)];
     let busier = vec![part("b", false), part("a", false)];
     assert_eq!(settled(Some(&before), busier.clone()), before);
@@ -240,4 +245,37 @@ fn links_stay_where_they_are_until_there_is_news() {
     ] {
         assert_eq!(settled(Some(&before), news.clone()), news);
     }
+}
+
+#[test]
+fn a_busy_virtual_server_gets_a_shortcut_among_hundreds() {
+    let part = |name: String, is_bad, is_busy| Part { of: Subject::All, name, is_bad, is_busy };
+    let many = |is_bad| (0..300).map(|i| part(format!("s{i}"), is_bad, false)).collect::<Vec<_>>();
+    let shop = part("shop".to_owned(), false, true);
+    assert!(shortlist([many(true), vec![shop.clone()]].concat()).contains(&shop));
+    let now = shortlist([vec![shop.clone()], many(false)].concat());
+    assert!(settled(Some(&shortlist(many(false))), now).contains(&shop));
+}
+
+#[test]
+fn close_events_share_a_tick_with_the_colour_of_the_worst() {
+    let event = |at_ms, what| Happening {
+        at_ms,
+        what,
+        text: String::new(),
+        why: String::new(),
+        nodes: Vec::new(),
+        resource: None,
+        path: String::new(),
+    };
+    let events = [
+        event(1_500, What::Changed),
+        event(1_120, What::Up),
+        event(1_110, What::Down),
+        event(1_100, What::Changed),
+        event(900, What::Moved),
+    ];
+    let ticks = ticks(&events, 1_000, 2_000);
+    let found: Vec<_> = ticks.iter().map(|it| (it.left, it.what, it.texts.len())).collect();
+    assert_eq!(found, [(10.0, What::Down, 3), (50.0, What::Changed, 1)]);
 }

@@ -9,12 +9,13 @@ mod review;
 mod times;
 mod unsettled;
 
-use ballast_model::Role;
+use ballast_model::{Kind, Role};
 use leptos::prelude::*;
 use leptos_router::components::A;
 
 use super::name_page;
 use crate::i18n::words;
+use crate::past::history_path;
 use crate::session::Session;
 use crate::writing::Wanted;
 use drafted::DraftsCard;
@@ -29,6 +30,7 @@ words! {
     /// What stands on the page.
     Words {
         audit: "Audit trail", "审计记录";
+        open: "Open in Changes", "在“更改”页面中打开";
         title: "Changes", "更改";
         who_did_what: "Activity", "操作记录";
     }
@@ -37,13 +39,11 @@ words! {
 /// The page. What waits to be confirmed stands above it, as above every page.
 #[component]
 pub(crate) fn Changes() -> impl IntoView {
-    let (words, session) = (Words::chosen(), Session::here());
+    let words = Words::chosen();
     name_page(words.title);
     let reader = Reader::new(Source::Changes);
     let wanted = RwSignal::new(None::<Wanted>);
-    let undo = session
-        .may(Role::Editor)
-        .then(|| Callback::new(move |change: u64| wanted.set(Some(Wanted::Undo { change }))));
+    let undo = undo(wanted);
     view! {
         <header class="page-head">
             <h1>{words.title}</h1>
@@ -58,4 +58,30 @@ pub(crate) fn Changes() -> impl IntoView {
         </section>
         <ReviewDialog wanted />
     }
+}
+
+/// The History tab of a resource's page.
+pub(super) fn resource_history(kind: Kind, name: &str) -> AnyView {
+    let words = Words::chosen();
+    let resource = format!("{}/{name}", kind.plural());
+    let reader = Reader::of(Source::Changes, Memo::new(move |_| resource.clone()));
+    let wanted = RwSignal::new(None::<Wanted>);
+    let (undo, path) = (undo(wanted), history_path(kind, name));
+    view! {
+        <section class="card" aria-labelledby="past-head">
+            <div class="card-head">
+                <h2 id="past-head">{words.who_did_what}</h2>
+                <A href=path>{words.open}</A>
+            </div>
+            <Lines reader undo />
+        </section>
+        <ReviewDialog wanted />
+    }
+    .into_any()
+}
+
+/// Opens the review of an undo; `None` if the user's role does not allow one.
+fn undo(wanted: RwSignal<Option<Wanted>>) -> Option<Callback<u64>> {
+    let open = move |change: u64| wanted.set(Some(Wanted::Undo { change }));
+    Session::here().may(Role::Editor).then(|| Callback::new(open))
 }

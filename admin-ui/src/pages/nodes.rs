@@ -6,7 +6,7 @@ mod join;
 
 use ballast_model::api::{ClusterInfo, ClusterStep};
 use ballast_model::key_change::KeyStep;
-use ballast_model::status::{NodeReport, NodeStatus, PlaneStatus};
+use ballast_model::status::{NodeReport, NodeStatus, OldProcess, PlaneStatus};
 use ballast_model::{NodeRole, Role};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -283,8 +283,36 @@ fn draw(live: Live, report: &NodeReport, leader: Option<&str>, index: u64) -> An
         <td class="number">{status.map(|status| applied(status, index))}</td>
         <td>{status.map(|s| s.planes.iter().map(plane).collect_view())}</td>
         <td>{addresses(live, &name)}</td>
-        <td>{status.map_or_else(unknown, |status| status.version.clone())}</td>
+        <td>
+            {status.map_or_else(unknown, |status| status.version.clone())}
+            {status.map(|status| status.old_processes.iter().map(old_process).collect_view())}
+        </td>
         <td class="number nowrap">{uptime.unwrap_or_else(unknown)}</td>
+    }
+    .into_any()
+}
+
+/// A process that an upgrade or reload replaced, and that is still draining its connections.
+fn old_process(process: &OldProcess) -> AnyView {
+    let (pid, version) = (process.pid, &process.version);
+    let is_counted = process.error.is_none() && process.counted_index > 0;
+    let connections = match (is_counted, process.connections) {
+        (false, _) => either("connections unknown", "连接数未知").to_owned(),
+        (true, 1) => either("1 connection", "1 个连接").to_owned(),
+        (true, count) => {
+            let count = format::count(count);
+            say!("{count} connections", "{count} 个连接")
+        }
+    };
+    let name = match version.is_empty() {
+        true => either("Old process", "旧进程").to_owned(),
+        false => say!("Old process {version}", "旧进程 {version}"),
+    };
+    let text = say!("{name}: {connections}", "{name}：{connections}");
+    let error = process.error.clone();
+    view! {
+        <p class="quiet small" title=format!("PID {pid}")>{text}</p>
+        {error.map(|text| view! { <p class="reason"><Foreign text /></p> })}
     }
     .into_any()
 }

@@ -52,37 +52,47 @@ pub(crate) fn Numbers() -> impl IntoView {
     let query = use_query_map();
     let view = Memo::new(move |_| query.with(|query| View::read(&|name| query.get(name))));
     let of = Memo::new(move |_| view.with(|view| view.of.clone()));
-    let past = Past::follow(view.into());
-    let frame = Frame::new(past);
+    let frame = Frame::new(Past::follow(view.into()));
+    view! {
+        {move || of.with(head)}
+        {choices::draw(frame, view)}
+        {content(frame, panels_of(frame.past, of))}
+    }
+}
+
+/// The metrics subject of a resource, if its kind has metrics.
+pub(super) fn subject_of(kind: Kind, name: &str) -> Option<Subject> {
+    match kind {
+        Kind::Pool => Some(Subject::Pool(name.to_owned())),
+        Kind::VirtualServer => Some(Subject::VirtualServer(name.to_owned())),
+        _ => None,
+    }
+}
+
+/// The Metrics tab of a resource's page.
+pub(super) fn resource_metrics(of: Subject) -> AnyView {
+    let view = View::new(of.clone());
+    let path = view.path();
+    let frame = Frame::new(Past::follow(Signal::stored(view)));
+    view! {
+        <div class="page-head">
+            <h2>{either("Last hour", "最近一小时")}</h2>
+            <A href=path>{either("Change time range or node", "更改时段或节点")}</A>
+        </div>
+        {content(frame, panels_of(frame.past, Memo::new(move |_| of.clone())))}
+    }
+    .into_any()
+}
+
+fn panels_of(past: Past, of: Memo<Subject>) -> Memo<Vec<Panel>> {
     let reasons = reasons();
-    let panels = Memo::new(move |_| {
+    Memo::new(move |_| {
         let panels = reasons.with(|reasons| {
             let reason = |code: &str| reasons.find(code).text.chosen().to_owned();
             past.with(|measured| of.with(|of| panels(measured, of, &reason)))
         });
         panels.unwrap_or_default()
-    });
-    view! {
-        {move || of.with(head)}
-        {choices::draw(frame, view)}
-        {content(frame, panels)}
-    }
-}
-
-/// The way from a resource's page to what was measured of it, where anything is.
-pub(crate) fn past_link(kind: Kind, name: &str) -> Option<AnyView> {
-    let of = match kind {
-        Kind::Pool => Subject::Pool(name.to_owned()),
-        Kind::VirtualServer => Subject::VirtualServer(name.to_owned()),
-        _ => return None,
-    };
-    let link = view! {
-        <A href=View::new(of).path() attr:class="object">
-            <Icon symbol=Symbol::Measurements />
-            {Words::chosen().title}
-        </A>
-    };
-    Some(link.into_any())
+    })
 }
 
 /// What is shown, what it belongs to, and the way to its own page.

@@ -1,5 +1,7 @@
 //! One resource of any kind: what it declares, whom it names, who names it, and its text for other tools.
 
+mod tabs;
+
 use ballast_model::{Kind, Problem};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
@@ -13,22 +15,23 @@ use super::{NotFound, name_page};
 use crate::components::{
     Button, Empty, Failure, Icon, Loading, Snippets, Symbol, UsedBy, Uses, symbol_of,
 };
-use crate::editor::{Editor, forms};
+use crate::editor::{Editor, PolicyRules, forms};
 use crate::facts;
 use crate::forms::{Field, Forms};
 use crate::heed::heed;
 use crate::i18n::{either, say, texts, words};
 use crate::kind;
+use crate::list::address;
 use crate::live::{Live, clock};
-use crate::past::history_path;
 use crate::session::{Session, explain};
+
+pub(super) use tabs::ObjectTabs;
 
 words! {
     /// What stands on the page of a resource.
     Words {
         changed: "Last modified", "最近更改";
         duplicate: "Duplicate", "复制为新资源";
-        history: "History", "更改记录";
         uses: "Uses", "引用";
     }
 }
@@ -87,12 +90,15 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         _ => view! { <Loading /> }.into_any(),
     };
     let own = (kind == Kind::Certificate).then(|| certificate_of(&name, read));
+    let rules = (kind == Kind::Policy).then(|| view! { <PolicyRules name=name.clone() /> });
     view! {
         <BackToAll kind />
-        <ObjectHead kind name />
-        {own}
-        {content}
-        {text_of(kind, read)}
+        <ObjectHead kind name=name.clone() />
+        <ObjectTabs kind name>
+            {rules}
+            {own}
+            {content}
+        </ObjectTabs>
     }
 }
 
@@ -133,12 +139,6 @@ fn document_of(kind: Kind, name: &str) -> RwSignal<Option<Read>> {
     read
 }
 
-/// A resource's text for other tools.
-#[component]
-pub(super) fn ObjectText(kind: Kind, #[prop(into)] name: String) -> impl IntoView {
-    text_of(kind, document_of(kind, &name))
-}
-
 /// What was read; null while there is nothing.
 fn document_in(read: RwSignal<Option<Read>>) -> Memo<Value> {
     Memo::new(move |_| {
@@ -165,7 +165,7 @@ fn text_of(kind: Kind, read: RwSignal<Option<Read>>) -> AnyView {
 pub(super) fn BackToAll(kind: Kind) -> impl IntoView {
     view! {
         <p class="back">
-            <A href=kind::list_path(kind)>
+            <A href=address::last_used(&kind::list_path(kind))>
                 <Icon symbol=Symbol::Back />
                 {kind::many(kind)}
             </A>
@@ -182,18 +182,14 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
         live.index.with(|index| index.find(kind, &wanted).map(|item| item.description.clone()))
     });
     let may_write = move || description.with(Option::is_some) && editor.may_write(kind);
-    let (title, history) = (name.clone(), history_path(kind, &name));
+    let title = name.clone();
     let name = StoredValue::new(name);
     view! {
         <header class="page-head">
             <div>
                 <h1>{title}</h1>
                 <p class="quiet">{move || description.get()}</p>
-                <p class="small">
-                    <A href=history>{Words::chosen().history}</A>
-                </p>
             </div>
-            {super::past_link(kind, &name.read_value())}
             <Show when=may_write>
                 <div class="button-row">
                     <Button

@@ -57,6 +57,13 @@ fn Loaded() -> impl IntoView {
         {tiles::draw(past)}
         {last_hour(frame)}
         <GroupLines />
+        <section class="card" aria-labelledby="servers-head">
+            <div class="card-head">
+                <h2 id="servers-head">{t.virtual_servers}</h2>
+                <A href="/virtual-servers">{t.details}</A>
+            </div>
+            <Servers brief=true />
+        </section>
         <div class="columns">
             <section class="card" aria-labelledby="nodes-head">
                 <div class="card-head">
@@ -73,13 +80,6 @@ fn Loaded() -> impl IntoView {
                 <PoolList />
             </section>
         </div>
-        <section class="card" aria-labelledby="servers-head">
-            <div class="card-head">
-                <h2 id="servers-head">{t.virtual_servers}</h2>
-                <A href="/virtual-servers">{t.details}</A>
-            </div>
-            <Servers brief=true />
-        </section>
     }
 }
 
@@ -154,7 +154,7 @@ fn PoolList() -> impl IntoView {
             view! { <Empty symbol=Symbol::Pools title=t.no_pools hint=t.no_pools_hint /> }
                 .into_any()
         } else {
-            view! { <ul class="lines">{pools.into_iter().take(POOL_MAX_COUNT).map(pool).collect_view()}</ul> }.into_any()
+            view! { <ul class="lines pool-lines">{pools.into_iter().take(POOL_MAX_COUNT).map(pool).collect_view()}</ul> }.into_any()
         }
     }
 }

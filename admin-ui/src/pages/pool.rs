@@ -1,13 +1,14 @@
 //! One pool: its members as they are now, and everything an operator does to them.
 
 mod changes;
+pub(super) mod checks;
 mod members;
 
 use ballast_model::{Kind, Resource};
 use leptos::prelude::*;
 use leptos_router::hooks::use_params_map;
 
-use super::object::{BackToAll, ObjectHead, ObjectText, pair};
+use super::object::{BackToAll, ObjectHead, ObjectTabs, pair};
 use super::{algorithm_text, name_page};
 use crate::components::{Empty, HealthBar, Loading, Symbol, UsedBy, Uses};
 use crate::declared::PoolView;
@@ -61,6 +62,7 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
     let t = texts();
     let live = Live::here();
     let actions = Actions::new(name.clone());
+    let stored = StoredValue::new(name.clone());
     let rows = Memo::new(move |_| {
         pool.with(|pool| {
             let members = |pool: &Resource<PoolView>| {
@@ -71,15 +73,17 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
     });
     view! {
         <ObjectHead kind=Kind::Pool name=name.clone() />
-        <section class="card" aria-label=t.summary>
-            {move || view! { <HealthBar counts=summary::counts(&rows.read()) /> }}
-            {move || troubled(&rows.read(), live.now_ms.get())}
-            {move || pool.with(|pool| pool.as_ref().map(|pool| facts(live, pool)))}
-        </section>
-        <section class="card" aria-labelledby="members-head">
-            <Members name=name.clone() rows actions />
-        </section>
-        <ObjectText kind=Kind::Pool name />
+        <ObjectTabs kind=Kind::Pool name>
+            <section class="card" aria-label=t.summary>
+                {move || view! { <HealthBar counts=summary::counts(&rows.read()) /> }}
+                {move || troubled(&rows.read(), live.now_ms.get())}
+                {move || pool.with(|pool| pool.as_ref().map(|pool| facts(live, pool)))}
+                {checks::failing_checks(stored.get_value())}
+            </section>
+            <section class="card" aria-labelledby="members-head">
+                <Members name=stored.get_value() rows actions />
+            </section>
+        </ObjectTabs>
         <DrainDialog actions />
         <TakeOutDialog actions />
         <LastMemberDialog actions />

@@ -23,9 +23,10 @@ use serde_json::Value;
 use wasm_bindgen::JsCast;
 use web_sys::HtmlElement;
 
-use super::object::{BackToAll, ObjectHead, ObjectText, pair};
-use super::{last_hour, name_page};
-use crate::components::{Empty, Frame, Loading, Past, Symbol, Uses};
+use super::name_page;
+use super::object::{BackToAll, ObjectHead, ObjectTabs, pair};
+use super::pool::checks::failing_checks;
+use crate::components::{Empty, Loading, Past, Symbol, Uses};
 use crate::declared::{PoolView, ServerView};
 use crate::i18n::{either, say, texts};
 use crate::kind;
@@ -207,8 +208,8 @@ fn named(name: String) -> AnyView {
     };
     view! {
         <BackToAll kind=Kind::VirtualServer />
-        <ObjectHead kind=Kind::VirtualServer name />
-        {content}
+        <ObjectHead kind=Kind::VirtualServer name=name.clone() />
+        <ObjectTabs kind=Kind::VirtualServer name>{content}</ObjectTabs>
     }
     .into_any()
 }
@@ -234,16 +235,16 @@ fn found(site: Site) -> AnyView {
         }
         .into_any(),
     };
-    let uses = view! { <Uses kind=Kind::VirtualServer name=name.clone() /> };
+    let uses = view! { <Uses kind=Kind::VirtualServer name /> };
+    let pools = move || site.seen.with(|seen| seen.members.keys().cloned().collect::<Vec<_>>());
     view! {
         {verdict::draw(site)}
+        <For each=pools key=String::clone children=failing_checks />
         {way::draw(site)}
         {of_requests}
-        {last_hour(Frame::new(site.past))}
         <section class="card" aria-label=texts().summary>
             <dl class="facts-list">{pair(either("Uses", "引用"), uses.into_any())}</dl>
         </section>
-        <ObjectText kind=Kind::VirtualServer name />
     }
     .into_any()
 }

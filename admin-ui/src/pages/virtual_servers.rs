@@ -15,6 +15,7 @@ use crate::kind;
 use crate::list::{Cell, Row, State};
 use crate::live::Live;
 use crate::rates::{Meter, Subject};
+use crate::site::hosts::{self, Hosts};
 use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
 
 /// The page.
@@ -22,6 +23,12 @@ use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
 pub(crate) fn VirtualServers() -> impl IntoView {
     let t = texts();
     name_page(t.virtual_servers);
+    let (live, hosts) = (Live::here(), hosts::watch());
+    let domains = Memo::new(move |_| {
+        let declared = live.declared.read();
+        let servers = declared.iter().flat_map(|declared| &declared.virtual_servers);
+        hosts.with(|hosts| servers.map(|server| searchable(hosts, server)).collect())
+    });
     view! {
         <header class="page-head">
             <h1>{t.virtual_servers}</h1>
@@ -31,14 +38,25 @@ pub(crate) fn VirtualServers() -> impl IntoView {
             </div>
         </header>
         <section class="card">
-            <Servers brief=false />
+            <Servers brief=false domains />
         </section>
     }
 }
 
+/// A virtual server's name, and its host names as text to search.
+fn searchable(hosts: &Hosts, server: &Resource<ServerView>) -> (String, String) {
+    (server.name.clone(), Vec::from_iter(hosts.of_server(server)).join("\n"))
+}
+
+/// The host names of each virtual server.
+type Domains = Option<Memo<BTreeMap<String, String>>>;
+
 /// The list; in `brief` nothing can be selected.
 #[component]
-pub(crate) fn Servers(brief: bool) -> impl IntoView {
+pub(crate) fn Servers(
+    brief: bool,
+    #[prop(optional)] domains: Option<Memo<BTreeMap<String, String>>>,
+) -> impl IntoView {
     let t = texts();
     let live = Live::here();
     // The list forgets its search when it is drawn anew: that must not depend on how many there are.
@@ -55,22 +73,22 @@ pub(crate) fn Servers(brief: bool) -> impl IntoView {
             />
         }
         .into_any(),
-        Some(false) => view! { <ServerList brief /> }.into_any(),
+        Some(false) => view! { <ServerList brief domains /> }.into_any(),
     }
 }
 
 #[component]
-fn ServerList(brief: bool) -> impl IntoView {
+fn ServerList(brief: bool, domains: Domains) -> impl IntoView {
     let t = texts();
     let live = Live::here();
     let columns = vec![
         Column { title: t.state, class: "state" },
-        Column { title: t.requests_per_second, class: "number" },
-        Column { title: t.failures, class: "number" },
-        Column { title: t.connections, class: "number spare" },
-        Column { title: t.throughput, class: "number spare" },
-        Column { title: t.pool, class: "" },
-        Column { title: t.listeners, class: "spare" },
+        Column { title: t.listeners, class: "address" },
+        Column { title: either("Requests/s", "请求/秒"), class: "number spare" },
+        Column { title: t.failures, class: "number spare" },
+        Column { title: t.connections, class: "number extra" },
+        Column { title: t.throughput, class: "number extra" },
+        Column { title: t.pool, class: "spare" },
     ];
     let rows = Memo::new(move |_| {
         let rows = live.declared.with(|declared| {
@@ -82,7 +100,12 @@ fn ServerList(brief: bool) -> impl IntoView {
                         meter,
                     };
                     let servers = declared.iter().flat_map(|declared| &declared.virtual_servers);
-                    servers.map(|server| told.row(server)).collect::<Vec<_>>()
+                    let domains = domains.map(|domains| domains.read());
+                    let row = |server: &Resource<ServerView>| {
+                        let names = domains.as_ref().and_then(|all| all.get(&server.name));
+                        told.row(server).also_found_by(names.map_or("", String::as_str))
+                    };
+                    servers.map(row).collect::<Vec<_>>()
                 })
             })
         });
@@ -112,6 +135,7 @@ impl Told<'_> {
         let addresses = addresses.join(", ");
         let cells = vec![
             self.state(server, &listeners),
+            Cell::Text(addresses),
             Cell::Rate(self.meter.history(&subject), rate),
             Cell::Number(
                 format::f64_of(traffic.failures_total),
@@ -123,7 +147,6 @@ impl Told<'_> {
                 throughput.map_or_else(|| "–".to_owned(), format::bit_rate),
             ),
             Cell::Link(spec.pool.clone(), kind::path(Kind::Pool, &spec.pool)),
-            Cell::Text(addresses),
         ];
         let protocol = spec.protocol.as_str().replace('_', " ");
         let labels = server.labels.iter().map(|(key, value)| format!("{key}={value}"));

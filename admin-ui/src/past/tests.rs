@@ -1,4 +1,5 @@
 use ballast_model::Origin;
+use ballast_model::plan::{PlanAction, PlanItem};
 use serde_json::json;
 
 use super::*;
@@ -184,4 +185,37 @@ fn every_deed_of_the_history_has_its_words() {
     assert_eq!(deed("set_member_state", "web/web-1 forced_offline"), "web/web-1: forced offline");
     let several = deed("set_member_state", "web/web-1 disabled and 3 more");
     assert_eq!(several, "web/web-1 and 3 more: disabled");
+}
+
+#[test]
+fn a_digest_counts_identical_differences() {
+    let summary = |before: serde_json::Value, after: serde_json::Value| {
+        let fields = ballast_model::diff::diff(&json!({"spec": before}), &json!({"spec": after}));
+        let resource = reference(Kind::Pool, "web");
+        Digest::new(&[PlanItem { action: PlanAction::Update, resource, fields }]).summary
+    };
+    let pool = |count: u16, weight: u32| {
+        let member = |port| json!({"address": "192.0.2.1", "port": port, "weight": weight});
+        json!({"members": (0..count).map(member).collect::<Vec<_>>()})
+    };
+    assert_eq!(summary(pool(1, 1), pool(11, 1)), "10 members added");
+    assert_eq!(summary(pool(2, 1), pool(1, 1)), "1 member removed");
+    assert_eq!(summary(pool(10, 1), pool(10, 0)), "weight 1 → 0 for 10 members");
+    let rules = |a: &str, b: &str| json!({"rules": [{"name": a}, {"name": b}]});
+    assert_eq!(summary(rules("a", "b"), rules("b", "a")), "rules reordered");
+    assert_eq!(summary(json!({}), json!({"key_pem": "(secret)"})), "key_pem changed");
+}
+
+#[test]
+fn a_search_covers_resources_that_only_the_details_list() {
+    let item = |name: &str| PlanItem {
+        action: PlanAction::Create,
+        resource: reference(Kind::Pool, name),
+        fields: Vec::new(),
+    };
+    let digest = Digest::new(&[item("first"), item("last")]);
+    assert_eq!((digest.verb, digest.summary.as_str()), (Some("Created"), "2 resources"));
+    let line = Line::of_change(&change(7, "edit", &[(Kind::Pool, "first")]));
+    assert!(!line.holds_with("ada last", None));
+    assert!(line.holds_with("ada last", Some(&digest)));
 }

@@ -106,7 +106,7 @@ impl Writer {
             Wanted::Undo { change } => match touched(&client, *change).await {
                 Ok((resources, _)) if resources.is_empty() => Ok(Preview::default()),
                 Ok((resources, later)) => {
-                    rollback(&client, back(change.saturating_sub(1), resources), later).await
+                    rollback(&client, undoing(*change, resources), later).await
                 }
                 Err(error) => Err(error),
             },
@@ -208,14 +208,14 @@ impl Writer {
         resources: Vec<ResourceRef>,
     ) -> Result<Vec<String>, Problem> {
         let client = self.session.client();
-        let recent = recent(&client).await.map_err(|error| explain(&error))?;
+        let recent = recent(&client, change).await.map_err(|error| explain(&error))?;
         if !past::later(&recent, change, &resources).is_empty() {
             let title = either("The configuration has changed since then", "此后又有更改");
             let detail = either("Roll it back from the change history.", "请在历史记录中恢复。");
             return Err(Problem::new(0, "changed_since", title, detail));
         }
         let newest = recent.first().map_or(change, |entry| entry.index);
-        let wanted = RollbackRequest { to: change.saturating_sub(1), resources, note: None };
+        let wanted = undoing(change, resources);
         let options = WriteOptions::new().wait_applied();
         let done = client.roll_back(&wanted, Some(newest), &options).await;
         done.map(|done| done.not_applied).map_err(|error| explain_write(&error))
@@ -228,10 +228,26 @@ pub(super) fn changed(plan: &Plan) -> Vec<ResourceRef> {
     items.map(|item| item.resource.clone()).collect()
 }
 
-async fn recent(client: &Client) -> Result<Vec<HistoryEntry>, ClientError> {
+/// The rollback that undoes a change, with a default comment that names it.
+fn undoing(change: u64, resources: Vec<ResourceRef>) -> RollbackRequest {
+    let note = Some(say!("Reverts change #{change}", "撤销更改 #{change}"));
+    RollbackRequest { to: change.saturating_sub(1), resources, note }
+}
+
+/// The latest changes. Those after `change` list all of their resources, although the API truncates long lists.
+async fn recent(client: &Client, change: u64) -> Result<Vec<HistoryEntry>, ClientError> {
     let mut query = HistoryQuery::default();
     query.limit = Some(LATER_MAX_COUNT);
-    client.history(&query).await.map(|page| page.items)
+    let mut entries = client.history(&query).await?.items;
+    let is_truncated = |entry: &&mut HistoryEntry| entry.changed.len() < entry.changed_count;
+    for entry in entries.iter_mut().filter(|entry| entry.index > change).filter(is_truncated) {
+        // An entry that stays truncated is assumed to conflict.
+        if let Ok(detail) = client.change(entry.index).await {
+            entry.changed = detail.items.into_iter().map(|item| item.resource).collect();
+            entry.changed_count = entry.changed.len();
+        }
+    }
+    Ok(entries)
 }
 
 /// What a change did to what is declared, and later changes of the same.
@@ -242,7 +258,7 @@ async fn touched(
     let detail = client.change(change).await?;
     let items = detail.items.into_iter().map(|item| item.resource);
     let resources: Vec<_> = items.filter(|it| it.kind.is_declarable()).collect();
-    let recent = recent(client).await?;
+    let recent = recent(client, change).await?;
     let later = past::later(&recent, change, &resources).into_iter().map(Line::of_change);
     Ok((resources, later.collect()))
 }
@@ -356,7 +372,8 @@ async fn send(
             Ok(Written { value: report, created: false, index, not_applied: Vec::new() })
         }
         Sent::Rollback(wanted) => {
-            let wanted = RollbackRequest { note: note.map(str::to_owned), ..wanted.clone() };
+            let note = note.map(str::to_owned).or_else(|| wanted.note.clone());
+            let wanted = RollbackRequest { note, ..wanted.clone() };
             match confirm_within_ms {
                 None => client.roll_back(&wanted, Some(index), &options).await,
                 Some(ms) => {

@@ -8,10 +8,10 @@ use web_sys::js_sys::Date;
 use super::past::Past;
 use crate::format::f64_of;
 use crate::live::clock;
-use crate::measured::marks::{What, happenings};
+use crate::measured::marks::{Tick, happenings, ticks};
 use crate::measured::panels::steps;
 use crate::measured::view::{Period, View};
-use crate::plot::{gaps, moments, uprights};
+use crate::plot::{gaps, moments};
 
 /// Most moments that stand below a chart.
 const MOMENT_MAX_COUNT: i64 = 7;
@@ -27,6 +27,8 @@ pub(crate) struct Frame {
     pub(crate) pinned: RwSignal<Option<u64>>,
     /// The steps over which the pointer is being drawn: where it began, and where it is.
     pub(super) drawn: RwSignal<Option<(usize, usize)>>,
+    /// Whether charts show event markers.
+    pub(super) shows_marks: RwSignal<bool>,
     go: Callback<String>,
 }
 
@@ -38,8 +40,8 @@ pub(crate) struct Axis {
     pub(crate) count: usize,
     /// Steps that nobody has measured.
     pub(super) gaps: String,
-    /// What happened, by its class.
-    pub(super) marks: Vec<(&'static str, String)>,
+    /// Event markers.
+    pub(super) marks: Vec<Tick>,
     /// What stands below, and how far from the left, in percent.
     pub(super) times: Vec<(f64, String)>,
 }
@@ -70,6 +72,7 @@ impl Frame {
             hovered: RwSignal::new(None),
             pinned: RwSignal::new(None),
             drawn: RwSignal::new(None),
+            shows_marks: RwSignal::new(true),
             go,
         }
     }
@@ -119,11 +122,6 @@ fn axis(past: Past) -> Option<Axis> {
         let (since_ms, step_ms) = (measured.since_ms, measured.step_ms.max(1));
         let until_ms = since_ms + count as u64 * step_ms;
         let place = |at_ms: u64| f64_of(at_ms.saturating_sub(since_ms)) / f64_of(step_ms);
-        let seen = happenings(&measured.marks);
-        let marks = What::ALL.into_iter().map(|what| {
-            let of_it = seen.iter().filter(|it| it.what == what && it.at_ms >= since_ms);
-            (what.class(), uprights(of_it.map(|it| place(it.at_ms))))
-        });
         let times = moments(since_ms, until_ms, MOMENT_MAX_COUNT, &offset_ms).into_iter();
         let times = times.map(|(at_ms, is_midnight)| {
             (place(at_ms) * 100.0 / count.max(1) as f64, short_time(at_ms, is_midnight))
@@ -133,7 +131,7 @@ fn axis(past: Past) -> Option<Axis> {
             step_ms,
             count,
             gaps: gaps(&known),
-            marks: marks.filter(|(_, path)| !path.is_empty()).collect(),
+            marks: ticks(&happenings(&measured.marks), since_ms, until_ms),
             times: times.collect(),
         }
     })

@@ -12,6 +12,7 @@ words! {
     /// What stands around the list.
     Words {
         none: "No configuration changes, member failures or failovers.", "没有更改，没有成员故障，也没有地址迁移。";
+        on_charts: "Mark on charts", "在图表上标记";
         title: "Events in this time range", "期间发生的事件";
     }
 }
@@ -30,7 +31,13 @@ pub(crate) fn Happened(frame: Frame, max_count: usize) -> impl IntoView {
     let more = Memo::new(move |_| all.with(Vec::len).saturating_sub(count()));
     view! {
         <section class="happened" aria-label=words.title>
-            <p class="small-head">{words.title}</p>
+            <div class="happened-head">
+                <p class="small-head">{words.title}</p>
+                <label class="check">
+                    <input type="checkbox" bind:checked=frame.shows_marks />
+                    <span>{words.on_charts}</span>
+                </label>
+            </div>
             <Show when=move || all.with(Vec::is_empty)>
                 <p class="quiet small">
                     {move || frame.past.with(|_| words.none).unwrap_or(texts().loading)}

@@ -8,6 +8,7 @@ use leptos::prelude::*;
 use web_sys::Element;
 
 use super::frame::Frame;
+use crate::measured::marks::Tick;
 use crate::measured::panels::Panel;
 use crate::plot::{HEIGHT, grid, line};
 
@@ -51,21 +52,31 @@ pub(crate) fn Chart(frame: Frame, panels: Memo<Vec<Panel>>, title: &'static str)
     };
     view! {
         <figure class="chart" aria-label=title>
-            <figcaption>
-                <strong>{title}</strong>
-                <ul class="chart-legend">{move || legend(frame, panel)}</ul>
-            </figcaption>
+            <figcaption>{title}</figcaption>
             <div class="chart-plot">
                 <div class="chart-values" aria-hidden="true">
                     {ticks}
                 </div>
                 {drawing(frame, picture)}
+                <div class="chart-marks" aria-hidden="true">{move || marks(frame)}</div>
                 <div class="chart-times" aria-hidden="true">
                     {times}
                 </div>
             </div>
+            <ul class="chart-legend">{move || legend(frame, panel)}</ul>
         </figure>
     }
+}
+
+/// Event markers under the time axis. The list below the charts has the same events as text.
+fn marks(frame: Frame) -> Option<AnyView> {
+    let mark = |tick: &Tick| {
+        let group = if tick.texts.len() > 1 { " group" } else { "" };
+        let (class, left) = (format!("{}{group}", tick.what.class()), format!("{:.2}%", tick.left));
+        view! { <span class=class title=tick.title() style:left=left></span> }
+    };
+    let all = || frame.axis.with(|axis| axis.marks.iter().map(mark).collect_view().into_any());
+    frame.shows_marks.get().then(all)
 }
 
 /// Each line with its value at the moment that is looked at.
@@ -124,10 +135,6 @@ fn drawing(frame: Frame, picture: Memo<Picture>) -> AnyView {
             }
         })
     };
-    let marks = move || {
-        let path = |(class, d): (&'static str, String)| view! { <path class=class d=d /> };
-        frame.axis.with(|axis| axis.marks.clone()).into_iter().map(path).collect_view()
-    };
     let moment = move || frame.step().map(|step| format!("M{step}.5 0V{HEIGHT}"));
     let drawn = move || {
         let (a, b) = frame.drawn.get()?;
@@ -151,7 +158,6 @@ fn drawing(frame: Frame, picture: Memo<Picture>) -> AnyView {
         >
             <path class="chart-gap" d=move || frame.axis.with(|axis| axis.gaps.clone()) />
             {lines}
-            {marks}
             <path class="chart-drawn" d=drawn />
             <path class="chart-moment" d=moment />
         </svg>

@@ -14,7 +14,7 @@ use crate::kind;
 use crate::list::Cell;
 use crate::live::clock;
 use crate::pages::name_page;
-use crate::pages::object::{BackToAll, ObjectHead, ObjectText, pair};
+use crate::pages::object::{BackToAll, ObjectHead, ObjectTabs, pair};
 use crate::session::{Session, may_be_done};
 use crate::writing::Writer;
 
@@ -60,14 +60,15 @@ fn Named(name: String) -> impl IntoView {
     view! {
         <BackToAll kind=Kind::User />
         <ObjectHead kind=Kind::User name=name.clone() />
-        <Show when=move || is_there.get()>
-            <section class="card" aria-label=texts().summary>
-                <dl class="facts-list">{facts}</dl>
-                <Buttons name=stored asking has_factor />
-            </section>
-        </Show>
-        <Show when=move || is_gone.get()>{gone}</Show>
-        <ObjectText kind=Kind::User name=name />
+        <ObjectTabs kind=Kind::User name>
+            <Show when=move || is_there.get()>
+                <section class="card" aria-label=texts().summary>
+                    <dl class="facts-list">{facts}</dl>
+                    <Buttons name=stored asking has_factor />
+                </section>
+            </Show>
+            <Show when=move || is_gone.get()>{gone}</Show>
+        </ObjectTabs>
         <ResetDialog asking />
     }
 }

@@ -13,6 +13,7 @@ use crate::format;
 use crate::i18n::{either, say, words};
 use crate::live::clock;
 use crate::measured::marks;
+use crate::past::digest::Digest;
 use crate::past::{About, Line, What, who};
 
 /// Most resources of a change that are named in its line.
@@ -53,7 +54,7 @@ pub(crate) fn Lines(reader: Reader, undo: Option<Callback<u64>>) -> impl IntoVie
                 <For
                     each=move || reader.shown()
                     key
-                    children=move |dated| view! { <PastLine dated undo /> }
+                    children=move |dated| view! { <PastLine reader dated undo /> }
                 />
             </ol>
         }
@@ -112,10 +113,15 @@ fn Filter(reader: Reader) -> impl IntoView {
 }
 
 #[component]
-fn PastLine(dated: Dated, undo: Option<Callback<u64>>) -> impl IntoView {
+fn PastLine(reader: Reader, dated: Dated, undo: Option<Callback<u64>>) -> impl IntoView {
     let Dated { line, day } = dated;
     let day = day.map(|day| view! { <h3 class="past-day">{day}</h3> });
     let index = line.index;
+    let digest = Memo::new(move |_| reader.digests.with(|all| all.get(&index).cloned()));
+    let summary = (reader.source == Source::Changes && line.is_edit()).then(|| {
+        let text = move || digest.with(|it| it.as_ref().map(|it| it.summary.clone()));
+        view! { <span class="past-summary" title=text>{text}</span> }
+    });
     let undo = undo.filter(|_| matches!(line.what, What::Done { has_way_back: true, .. }));
     let undo = undo.map(|undo| {
         let label = say!("Undo change {index}", "撤销更改 {index}");
@@ -144,7 +150,8 @@ fn PastLine(dated: Dated, undo: Option<Callback<u64>>) -> impl IntoView {
                 <div class="past-what">
                     <div class="line-head">
                         <strong>{who(&line.actor)}</strong>
-                        {title(&line)}
+                        {title(&line, digest)}
+                        {summary}
                         {source}
                     </div>
                     {about(&line)}
@@ -157,15 +164,20 @@ fn PastLine(dated: Dated, undo: Option<Callback<u64>>) -> impl IntoView {
 }
 
 /// What a line tells: by shape, colour and word where that is no change, with a link where it is one.
-fn title(line: &Line) -> AnyView {
+fn title(line: &Line, digest: Memo<Option<Digest>>) -> AnyView {
     let text = line.title();
     let (tone, symbol) = match &line.what {
-        What::Done { .. } => {
+        What::Done { action, .. } => {
+            let is_plain = action == "edit";
+            let text = move || {
+                let verb = digest.with(|it| it.as_ref()?.verb).filter(|_| is_plain);
+                verb.map_or_else(|| text.clone(), str::to_owned)
+            };
             let (href, index) = (About::Change(line.index).path(), line.index);
             return view! {
                 <A href>
                     {text}
-                    <span class="visually-hidden">{format!(" {index}")}</span>
+                    <span class="past-index">{format!(" #{index}")}</span>
                 </A>
             }
             .into_any();

@@ -1,5 +1,7 @@
 //! Reads the past page by page, and again whenever something was written.
 
+use std::collections::BTreeMap;
+
 use ballast_client::{Client, ClientError, HistoryQuery, MeasurementsQuery};
 use ballast_model::Problem;
 use leptos::prelude::*;
@@ -9,6 +11,7 @@ use leptos_router::hooks::use_query_map;
 use super::times::{Days, Span};
 use crate::heed::heed;
 use crate::live::Live;
+use crate::past::digest::Digest;
 use crate::past::{Feed, Line, What, seen, together};
 use crate::session::{Session, explain};
 
@@ -70,6 +73,8 @@ pub(crate) struct Reader {
     pub(super) is_special: RwSignal<bool>,
     pub(super) feed: RwSignal<Option<Feed>>,
     seen: RwSignal<Vec<Line>>,
+    /// Summaries by index; empty for changes whose details could not be loaded.
+    pub(super) digests: RwSignal<BTreeMap<u64, Digest>>,
     pub(super) problem: RwSignal<Option<Problem>>,
     pub(super) is_reading: RwSignal<bool>,
     shown_count: RwSignal<usize>,
@@ -81,6 +86,15 @@ impl Reader {
     /// Begins to read.
     pub(crate) fn new(source: Source) -> Self {
         let query = use_query_map();
+        Self::of(
+            source,
+            Memo::new(move |_| query.with(|it| it.get("resource").unwrap_or_default())),
+        )
+    }
+
+    /// Begins to read the entries of one resource, such as `pools/web`, or of all if that is empty.
+    pub(super) fn of(source: Source, resource: Memo<String>) -> Self {
+        let digests = RwSignal::new(BTreeMap::<u64, Digest>::new());
         let (search, is_special) = (RwSignal::new(String::new()), RwSignal::new(false));
         let (feed, seen) = (RwSignal::new(None::<Feed>), RwSignal::new(Vec::new()));
         let found = Memo::new(move |_| {
@@ -91,16 +105,18 @@ impl Reader {
             }
             let mut lines = lines.unwrap_or_default();
             let only_refused = source == Source::Trail && is_special.get();
-            lines.retain(|line| {
-                line.holds(&search) && (!only_refused || matches!(line.what, What::Refused { .. }))
-            });
+            lines.retain(|line| !only_refused || matches!(line.what, What::Refused { .. }));
+            if !search.is_empty() {
+                digests.with(|all| lines.retain(|it| it.holds_with(&search, all.get(&it.index))));
+            }
             lines
         });
         let reader = Self {
             session: Session::here(),
             live: Live::here(),
             source,
-            resource: Memo::new(move |_| query.with(|it| it.get("resource").unwrap_or_default())),
+            resource,
+            digests,
             span: RwSignal::new(Span::default()),
             search,
             is_special,
@@ -114,6 +130,7 @@ impl Reader {
         reader.follow();
         if source == Source::Changes {
             reader.look_at_nodes();
+            reader.load_digests();
         }
         reader
     }
@@ -239,6 +256,44 @@ impl Reader {
                 Err(error) => self.problem.set(Some(explain(&error))),
             }
         });
+    }
+
+    /// Loads the details of the edits that are shown, and of those whose resource list is truncated, so that a search
+    /// covers all of their resources. One request at a time: each makes the node unpack two configurations.
+    fn load_digests(self) {
+        let is_loading = RwSignal::new(false);
+        Effect::new(move |_| {
+            if is_loading.get() {
+                return;
+            }
+            let Some(index) = self.next_without_digest() else { return };
+            is_loading.set(true);
+            let client = self.session.client();
+            spawn_local(async move {
+                let digest = match client.change(index).await {
+                    Ok(detail) => Digest::new(&detail.items),
+                    // The line is shown without a summary; its own page reports the error.
+                    Err(_) => Digest::default(),
+                };
+                self.digests.try_update(|all| all.insert(index, digest));
+                is_loading.try_set(false);
+            });
+        });
+    }
+
+    fn next_without_digest(self) -> Option<u64> {
+        let is_missing = |line: &&Line| {
+            line.is_edit() && self.digests.with(|all| !all.contains_key(&line.index))
+        };
+        let count = self.shown_count.get();
+        let shown = self.found.with(|it| it.iter().take(count).find(is_missing).map(|it| it.index));
+        shown.or_else(|| {
+            self.feed.with(|feed| {
+                let lines = feed.iter().flat_map(|feed| &feed.lines);
+                let mut truncated = lines.filter(|it| it.resources.len() < it.resource_count);
+                truncated.find(is_missing).map(|it| it.index)
+            })
+        })
     }
 
     /// Asks nodes what they saw, while somebody wants to know.

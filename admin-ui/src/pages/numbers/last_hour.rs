@@ -9,7 +9,7 @@ use crate::measured::panels::vital_panels;
 use crate::measured::view::View;
 
 /// Most of what happened that is listed at first.
-const HAPPENED_MAX_COUNT: usize = 5;
+const HAPPENED_MAX_COUNT: usize = 3;
 
 words! {
     /// What stands around the charts.

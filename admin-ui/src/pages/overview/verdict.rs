@@ -12,7 +12,8 @@ use crate::i18n::{either, say, texts};
 use crate::index::reference;
 use crate::live::Live;
 use crate::measured::panels::{ErrorsLately, errors_lately};
-use crate::pages::grave_concern;
+use crate::pages::pool::checks::failing_checks;
+use crate::pages::{NewSiteLink, grave_concern};
 use crate::summary;
 use crate::troubles::{Trouble, troubles};
 
@@ -56,7 +57,7 @@ impl Findings {
     }
 
     /// All in one sentence, the worst of it where there is more.
-    fn title(&self) -> String {
+    fn title(&self, is_empty: bool) -> String {
         let t = texts();
         match (self.unserved_count, &self.errors, self.wrong_count()) {
             (1, ..) => either("1 virtual server is unavailable", "1 个虚拟服务器不可用").to_owned(),
@@ -65,6 +66,9 @@ impl Findings {
             }
             (0, Some(errors), _) => errors_text(errors),
             (0, None, 0) if !self.is_writable => t.read_only.to_owned(),
+            (0, None, 0) if !self.is_grave && is_empty => {
+                either("Ready for your first site", "已就绪，可以创建第一个站点").to_owned()
+            }
             (0, None, 0) if !self.is_grave => t.all_well.to_owned(),
             // What is wrong with addresses stands with their groups.
             (0, None, count) => (t.problem_count)(count.max(1)),
@@ -94,6 +98,9 @@ pub(super) fn draw(past: Past) -> AnyView {
         })
     });
     let is_whole = RwSignal::new(false);
+    let is_empty = Memo::new(move |_| {
+        live.declared.with(|it| it.as_ref().is_some_and(|it| it.virtual_servers.is_empty()))
+    });
     let section = move || {
         findings.with(|findings| {
             let findings = findings.as_ref()?;
@@ -102,11 +109,12 @@ pub(super) fn draw(past: Past) -> AnyView {
                 <section class=class aria-label=texts().health_of_cluster>
                     <Icon symbol />
                     <div>
-                        <p class="verdict-title">{findings.title()}</p>
+                        <p class="verdict-title">{findings.title(is_empty.get())}</p>
                         {errors_link(findings)}
                         {list(findings, is_whole)}
                         {move || live.status.with(|status| status.as_ref().map(facts))}
                     </div>
+                    {is_empty.get().then(|| view! { <NewSiteLink /> })}
                 </section>
             })
         })
@@ -173,6 +181,7 @@ fn trouble(trouble: &Trouble) -> AnyView {
             <ul class="problems">
                 {problems.iter().take(PROBLEM_MAX_COUNT).map(sentence).collect_view()} {more}
             </ul>
+            {about.clone().filter(|it| it.kind == Kind::Pool).map(|it| failing_checks(it.name))}
         </li>
     }
     .into_any()

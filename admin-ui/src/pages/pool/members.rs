@@ -29,6 +29,7 @@ words! {
     /// What stands on buttons for several members.
     Words {
         add: "Add members…", "添加成员……";
+        from_dns: "Members discovered through DNS have no buttons because they share the state and weight of their DNS entry. Edit the pool to change the entry.", "通过 DNS 发现的成员沿用其 DNS 条目的状态和权重，因此没有单独的操作按钮。如需更改，请编辑服务器池中的该条目。";
         named: "Members discovered through DNS can't be edited individually", "主机名解析出的地址不能单独更改";
         named_hint: "Edit the pool to change the DNS entry.", "请在服务器池的表单中更改该主机名。";
         remove: "Remove…", "移除……";
@@ -48,7 +49,8 @@ pub(super) fn Members(
     let (opened, adding) = (RwSignal::new(None::<String>), RwSignal::new(false));
     let (weighed, removed) = (RwSignal::new(Vec::new()), RwSignal::new(Vec::new()));
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
-    let pool = name.clone();
+    let has_resolved = Memo::new(move |_| rows.with(|rows| rows.iter().any(|it| it.is_resolved)));
+    let (pool, session) = (name.clone(), Session::here());
     let list = move || {
         if is_empty.get() {
             return view! { <Empty symbol=Symbol::Pools title=t.no_members hint=t.no_members_hint /> }
@@ -65,6 +67,9 @@ pub(super) fn Members(
             </Show>
         </div>
         {list}
+        <Show when=move || has_resolved.get() && session.may(Role::Operator)>
+            <p class="quiet small members-note">{words.from_dns}</p>
+        </Show>
         <MemberDialog rows member=opened />
         <AddDialog pool=name.clone() open=adding />
         <WeightDialog pool=name.clone() members=weighed />

@@ -1,0 +1,75 @@
+//! The tabs of a resource's page. The selected tab is in the URL, so it can be linked to and Back works.
+
+use ballast_model::Kind;
+use leptos::prelude::*;
+use leptos_router::hooks::use_query_map;
+
+use super::{document_of, text_of};
+use crate::i18n::either;
+use crate::kind;
+use crate::pages::changes::resource_history;
+use crate::pages::numbers::{resource_metrics, subject_of};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tab {
+    Overview,
+    Metrics,
+    History,
+    Yaml,
+}
+
+impl Tab {
+    const ALL: [Self; 4] = [Self::Overview, Self::Metrics, Self::History, Self::Yaml];
+
+    /// The value of the `tab` query parameter.
+    fn key(self) -> Option<&'static str> {
+        match self {
+            Self::Overview => None,
+            Self::Metrics => Some("metrics"),
+            Self::History => Some("history"),
+            Self::Yaml => Some("yaml"),
+        }
+    }
+
+    fn title(self) -> &'static str {
+        match self {
+            Self::Overview => either("Summary", "摘要"),
+            Self::Metrics => either("Metrics", "监控"),
+            Self::History => either("History", "更改记录"),
+            Self::Yaml => "YAML",
+        }
+    }
+}
+
+/// The tab bar and the selected tab. `children` is the first tab; it stays mounted, so that it keeps its input.
+#[component]
+pub(crate) fn ObjectTabs(kind: Kind, name: String, children: Children) -> impl IntoView {
+    let (path, subject) = (kind::path(kind, &name), subject_of(kind, &name));
+    let has_metrics = subject.is_some();
+    let tabs = move || Tab::ALL.into_iter().filter(move |tab| has_metrics || *tab != Tab::Metrics);
+    let query = use_query_map();
+    let selected = Memo::new(move |_| {
+        let key = query.with(|query| query.get("tab"));
+        tabs().find(|tab| tab.key() == key.as_deref()).unwrap_or(Tab::Overview)
+    });
+    let link = |tab: Tab| {
+        let href = tab.key().map_or_else(|| path.clone(), |key| format!("{path}?tab={key}"));
+        let is_current = move || (selected.get() == tab).then_some("page");
+        view! { <a href=href data-noscroll=true aria-current=is_current>{tab.title()}</a> }
+    };
+    let links = tabs().map(link).collect_view();
+    let other = move || {
+        let tab = selected.get();
+        untrack(|| match tab {
+            Tab::Overview => None,
+            Tab::Metrics => subject.clone().map(resource_metrics),
+            Tab::History => Some(resource_history(kind, &name)),
+            Tab::Yaml => Some(text_of(kind, document_of(kind, &name))),
+        })
+    };
+    view! {
+        <nav class="page-tabs" aria-label=either("Tabs", "标签页")>{links}</nav>
+        <div class="page-tab" hidden=move || selected.get() != Tab::Overview>{children()}</div>
+        {other}
+    }
+}

@@ -1,0 +1,152 @@
+//! Sums up a change in one line, such as "10 members added" or "weight 1 → 0 for 10 members".
+
+use ballast_model::diff::FieldDiff;
+use ballast_model::plan::{PlanAction, PlanItem};
+use serde_json::Value;
+
+use crate::facts::listed;
+use crate::i18n::{either, say};
+
+/// Longer values are left to the change's own page.
+const VALUE_MAX_CHARS: usize = 32;
+/// The API's placeholder for a secret.
+const SECRET: &str = "(secret)";
+
+/// What the details of a change add to its line.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Digest {
+    /// "Created" or "Deleted", if that is true of every resource.
+    pub(crate) verb: Option<&'static str>,
+    pub(crate) summary: String,
+    /// The verb, the summary and every resource in lower case, for searching.
+    pub(crate) text: String,
+}
+
+/// A list whose entries are counted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Entries {
+    Members,
+    Rules,
+}
+
+/// One difference, without the position of the list entry that it is in.
+#[derive(PartialEq, Eq)]
+enum Edit {
+    Added(Entries),
+    Removed(Entries),
+    Field(Option<Entries>, String),
+}
+
+impl Digest {
+    pub(crate) fn new(items: &[PlanItem]) -> Self {
+        let count = |action| items.iter().filter(|item| item.action == action).count();
+        let [created, changed, deleted] =
+            [PlanAction::Create, PlanAction::Update, PlanAction::Delete].map(count);
+        let verb = match (created, changed, deleted) {
+            (1.., 0, 0) => Some(either("Created", "创建了")),
+            (0, 0, 1..) => Some(either("Deleted", "删除了")),
+            _ => None,
+        };
+        let summary = match items {
+            [item] => fields(&item.fields),
+            _ if verb.is_some() => {
+                let count = created + deleted;
+                say!("{count} resources", "{count} 项资源")
+            }
+            _ => {
+                let parts = [
+                    (created, say!("{created} created", "创建 {created} 项")),
+                    (changed, say!("{changed} changed", "更改 {changed} 项")),
+                    (deleted, say!("{deleted} deleted", "删除 {deleted} 项")),
+                ];
+                let parts = parts.into_iter().filter(|(count, _)| *count > 0);
+                parts.map(|(_, text)| text).collect::<Vec<_>>().join(either(", ", "，"))
+            }
+        };
+        let mut text = vec![verb.unwrap_or_default().to_owned(), summary.clone()];
+        text.extend(items.iter().map(|item| item.resource.to_string()));
+        Self { verb, summary, text: text.join("\n").to_lowercase() }
+    }
+}
+
+impl Entries {
+    fn counted(self, count: usize) -> String {
+        match (self, count) {
+            (Self::Members, 1) => either("1 member", "1 个成员").to_owned(),
+            (Self::Members, _) => say!("{count} members", "{count} 个成员"),
+            (Self::Rules, 1) => either("1 rule", "1 条规则").to_owned(),
+            (Self::Rules, _) => say!("{count} rules", "{count} 条规则"),
+        }
+    }
+}
+
+impl Edit {
+    fn of(diff: &FieldDiff) -> Self {
+        let pointer = diff.pointer.strip_prefix("/spec").unwrap_or(&diff.pointer);
+        let segments: Vec<_> = pointer.split('/').skip(1).collect();
+        let (entries, rest) = match segments.as_slice() {
+            ["members", _, rest @ ..] => (Some(Entries::Members), rest),
+            ["rules", _, rest @ ..] => (Some(Entries::Rules), rest),
+            all => (None, all),
+        };
+        match entries.filter(|_| rest.is_empty()) {
+            Some(entries) if diff.before.is_none() => return Self::Added(entries),
+            Some(entries) => return Self::Removed(entries),
+            None => {}
+        }
+        let names = rest.iter().copied().filter(|it| it.parse::<usize>().is_err());
+        let name = names.collect::<Vec<_>>().join(".");
+        let is_reordered = diff.elements.last().is_some_and(|last| last == "order")
+            && diff.after.as_ref().is_some_and(Value::is_array);
+        let text = match (short(diff.before.as_ref()), short(diff.after.as_ref())) {
+            _ if is_reordered => say!("{name} reordered", "{name} 已重新排序"),
+            (Some(before), Some(after)) => format!("{name} {before} → {after}"),
+            _ => say!("{name} changed", "{name} 已更改"),
+        };
+        Self::Field(entries, text)
+    }
+
+    fn describe(&self, count: usize) -> String {
+        match self {
+            Self::Added(entries) => {
+                let entries = entries.counted(count);
+                say!("{entries} added", "添加了 {entries}")
+            }
+            Self::Removed(entries) => {
+                let entries = entries.counted(count);
+                say!("{entries} removed", "移除了 {entries}")
+            }
+            Self::Field(Some(entries), text) => {
+                let entries = entries.counted(count);
+                say!("{text} for {entries}", "{entries}的 {text}")
+            }
+            Self::Field(None, text) => text.clone(),
+        }
+    }
+}
+
+/// The differences in one resource, with identical ones counted.
+fn fields(diffs: &[FieldDiff]) -> String {
+    let mut counts = Vec::<(Edit, usize)>::new();
+    for edit in diffs.iter().map(Edit::of) {
+        match counts.iter_mut().find(|(known, _)| *known == edit) {
+            Some((_, count)) => *count += 1,
+            None => counts.push((edit, 1)),
+        }
+    }
+    listed(counts.iter().map(|(edit, count)| edit.describe(*count)))
+}
+
+/// A value that fits into a summary.
+fn short(value: Option<&Value>) -> Option<String> {
+    let none = || either("none", "无").to_owned();
+    match value {
+        None | Some(Value::Null) => Some(none()),
+        Some(Value::String(text)) if text.is_empty() => Some(none()),
+        Some(Value::String(text)) => {
+            (text != SECRET && text.chars().count() <= VALUE_MAX_CHARS).then(|| text.clone())
+        }
+        Some(Value::Array(_) | Value::Object(_)) => None,
+        Some(other) => Some(other.to_string()),
+    }
+}

@@ -42,7 +42,7 @@ pub(crate) use ha::{GroupLines, HighAvailability, grave_concern};
 pub(crate) use map::Map;
 pub(crate) use new_site::{NewSite, NewSiteLink, SiteForm};
 pub(crate) use nodes::Nodes;
-pub(crate) use numbers::{Numbers, last_hour, past_link};
+pub(crate) use numbers::{Numbers, last_hour};
 pub(crate) use object::Object;
 pub(crate) use objects::Objects;
 pub(crate) use overview::Overview;

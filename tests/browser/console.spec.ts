@@ -299,6 +299,7 @@ test("every kind is made in the same way", async ({ page }) => {
   expect(count).toBeLessThanOrEqual(2);
   await expect(row(page, "slow")).toContainText("HTTP");
   await row(page, "slow").getByRole("link").click();
+  await page.getByRole("link", { name: "YAML" }).click();
   await expect(page.getByRole("region", { name: "View as code" })).toContainText("path: /ready");
   await expectAccessible(page);
   await shot(page, "monitor");
@@ -416,7 +417,7 @@ test("one of hundreds is found, and several are deleted at once", async ({ page 
   await expect(page.getByRole("rowheader")).toHaveCount(0);
   await page.getByRole("searchbox", { name: "Search" }).fill("many-07");
   await expect(page.getByRole("rowheader")).toHaveCount(10);
-  await page.waitForFunction(() => JSON.stringify(history.state ?? {}).includes("many-07"));
+  await expect(page).toHaveURL(/\?q=many-07$/);
   await page.getByRole("link", { name: "many-071" }).click();
   await expect(page.getByRole("heading", { name: "many-071" })).toBeVisible();
   await page.goBack();

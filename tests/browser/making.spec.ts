@@ -128,6 +128,7 @@ test("a certificate is replaced before it ends", async ({ page }) => {
   const dialog = page.getByRole("dialog", { name: "Replace certificate secure" });
   await dialog.locator("input[type=file]").setInputFiles(certificate(folder, "www.shop.test"));
   await expect(dialog.getByText("www.shop.test", { exact: true }).first()).toBeVisible();
+  await dialog.getByLabel("Replace it anyway").check();
   await expectAccessible(page);
   await dialog.getByRole("button", { name: "Save" }).click();
   await expect(dialog).toBeHidden();

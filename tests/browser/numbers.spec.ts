@@ -71,7 +71,8 @@ test("the overview is red where clients are turned away, and leads to what is at
   await api.put("virtual-servers/archive", { ...archive, spec: { ...archive.spec, enabled: true } });
   await signIn(page, appliance.url);
   const verdict = page.getByLabel("Cluster health");
-  await expect(verdict).toContainText("1 virtual server is unavailable");
+  await expect(verdict).toContainText("2 virtual servers are unavailable");
+  await expect(verdict).toContainText(`forum: ${BAD_COUNT} of the last ${BAD_COUNT} responses`);
   await expect(verdict).toHaveClass(/bad/);
   await expect(verdict).toContainText(/refused/i);
   await expect(verdict.getByRole("link", { name: "virtual server archive" })).toBeVisible();

@@ -164,7 +164,9 @@ test("answers are told by class, and failures by reason", async ({ page }) => {
   const reason = answers.getByRole("listitem").filter({ hasText: "No pool member is available" });
   await expect(reason).toContainText(String(API_COUNT), { timeout: 40_000 });
   await expect(answers.getByRole("list", { name: "By status" })).toContainText("5xx");
+  await page.getByRole("main").getByRole("link", { name: "Metrics" }).click();
   await expect(page.getByRole("figure", { name: "Response time" })).toBeVisible();
+  await page.getByRole("link", { name: "Summary" }).click();
 
   await reason.getByRole("button", { name: "Watch no_member" }).click();
   const requests = part(page, "Live requests");

@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use ballast_model::pem::{self, Content, PemFault};
 use serde_json::Value;
 
+#[cfg(any(test, feature = "app"))]
 pub(crate) use der::to_pem;
 
 const BEGIN: &str = "-----BEGIN ";

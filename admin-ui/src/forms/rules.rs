@@ -12,6 +12,7 @@ use crate::i18n::either;
 
 mod summary;
 
+#[cfg(any(test, feature = "app"))]
 pub(crate) use summary::{Span, action, condition};
 
 /// JSON pointer to the rules of a policy.

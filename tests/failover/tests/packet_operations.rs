@@ -200,11 +200,18 @@ async fn bulk_traffic_passes_a_bridge_whose_port_has_gro_on() -> Result<()> {
          for device in uplink cable port outer {name}; do ip link set $device up; done"
     );
     shell(host, &rewire).await?;
+    let target = SocketAddr::from((world.world.address(GATEWAY), 8_101));
+    // Until the node has found the bridge, it reports an error for the interface that went away, also to writes.
+    wait_for("the node to use the bridge", RETURN_LIMIT, async || {
+        let addresses = host.ip_command(&format!("address show dev {name}")).await;
+        let status = world.world.cluster.client().node_status().await;
+        addresses.is_ok_and(|it| it.contains(&format!(" {}/", target.ip())))
+            && status.is_ok_and(|it| it.planes.iter().all(|plane| plane.error.is_none()))
+    })
+    .await?;
     world
         .declare("nat", world.server(Mode::Nat, Protocol::Tcp, (GATEWAY, 8_101), "members")?)
         .await?;
-    let target = SocketAddr::from((world.world.address(GATEWAY), 8_101));
-    world.world.wait_for_holder(target.ip(), 0).await?;
     let bulk =
         ExchangeOptions { bytes: 5_000_000, limit_ms: 60_000, ..ExchangeOptions::tcp(target) };
     world.exchange(Mode::Nat, &bulk).await?;

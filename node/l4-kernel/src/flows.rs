@@ -7,8 +7,8 @@
 //! ```
 //! Synced are NAT flows once both sides have answered, other TCP connections that a round of ageing finds open, flows whose
 //! member the table would not give, and their ends; each again within a minute while its packets pass here.
-//! A process that has just started is told everything that is known,
-//! whoever has carried it; otherwise what was heard is not told on.
+//! A process that has just started receives every known flow,
+//! whichever node forwarded it. Otherwise, flows learned from a peer are not relayed.
 //!
 //! Entries of the source persistence table are synced the same way, as flows of a protocol of their own.
 //!

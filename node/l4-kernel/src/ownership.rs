@@ -13,7 +13,7 @@ use ballast_model::Config;
 use ballast_netlink::Device;
 use rustc_hash::FxHashMap;
 
-/// A flow that had a packet this recently is forwarded here, whoever holds its address, in s.
+/// A flow with a packet within this many seconds counts as forwarded here, whichever node holds its address.
 const RECENT_S: u32 = 2;
 
 /// For each floating address, whether this node holds it.

@@ -1,7 +1,7 @@
 //! What a restore does with credentials that were revoked or used up after the backup.
 //!
 //! Invariant: no session that has ended and no recovery code that was used on this cluster works again. Everything
-//! else that gives somebody access again is restored as asked, with a warning.
+//! else that grants access again is restored as requested, with a warning.
 
 use ballast_model::plan::Warning;
 use ballast_model::{AnyDraft, Config, Kind, TokenSpec, UserSpec};

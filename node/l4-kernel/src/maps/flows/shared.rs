@@ -58,7 +58,7 @@ impl<T: Pod> SharedArray<T> {
     /// The 4 bytes at `OFFSET` of an element.
     pub(crate) fn field<const OFFSET: usize>(&self, at: u32) -> &AtomicU32 {
         const { assert!(OFFSET.is_multiple_of(4) && OFFSET + 4 <= size_of::<T>()) };
-        // SAFETY: the bytes lie in the element, are aligned, and are mapped as long as `self` lives.
+        // SAFETY: the bytes are within the element, aligned, and mapped as long as `self` lives.
         unsafe { AtomicU32::from_ptr(self.place(at).byte_add(OFFSET).cast().as_ptr()) }
     }
 

@@ -1,6 +1,7 @@
 //! Running other programs: what is done is shown, how long it took is said, failures name the command.
 
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -79,6 +80,22 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
 /// Runs with our own output and returns how it ended.
 pub(crate) fn status(command: &mut Command) -> Result<ExitStatus> {
     command.status().with_context(|| format!("starting `{}`", quoted(command)))
+}
+
+/// Like [`status`], and also passes each line of standard error to `on_line`.
+pub(crate) fn status_with_errors(
+    command: &mut Command,
+    mut on_line: impl FnMut(&str),
+) -> Result<ExitStatus> {
+    let spawned = command.stderr(Stdio::piped()).spawn();
+    let mut child = spawned.with_context(|| format!("starting `{}`", quoted(command)))?;
+    let errors = child.stderr.take().context("standard error is not piped")?;
+    for line in BufReader::new(errors).split(b'\n').map_while(Result::ok) {
+        let line = String::from_utf8_lossy(&line);
+        eprintln!("{line}");
+        on_line(&line);
+    }
+    Ok(child.wait()?)
 }
 
 /// Runs and returns standard output; an exit other than 0 is an error.

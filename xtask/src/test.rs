@@ -30,7 +30,12 @@ struct Suite {
     name: &'static str,
     passed: bool,
     time: Duration,
+    /// nextest's report of the failures, if later suites have pushed it off the screen.
+    failures: Vec<String>,
 }
+
+/// How much of a suite's failures is repeated at the end.
+const FAILURE_MAX_LINES: usize = 60;
 
 /// Sets up, builds and runs all suites, also those after a failed one; fails if any failed.
 pub(crate) fn run(nextest: &[String]) -> Result<()> {
@@ -65,10 +70,10 @@ fn all_suites() -> Result<Vec<Suite>> {
         let programs = build::program_flags(|package| package != "ballast-admin-ui")?;
         compile(build::yielding_cargo("build").args(programs))
     };
-    let failing_over = || suite("failover", listed_nextest(&listed, FAILOVER));
+    let failing_over = || early_suite("failover", listed_nextest(&listed, FAILOVER));
     let trying = || -> Result<[Option<Suite>; 3]> {
         let browser = browser_command().map(|browser| suite("browser", browser)).transpose()?;
-        let long = suite("long", listed_nextest(&listed, &format!("{LONG} - {FAILOVER}")))?;
+        let long = early_suite("long", listed_nextest(&listed, &format!("{LONG} - {FAILOVER}")))?;
         Ok([browser, Some(long), package_suite()])
     };
     let (compiled, (failover, tried)) = both(compiling, || both(failing_over, trying));
@@ -146,7 +151,8 @@ fn package_suite() -> Option<Suite> {
     if !debian::is_root() {
         eprintln!("! the package was NOT tested: installing it requires root");
         // CI skips nothing.
-        let failed = Suite { name: "package", passed: false, time: Duration::ZERO };
+        let failed =
+            Suite { name: "package", passed: false, time: Duration::ZERO, failures: Vec::new() };
         return env::var_os("CI").map(|_| failed);
     }
     let step = Step::start("suite: package");
@@ -159,7 +165,7 @@ fn package_suite() -> Option<Suite> {
         Ok(()) => step.done(),
         Err(error) => eprintln!("✗ suite: package: {error:#}"),
     }
-    Some(Suite { name: "package", passed: outcome.is_ok(), time })
+    Some(Suite { name: "package", passed: outcome.is_ok(), time, failures: Vec::new() })
 }
 
 pub(crate) fn browser_command() -> Option<Command> {
@@ -205,16 +211,42 @@ fn with_programs(mut command: Command) -> Command {
 fn suite(name: &'static str, mut command: Command) -> Result<Suite> {
     let step = Step::start(format!("suite: {name}"));
     let passed = process::status(&mut command)?.success();
+    Ok(finished(name, step, passed, Vec::new()))
+}
+
+/// Runs nextest, and keeps what it prints from its summary on: the failed tests and their output.
+fn early_suite(name: &'static str, mut command: Command) -> Result<Suite> {
+    let step = Step::start(format!("suite: {name}"));
+    let mut failures = Vec::new();
+    let status = process::status_with_errors(&mut command, |line| {
+        if !failures.is_empty() || line.trim_start().starts_with("Summary") {
+            failures.push(line.to_owned());
+        }
+    })?;
+    Ok(finished(name, step, status.success(), failures))
+}
+
+fn finished(name: &'static str, step: Step, passed: bool, failures: Vec<String>) -> Suite {
     let time = step.elapsed();
     if passed {
         step.done();
     } else {
         eprintln!("✗ suite: {name}");
     }
-    Ok(Suite { name, passed, time })
+    Suite { name, passed, time, failures }
 }
 
 fn report(suites: &[Suite], total: Duration) -> Result<()> {
+    for suite in suites.iter().filter(|suite| !suite.passed && !suite.failures.is_empty()) {
+        println!("\n✗ {}", suite.name);
+        for (number, line) in suite.failures.iter().enumerate() {
+            let names_a_test =
+                ["FAIL", "TIMEOUT", "SIG"].iter().any(|it| line.trim().starts_with(it));
+            if number < FAILURE_MAX_LINES || names_a_test {
+                println!("{line}");
+            }
+        }
+    }
     println!();
     for suite in suites {
         let mark = if suite.passed { "✓" } else { "✗" };

@@ -356,12 +356,12 @@ fn LanguageSwitch() -> impl IntoView {
     }
 }
 
-/// Reads what the API's own sentences are in that language. Without it they stay English.
+/// Loads the translations of the API's messages. If that fails, they are shown in English.
 async fn learn(client: &Client, language: Language) {
     if language == Language::English {
         return;
     }
-    let request = Request::at(Method::GET, ["assets", "errors.txt"]);
+    let request = Request::at(Method::GET, ["assets", "messages.txt"]);
     let (read, ()) = join(client.send(&request), parts::learn_chinese()).await;
     if let Ok(read) = read {
         i18n::learn(&String::from_utf8_lossy(&read.body));

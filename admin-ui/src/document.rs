@@ -335,6 +335,7 @@ fn fault(pointer: &str, code: &str, message: &str) -> FieldError {
         pointer: pointer.to_owned(),
         code: code.to_owned(),
         message: message.to_owned(),
+        message_key: None,
         resource: None,
     }
 }

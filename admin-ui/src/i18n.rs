@@ -4,18 +4,18 @@
 //! not compile. [`Texts`] has those that many places share. Problems and reasons are put into words by their codes. What is
 //! known as a text alone is English and marked so.
 
+mod catalog;
 mod en;
 mod ha;
-mod phrases;
 mod zh;
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use ballast_model::{Diagnostic, FieldError, Problem};
+use ballast_model::{Diagnostic, FieldError, MessageKey, Problem};
 
-pub(crate) use ha::HaTexts;
 #[cfg(feature = "app")]
-pub(crate) use phrases::learn;
+pub(crate) use catalog::learn;
+pub(crate) use ha::HaTexts;
 /// Puts a problem or a reason into Chinese words.
 #[cfg(feature = "app")]
 pub(crate) use zh::text as chinese_diagnostic;
@@ -123,16 +123,9 @@ pub(crate) fn learn_diagnostics(text: fn(&Diagnostic) -> Option<String>) {
     zh::DIAGNOSTICS.get_or_init(|| text);
 }
 
-/// A sentence of the cluster in the language that was chosen, where that is another one and has words for it.
-pub(crate) fn translated(text: &str) -> Option<String> {
-    if language() == Language::English {
-        return None;
-    }
-    let begins_small = || {
-        let mut chars = text.chars();
-        chars.next().map(|first| first.to_lowercase().chain(chars).collect::<String>())
-    };
-    phrases::sentence(text).or_else(|| phrases::sentence(&begins_small()?))
+/// The message with this key in the chosen language. `None` means that its English text is to be shown.
+pub(crate) fn translated(key: Option<&MessageKey>) -> Option<String> {
+    catalog::translate(key.filter(|_| language() == Language::Chinese))
 }
 
 /// Declares texts, each in English and in Chinese; `chosen` has those of the language that was chosen.

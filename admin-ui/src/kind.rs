@@ -7,6 +7,11 @@ use crate::i18n::{either, say};
 /// A text in English and in Chinese.
 type Both = [&'static str; 2];
 
+/// The kind's name within a Chinese sentence.
+pub(crate) fn in_chinese(kind: Kind) -> &'static str {
+    texts(kind).0[1]
+}
+
 /// What one is called within a sentence, what many are called as a heading, and what they are for.
 fn texts(kind: Kind) -> (Both, Both, Both) {
     match kind {

@@ -65,10 +65,11 @@ pub(crate) fn Why(told: Told) -> impl IntoView {
     view! { <p>{text} " " {foreign}</p> }
 }
 
-/// Text that the cluster wrote: English, unless it is known what the sentence means.
+/// Text from the cluster. It is translated if it is a message with a key, and otherwise marked as English.
 #[component]
-pub(crate) fn Foreign(#[prop(into)] text: String) -> impl IntoView {
-    match i18n::translated(&text) {
+pub(crate) fn Foreign(#[prop(into)] text: ballast_model::Message) -> impl IntoView {
+    let ballast_model::Message { text, key, .. } = text;
+    match i18n::translated(key.as_deref()) {
         Some(text) => view! { <span>{with_code(&text)}</span> }.into_any(),
         None => view! { <span lang="en">{with_code(&text)}</span> }.into_any(),
     }

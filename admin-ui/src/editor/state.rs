@@ -433,6 +433,7 @@ fn name_taken(document: &Value) -> FieldError {
         pointer: "/name".to_owned(),
         code: "already_exists".to_owned(),
         message: say!("{name} already exists", "{name} 已存在"),
+        message_key: None,
         resource: None,
     }
 }

@@ -36,6 +36,7 @@ fn unknown_faults_are_said_in_the_clusters_words() {
         pointer: "/spec/x".to_owned(),
         code: "new_code".to_owned(),
         message: "is odd".to_owned(),
+        message_key: None,
         resource: None,
     };
     for language in Language::ALL {

@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use ballast_model::Diagnostic;
 use ballast_model::{FieldError, Problem};
 
-use super::{Texts, Told, phrases};
+use super::{Texts, Told, catalog};
 use crate::format::count;
 
 /// The texts.
@@ -210,10 +210,10 @@ pub(super) fn told(problem: &Problem, detail: &str) -> Told {
     if !faults.is_empty() {
         return Told { text: faults.join("；"), foreign: String::new() };
     }
-    match phrases::sentence(detail) {
+    match catalog::translate(problem.message_key.as_deref()) {
         Some(text) => Told { text, foreign: String::new() },
         None => {
-            let text = phrases::kind(&problem.code).unwrap_or_default().to_owned();
+            let text = catalog::title(&problem.code).unwrap_or_default().to_owned();
             Told { text, foreign: detail.to_owned() }
         }
     }
@@ -221,7 +221,7 @@ pub(super) fn told(problem: &Problem, detail: &str) -> Told {
 
 /// A fault by what is said of it, or by its code: what the console itself finds has no sentence there.
 fn fault(error: &FieldError) -> String {
-    if let Some(text) = phrases::sentence(&error.message) {
+    if let Some(text) = catalog::translate(error.message_key.as_deref()) {
         return text;
     }
     let text = match error.code.as_str() {

@@ -359,9 +359,12 @@ impl Declaration {
             _ => self.hidden(&problem.detail),
         };
         if !problem.errors.is_empty() {
-            problem.errors.extend(self.false_spaces.iter().cloned().map(|(pointer, message)| {
-                FieldError { pointer, code: "false_space".to_owned(), message, resource: None }
-            }));
+            problem.errors.extend(
+                self.false_spaces
+                    .iter()
+                    .cloned()
+                    .map(|(pointer, message)| FieldError::new(pointer, "false_space", message)),
+            );
         }
         problem
     }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use crate::config::Kind;
+use crate::message::{Message, MessageKey};
 
 /// Declares the problems of one area: for each what it means, its severity, its code and its parameters. The
 /// tables in `docs/problems.md` are made from this.
@@ -108,6 +109,9 @@ pub struct Diagnostic {
     pub parameters: Map<String, Value>,
     /// A human-readable message in English.
     pub message: String,
+    /// The ID and parameters of `message`. Present if the code and parameters alone don't determine the message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message_key: Option<Box<MessageKey>>,
 }
 
 /// The severity of a diagnostic.
@@ -195,6 +199,7 @@ impl<D: Diagnosis> From<D> for Diagnostic {
                 _ => Map::new(),
             },
             message: diagnosis.to_string(),
+            message_key: None,
         }
     }
 }
@@ -208,7 +213,18 @@ impl Diagnostic {
             resource: None,
             parameters: Map::new(),
             message: message.to_owned(),
+            message_key: None,
         }
+    }
+
+    /// The message with its key.
+    pub fn to_message(&self) -> Message {
+        Message::from_parts(&self.message, self.message_key.clone())
+    }
+
+    /// Replaces the message and its key.
+    pub fn set_message(&mut self, message: Message) {
+        Message { text: self.message, key: self.message_key } = message;
     }
 
     /// The one among `known` that says `text`. Nodes of older versions send the text alone.

@@ -32,6 +32,7 @@ pub mod key_change;
 pub mod limits;
 pub mod measurements;
 pub mod member_wait;
+pub mod message;
 pub mod packets;
 pub mod pem;
 pub mod plan;
@@ -58,6 +59,7 @@ pub use command::{
 };
 pub use config::{AnyDraft, AnyResource, Config, Kind, Reference, Table};
 pub use diagnostic::Diagnostic;
+pub use message::{Message, MessageKey};
 pub use plan::{Declaration, Plan, PlanItem, PlanOptions};
 pub use problem::Problem;
 pub use resource::{Draft, Resource, ResourceRef, Spec};

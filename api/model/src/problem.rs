@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::command::Rejection;
+use crate::message::{Message, MessageKey};
 use crate::resource::ResourceRef;
 use crate::validate::FieldError;
 
@@ -25,6 +26,9 @@ pub struct Problem {
     pub code: String,
     /// What went wrong in this request, and how to fix it.
     pub detail: String,
+    /// The ID and parameters of `detail`, for translating it or acting on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message_key: Option<Box<MessageKey>>,
     /// Validation errors for individual fields.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<FieldError>,
@@ -38,17 +42,29 @@ pub struct Problem {
 
 impl Problem {
     /// A problem without fields.
-    pub fn new(status: u16, code: &str, title: &str, detail: impl Into<String>) -> Self {
+    pub fn new(status: u16, code: &str, title: &str, detail: impl Into<Message>) -> Self {
+        let Message { text: detail, key: message_key } = detail.into();
         Self {
             kind: format!("about:blank#{code}"),
             title: title.to_owned(),
             status,
             code: code.to_owned(),
-            detail: detail.into(),
+            detail,
+            message_key,
             errors: Vec::new(),
             referrers: Vec::new(),
             request_id: String::new(),
         }
+    }
+
+    /// The detail with its key.
+    pub fn to_message(&self) -> Message {
+        Message::from_parts(&self.detail, self.message_key.clone())
+    }
+
+    /// Replaces the detail and its key.
+    pub fn set_message(&mut self, message: Message) {
+        Message { text: self.detail, key: self.message_key } = message;
     }
 
     /// Faults of an input: 422.

@@ -10,6 +10,8 @@ use crate::limits::{
     DESCRIPTION_MAX_BYTES, FAULT_MAX_COUNT, LABEL_MAX_BYTES, LABEL_MAX_COUNT, NAME_MAX_CHARS,
     TIMEOUT_MAX_MS,
 };
+use crate::message;
+use crate::message::{Message, MessageKey};
 use crate::resource::ResourceRef;
 
 /// A validation error.
@@ -22,9 +24,36 @@ pub struct FieldError {
     pub code: String,
     /// A human-readable description of the error and of what is expected.
     pub message: String,
+    /// The ID and parameters of `message`, for translating it or acting on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message_key: Option<Box<MessageKey>>,
     /// The invalid resource, if the input contained several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<ResourceRef>,
+}
+
+impl FieldError {
+    /// An error in the field that `pointer` refers to.
+    pub fn new(pointer: impl Into<String>, code: &str, message: impl Into<Message>) -> Self {
+        let Message { text: message, key: message_key } = message.into();
+        Self {
+            pointer: pointer.into(),
+            code: code.to_owned(),
+            message,
+            message_key,
+            resource: None,
+        }
+    }
+
+    /// The message with its key.
+    pub fn to_message(&self) -> Message {
+        Message::from_parts(&self.message, self.message_key.clone())
+    }
+
+    /// Replaces the message and its key.
+    pub fn set_message(&mut self, message: Message) {
+        Message { text: self.message, key: self.message_key } = message;
+    }
 }
 
 /// Collects faults while walking an input; knows where in the document it stands.
@@ -70,41 +99,37 @@ impl FieldErrors {
     }
 
     /// Notes a fault of the field `segment` of the present place.
-    pub fn push(&mut self, segment: impl Display, code: &str, message: impl Into<String>) {
+    pub fn push(&mut self, segment: impl Display, code: &str, message: impl Into<Message>) {
         self.within(segment, |errors| errors.here(code, message));
     }
 
     /// Notes a fault of the present place itself.
-    pub fn here(&mut self, code: &str, message: impl Into<String>) {
+    pub fn here(&mut self, code: &str, message: impl Into<Message>) {
         self.note("", code, || message.into());
     }
 
     /// Notes a fault at a pointer that is ready-made.
-    pub fn at(&mut self, pointer: &str, code: &str, message: impl FnOnce() -> String) {
-        self.note(pointer, code, message);
+    pub fn at<M: Into<Message>>(&mut self, pointer: &str, code: &str, message: impl FnOnce() -> M) {
+        self.note(pointer, code, || message().into());
     }
 
     /// An input chooses how many faults it has, but not how much memory telling them takes.
-    fn note(&mut self, pointer: &str, code: &str, message: impl FnOnce() -> String) {
+    fn note(&mut self, pointer: &str, code: &str, message: impl FnOnce() -> Message) {
         if self.found.len() >= FAULT_MAX_COUNT {
             self.untold_count += 1;
             return;
         }
-        self.found.push(FieldError {
-            pointer: format!("{}{pointer}", self.path),
-            code: code.to_owned(),
-            message: message(),
-            resource: self.resource.clone(),
-        });
+        let error = FieldError::new(format!("{}{pointer}", self.path), code, message());
+        self.found.push(FieldError { resource: self.resource.clone(), ..error });
     }
 
     /// Notes a fault unless `holds`.
-    pub fn require(
+    pub fn require<M: Into<Message>>(
         &mut self,
         holds: bool,
         segment: impl Display,
         code: &str,
-        message: impl FnOnce() -> String,
+        message: impl FnOnce() -> M,
     ) {
         if !holds {
             self.push(segment, code, message());
@@ -144,15 +169,11 @@ impl FieldErrors {
     /// says how many more there are.
     pub fn into_vec(mut self) -> Vec<FieldError> {
         if self.untold_count > 0 {
-            self.found.push(FieldError {
-                pointer: String::new(),
-                code: "more_faults".to_owned(),
-                message: match self.untold_count {
-                    1 => "1 more fault is not listed".to_owned(),
-                    count => format!("{count} more faults are not listed"),
-                },
-                resource: None,
-            });
+            let message = match self.untold_count {
+                1 => message!("field.one_more_error", "1 more error is not listed"),
+                count => message!("field.more_errors", "{count} more errors are not listed", count),
+            };
+            self.found.push(FieldError::new("", "more_faults", message));
         }
         self.found
     }

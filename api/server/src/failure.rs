@@ -7,7 +7,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ballast_model::api::Page;
 use ballast_model::pem::without_private_key;
-use ballast_model::{FieldErrors, Problem, Rejection, Role, problem};
+use ballast_model::{FieldErrors, Message, Problem, Rejection, Role, problem};
 use ballast_raft_store::ProposeError;
 
 /// A call that failed: the problem, and what the answer's header says besides.
@@ -23,7 +23,7 @@ pub(crate) struct Failure {
 pub(crate) type Answer<T = Response> = Result<T, Failure>;
 
 impl Failure {
-    pub(crate) fn new(status: u16, code: &str, title: &str, detail: impl Into<String>) -> Self {
+    pub(crate) fn new(status: u16, code: &str, title: &str, detail: impl Into<Message>) -> Self {
         Problem::new(status, code, title, detail).into()
     }
 

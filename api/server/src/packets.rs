@@ -227,7 +227,7 @@ fn ask(call: &Call, server: &Resource<VirtualServerSpec>) -> Answer<CaptureAsk> 
     })
 }
 
-fn not_able(why: impl Into<String>) -> Failure {
+fn not_able(why: impl Into<ballast_model::Message>) -> Failure {
     Failure::new(409, "not_able", "There are no packets to copy", why)
 }
 

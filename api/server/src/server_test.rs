@@ -100,7 +100,7 @@ pub(crate) async fn send(node: &dyn NodeView, ask: &TestAsk) -> Result<ServerTes
     node.test_server(ServerTest { address, is_secure: ask.is_secure, host, request }).await
 }
 
-fn not_able(why: impl Into<String>) -> Failure {
+fn not_able(why: impl Into<ballast_model::Message>) -> Failure {
     Failure::new(409, "not_able", "The virtual server can't be tested", why)
 }
 

@@ -15,7 +15,7 @@ use ballast_model::diagnostic::{
     Shortage, Withheld,
 };
 
-use crate::i18n::phrases;
+use crate::i18n::catalog;
 
 /// Most virtual servers that a sentence names.
 const NAME_MAX_COUNT: usize = 5;
@@ -39,8 +39,7 @@ pub(crate) fn text(diagnostic: &Diagnostic) -> Option<String> {
         .or_else(|| by(diagnostic, ha::fault))
         .or_else(|| by(diagnostic, ha::hindrance))
         .or_else(|| by(diagnostic, transition::reason))
-        // Warnings have no code, but the same sentence every time.
-        .or_else(|| phrases::sentence(&diagnostic.message))
+        .or_else(|| catalog::translate(diagnostic.message_key.as_deref()))
 }
 
 /// The sentence of a cause, in English where its code is not known here.
@@ -144,7 +143,6 @@ fn cluster(problem: &ClusterProblem) -> String {
             called(node, node_id)
         ),
         ClusterProblem::NodeSilent { node, error } => {
-            let error = phrases::sentence(error).unwrap_or_else(|| error.clone());
             format!("节点 {node} 无响应：{error}")
         }
         ClusterProblem::NodeBehind { node, entry_count } => {

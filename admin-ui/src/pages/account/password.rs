@@ -61,6 +61,7 @@ pub(super) fn PasswordCard(session: Session) -> impl IntoView {
                         pointer: "/old_password".to_owned(),
                         code: "password_wrong".to_owned(),
                         message: words.wrong.to_owned(),
+                        message_key: None,
                         resource: None,
                     }]);
                     focus_first_fault();

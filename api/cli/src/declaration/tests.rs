@@ -58,6 +58,7 @@ fn faults_lead_to_the_line_of_the_right_file() {
         pointer: pointer.to_owned(),
         code: "invalid_type".to_owned(),
         message: "is wrong".to_owned(),
+        message_key: None,
         resource: None,
     };
     let faults =

@@ -14,6 +14,7 @@ fn every_fault_of_an_input_is_shown_with_its_pointer() {
         pointer: pointer.to_owned(),
         code: "out_of_range".to_owned(),
         message: message.to_owned(),
+        message_key: None,
         resource,
     };
     let web = ResourceRef { kind: Kind::Pool, name: "web".to_owned() };
@@ -78,6 +79,12 @@ fn exit_codes_tell_refusals_from_mistakes_on_the_command_line() {
 #[test]
 fn a_single_invalid_field_is_printed_once() {
     let (pointer, code) = ("/spec".to_owned(), "required".to_owned());
-    let error = FieldError { pointer, code, message: "is missing".to_owned(), resource: None };
+    let error = FieldError {
+        pointer,
+        code,
+        message: "is missing".to_owned(),
+        message_key: None,
+        resource: None,
+    };
     assert_eq!(rendered(Problem::invalid(vec![error])).matches("is missing").count(), 1);
 }

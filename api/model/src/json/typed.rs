@@ -35,7 +35,7 @@ pub fn read_draft(kind: Kind, value: Value, pointer: &str) -> Result<AnyDraft, F
         if pool.spec.given_states.is_some() {
             let pointer = format!("{pointer}/spec/given_states");
             let (code, message) = ("unknown_field".to_owned(), "is not known".to_owned());
-            return Err(FieldError { pointer, code, message, resource: None });
+            return Err(FieldError { pointer, code, message, message_key: None, resource: None });
         }
         pool.spec.given_states = given_states;
     }

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use super::Plan;
 use crate::config::Kind;
 use crate::diagnostic::{Diagnostic, ServingProblem, Severity, Subject};
+use crate::message::Message;
 use crate::resource::ResourceRef;
 
 /// The parameter that lists the resources named by a warning.
@@ -20,20 +21,22 @@ pub struct Warning(Diagnostic);
 
 impl Warning {
     /// A warning about one resource. Codes are API, and are listed in `docs/warnings.md`.
-    pub fn new(code: &str, kind: Kind, name: &str, message: impl Into<String>) -> Self {
+    pub fn new(code: &str, kind: Kind, name: &str, message: impl Into<Message>) -> Self {
         let mut warning = Self::general(code, message).naming(kind, name);
         warning.0.resource = Some(Subject::new(kind, name));
         warning
     }
 
     /// A warning about the change as a whole.
-    pub fn general(code: &str, message: impl Into<String>) -> Self {
+    pub fn general(code: &str, message: impl Into<Message>) -> Self {
+        let Message { text: message, key: message_key } = message.into();
         Self(Diagnostic {
             code: code.to_owned(),
             severity: Severity::Warning,
             resource: None,
             parameters: Map::new(),
-            message: message.into(),
+            message,
+            message_key,
         })
     }
 

@@ -123,7 +123,7 @@ fn without_hidden(scope: &Scope, config: &Config, diagnostic: Diagnostic) -> Dia
         subject.kind, subject.name, diagnostic.code
     );
     let resource = Some(Subject { member: None, ..subject });
-    Diagnostic { resource, parameters: Map::new(), message, ..diagnostic }
+    Diagnostic { resource, parameters: Map::new(), message, message_key: None, ..diagnostic }
 }
 
 /// Leaves those samples that name a virtual server or pool, and only such as an account sees.

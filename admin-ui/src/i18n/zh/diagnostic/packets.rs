@@ -4,10 +4,9 @@ use ballast_model::Mode;
 use ballast_model::diagnostic::PacketProblem;
 
 use super::{on, some_of};
-use crate::i18n::phrases;
 
 pub(super) fn problem(problem: &PacketProblem) -> String {
-    let why = |error: &str| phrases::sentence(error).unwrap_or_else(|| error.to_owned());
+    let why = |error: &str| error.to_owned();
     match problem {
         PacketProblem::NotForwarded { virtual_servers, nodes, error } => {
             format!("虚拟服务器 {} 无法访问{}：{}", some_of(virtual_servers), on(nodes), why(error))

@@ -77,7 +77,7 @@
 
         - name: Stop the deployment
           ansible.builtin.fail:
-            msg: The release failed its verification on {{ inventory_hostname }}, which is out of service again.
+            msg: The release failed verification on {{ inventory_hostname }}, which was taken out of service again.
 
 - name: Report servers that were skipped
   hosts: app

@@ -257,7 +257,7 @@ def main() -> int:
     stale = [path for path, content in made.items() if not path.exists() or path.read_text(encoding="utf-8") != content]
     if "--check" in sys.argv[1:]:
         for path in stale + gone:
-            print(f"{path.relative_to(PROJECT)} is not what the API's document says", file=sys.stderr)
+            print(f"{path.relative_to(PROJECT)} is out of date with the OpenAPI document", file=sys.stderr)
         return 1 if stale or gone else 0
     for path in gone:
         path.unlink()

@@ -25,8 +25,8 @@ ANSWER_MAX_BYTES = 256 << 20
 # Another node, or the same one a moment later, may do what these refuse: too much to do, no leader, no answer.
 TEMPORARY = (429, 502, 503, 504)
 NOT_TRUSTED = (
-    "{url}: its certificate is not trusted: {why}. ca_cert must be the authority of the cluster; "
-    "`ballastctl cluster status -o json` has it as ca_certificate_pem"
+    "{url}: the server's certificate is not trusted: {why}. Set ca_cert to the cluster's CA certificate "
+    "(ca_certificate_pem in `ballastctl cluster status -o json`)"
 )
 
 
@@ -70,9 +70,9 @@ class Client:
     def __init__(self, urls: list[str], token: str, ca_path: str | None, validate_certs: bool, timeout_s: int) -> None:
         self.urls = [base(url) for url in urls]
         if not self.urls:
-            raise ClientError("api_url is empty; it must be a node, such as https://lb1:7443")
+            raise ClientError("api_url is empty; set it to the URL of a node, such as https://lb1:7443")
         if timeout_s < 1:
-            raise ClientError(f"timeout is {timeout_s}; it must be at least 1 second")
+            raise ClientError(f"timeout must be at least 1 second (got {timeout_s})")
         if ca_path:
             check_authority(ca_path)
         self.token = usable_token(token)
@@ -164,9 +164,9 @@ def usable_token(token: str) -> str:
     """The token as it is sent. Python's own error for an invalid header value would print it."""
     token = trimmed(token)
     if not token:
-        raise ClientError("token is empty; set it, or BALLAST_TOKEN, to an API token")
+        raise ClientError("token is empty; set it or BALLAST_TOKEN to an API token")
     if not re.fullmatch(r"[!-~]+", token):
-        raise ClientError("token (or BALLAST_TOKEN) must be one word of printable ASCII, with no space or line break")
+        raise ClientError("token (or BALLAST_TOKEN) must contain only printable ASCII, without spaces or line breaks")
     return token
 
 
@@ -177,7 +177,7 @@ def base(url: str) -> str:
     url = url.strip().rstrip("/")
     url = url[: -len(API)] if url.endswith(API) else url
     if urlsplit(url).scheme != "https" or not urlsplit(url).hostname:
-        raise ClientError(f"api_url is {url!r}; it must be a node, such as https://lb1:7443")
+        raise ClientError(f"api_url must be the HTTPS URL of a node, such as https://lb1:7443 (got {url!r})")
     return url
 
 
@@ -186,7 +186,7 @@ def check_authority(path: str) -> None:
     try:
         ssl.create_default_context(cafile=path)
     except (OSError, ValueError) as error:
-        raise ClientError(f"ca_cert can't be used: {path}: {error}") from error
+        raise ClientError(f"cannot load ca_cert from {path}: {error}") from error
 
 
 def accepts(url: str) -> bool:
@@ -213,7 +213,7 @@ def read(response: Any) -> bytes:
     """The body of an answer."""
     body: bytes = response.read(ANSWER_MAX_BYTES + 1)
     if len(body) > ANSWER_MAX_BYTES:
-        raise ClientError(f"the answer has more than {ANSWER_MAX_BYTES} bytes")
+        raise ClientError(f"the response exceeds the limit of {ANSWER_MAX_BYTES} bytes")
     return body
 
 
@@ -225,11 +225,12 @@ def refusal(url: str, error: HTTPError) -> ClientError:
         problem = None
     if not isinstance(problem, dict):
         # No node answers so: a proxy between, or another program.
-        problem = {"title": "no answer of the API", "detail": str(error), "code": ""}
-    facts = {key: problem.get(key) for key in ("code", "errors", "referrers", "request_id") if problem.get(key)}
+        problem = {"title": "the response is not from the Ballast API", "detail": str(error), "code": ""}
+    fields = ("code", "message_key", "errors", "referrers", "request_id")
+    facts = {key: problem[key] for key in fields if problem.get(key)}
     message = f"{problem.get('title')}: {problem.get('detail')}"
     if error.code == 401:
-        message = f"the token is not accepted: {problem.get('detail')}"
+        message = f"the token was rejected: {problem.get('detail')}"
     kind = Unavailable if error.code in TEMPORARY else ClientError
     return kind(f"{url}: {message}" if kind is Unavailable else message, status=error.code, url=url, **facts)
 
@@ -240,12 +241,12 @@ def no_answer(url: str, error: Exception) -> ClientError:
     if isinstance(reason, ssl.SSLCertVerificationError):
         return ClientError(NOT_TRUSTED.format(url=url, why=reason.verify_message), url=url)
     if isinstance(reason, socket.timeout):
-        reason = "no answer in time"
+        reason = "timed out"
     return Unavailable(f"{url}: {getattr(reason, 'strerror', None) or reason}", url=url)
 
 
 def summary(failures: list[Unavailable]) -> Unavailable:
     """One error for what all nodes said. What a node answered tells more than that another one did not."""
     facts = next((it.facts for it in failures if "status" in it.facts), {})
-    several = "no node can do it now: " if facts else "no node answers: "
+    several = "no node can serve the request right now: " if facts else "cannot reach any node: "
     return Unavailable(several + "; ".join(str(it) for it in failures), **facts)

@@ -12,7 +12,7 @@ from ._client import ClientError
 from ._kinds import DECLARED
 from ._values import LABELS, conform
 
-FORMS = "it must be lists of resources, a resource with its kind, or a list of those"
+FORMS = "expected lists of resources, a resource with a kind, or a list of either"
 
 
 def merged(given: Any) -> dict[str, Any]:

@@ -95,7 +95,7 @@ def foreseen(module: AnsibleModule, error: ClientError) -> dict[str, Any]:
     is_made_before = is_made_before or (bool(faults) and all(it["code"] == "unknown_reference" for it in faults))
     if not module.check_mode or not is_made_before:
         raise error
-    module.warn(f"this works only if a task before it does what it would do: {error}")
+    module.warn(f"check mode: this task will succeed only if an earlier task resolves this error: {error}")
     return {"changed": True}
 
 
@@ -124,7 +124,7 @@ def duration_ms(text: str) -> int:
     """A time with its unit, such as `90s` or `5m`, in ms."""
     parts = DURATION.fullmatch(text.strip())
     if not parts:
-        raise ClientError(f"confirm_within is {text!r}; it must be a number with its unit, such as 90s, 5m or 1h")
+        raise ClientError(f"confirm_within must be a duration such as 90s, 5m or 1h (got {text!r})")
     return int(parts[1]) * UNITS_MS[parts[2]]
 
 
@@ -141,14 +141,14 @@ def check_carried_out(module: AnsibleModule, answer: Answer, api: Client, change
     for entry in filter(None, answer.header("X-Ballast-Not-Applied").split(", ")):
         node, _, reason = entry.partition("=")
         if reason == "unreachable":
-            module.warn(f"node {node} does not answer; it catches up when it is back")
+            module.warn(f"node {node} is not responding; it will catch up when it reconnects")
         else:
             late.append(node)
     if not late:
         return
     told = [problem for problem in api.get("status")["problems"] if any(node in problem for node in late)]
-    why = "; ".join(told) or "not in time"
-    raise ClientError(f"it is stored, but not carried out by {', '.join(late)}: {why}", changed=changed)
+    why = "; ".join(told) or "timed out"
+    raise ClientError(f"the change was saved, but not applied on {', '.join(late)}: {why}", changed=changed)
 
 
 def poll(what: str, timeout_s: int, look: Callable[[], str]) -> None:
@@ -159,5 +159,5 @@ def poll(what: str, timeout_s: int, look: Callable[[], str]) -> None:
         if not left:
             return
         if time.monotonic() + PAUSE_S > deadline:
-            raise ClientError(f"after {timeout_s} s still waiting for {what}: {left}")
+            raise ClientError(f"timed out after {timeout_s} s waiting for {what}: {left}")
         time.sleep(PAUSE_S)

@@ -61,7 +61,7 @@ class Change:
         plural, name = self.path
         if plural == "nodes" and not self.before:
             known = ", ".join(node["name"] for node in self.api.get("nodes")["items"])
-            message = f"there is no node {name}; the cluster has {known}. A node is added by joining the cluster"
+            message = f"node {name} does not exist (nodes: {known}); to add a node, join it to the cluster"
             raise ClientError(message, code="not_found")
         declared = self.declared()
         if state == "present" and self.before:
@@ -107,7 +107,7 @@ class Change:
         answer = self.send(method, body)
         after = answer.json()
         if after is None:
-            raise ClientError("it was written, and somebody has deleted it since", changed=True)
+            raise ClientError("the resource was saved, but another change has since deleted it", changed=True)
         secret = after.pop("secret", None)
         for warning in after.pop("warnings", []):
             self.module.warn(warning)

@@ -82,7 +82,7 @@ def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
     dest = module.params["dest"]
     folder = os.path.dirname(os.path.abspath(dest))
     if os.path.isdir(dest) or not os.path.isdir(folder):
-        raise ClientError(f"dest must be a file in a folder that is there: {dest}")
+        raise ClientError(f"dest must be a file in an existing directory (got {dest})")
     result: dict[str, Any] = {"changed": False, "dest": dest}
     if module.params["force"] or not os.path.exists(dest):
         result["changed"] = True

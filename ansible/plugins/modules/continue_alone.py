@@ -62,7 +62,7 @@ def predict(api: Client, cluster_name: str) -> dict[str, Any]:
     """What the request would return, for check mode."""
     status = api.get("status")
     if status["cluster_name"] != cluster_name:
-        raise ClientError("cluster_name is not the name of this cluster", code="wrong_cluster_name")
+        raise ClientError("cluster_name does not match the name of this cluster", code="wrong_cluster_name")
     up = [it["name"] for it in status["nodes"] if it["status"]]
     if len(up) > 1:
         raise ClientError(f"more than one node is up: {', '.join(up)}", code="node_alive")

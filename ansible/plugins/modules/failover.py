@@ -89,10 +89,10 @@ def planned(module: AnsibleModule, groups: list[dict[str, Any]]) -> list[dict[st
         return [{"group": it["group"], "from": node, "to": it.get("next")} for it in leaving]
     group = next((it for it in groups if it["group"] == name), None)
     if group is None:
-        raise ClientError(f"there is no traffic group {name}")
+        raise ClientError(f"traffic group {name} does not exist")
     to = to or group.get("next")
     if not to:
-        raise ClientError(f"no other node can take traffic group {name}")
+        raise ClientError(f"no other node can take over traffic group {name}")
     owner = next(iter(group["owners"]), None)
     return [] if group["owners"] == [to] else [{"group": name, "from": owner, "to": to}]
 
@@ -117,7 +117,7 @@ def carry_out(module: AnsibleModule, api: Client, moves: list[dict[str, Any]]) -
     failures = [f"{it['group']}: {it['error']}" for it in done if it.get("error")]
     if failures:
         changed = len(failures) < len(done)
-        raise ClientError("not every traffic group was moved: " + "; ".join(failures), moves=done, changed=changed)
+        raise ClientError("some traffic groups did not fail over: " + "; ".join(failures), moves=done, changed=changed)
     return done
 
 

@@ -202,7 +202,7 @@ class Member:
         self.settings = {key: parameters[key] for key in SETTINGS if parameters[key] is not None}
         pool = find_despite_lost_quorum(api, ("pools", self.pool))
         if not pool and parameters["state"] != "absent":
-            raise ClientError(f"there is no pool {self.pool}", code="not_found")
+            raise ClientError(f"pool {self.pool} does not exist", code="not_found")
         self.is_monitored = bool(pool and pool["spec"].get("monitors"))
         self.before = (self.find(pool) or self.find_by_address(pool)) if pool else None
         # The revision of the pool that `after` is from.
@@ -214,7 +214,7 @@ class Member:
         if pool and pool["spec"].get("dns_members"):
             self.refuse_dns(pool["spec"]["dns_members"])
         if not self.before and "address" not in self.settings and parameters["state"] != "absent":
-            raise ClientError(f"pool {self.pool} has no member {self.name}; with address and port it would be added")
+            raise ClientError(f"pool {self.pool} has no member {self.name}; set address and port to add it")
         self.check_if_state()
 
     def refuse_dns(self, entries: list[dict[str, Any]]) -> None:
@@ -232,7 +232,7 @@ class Member:
                 hosts.append(seen["member"].partition("@")[0])
         if hosts:
             raise ClientError(
-                f"{address} in pool {self.pool} comes from the DNS name {hosts[0]}, and can't be changed on its own. "
+                f"{address} in pool {self.pool} comes from the DNS name {hosts[0]} and cannot be changed individually. "
                 "To drain one address, remove it from DNS or use an agent monitor; to drain all, set admin_state in "
                 "dns_members",
                 code="member_from_dns",
@@ -243,10 +243,10 @@ class Member:
         wanted, found = self.module.params["if_state"], self.before["admin_state"] if self.before else "absent"
         if wanted in (None, found):
             return
-        message = f"member {self.name} of pool {self.pool} is {found}, not {wanted}; the history shows who changed it"
+        message = f"member {self.name} of pool {self.pool} is {found}, not {wanted}; see the history for who changed it"
         if not self.module.check_mode:
             raise ClientError(message, code="member_changed")
-        self.module.warn(f"this works only if a task before it changes the state: {message}")
+        self.module.warn(f"this task will succeed only if an earlier task changes the state: {message}")
 
     def find(self, pool: dict[str, Any]) -> Any:
         """The member in its pool, or None."""
@@ -290,18 +290,18 @@ class Member:
         """Waits for the effect, if the task asks for that."""
         if state == "drained" and self.module.params["wait"] and self.after["admin_state"] == "draining":
             if self.is_waiting():
-                self.wait("free", self.busy_nodes)
+                self.wait("idle", self.busy_nodes)
             # Nothing is left to be cut. Clients that belong to it would come back otherwise.
             self.send("POST", "force-offline", if_unchanged=True)
         if not self.is_waiting():
             return
         if state in ("drained", "forced_offline"):
             # After a drain too: a client may have come back just before.
-            self.wait("free", self.busy_nodes)
+            self.wait("idle", self.busy_nodes)
         elif state == "enabled":
             self.wait("healthy", self.sick_nodes)
             if not self.is_monitored and self.before != self.after:
-                self.module.warn(f"pool {self.pool} has no monitor, so member {self.name} was enabled unchecked")
+                self.module.warn(f"pool {self.pool} has no monitor, so member {self.name} was not health-checked")
 
     def add(self, admin_state: str) -> None:
         """Puts it into the pool."""
@@ -356,7 +356,7 @@ class Member:
             return write(self.module, self.api, method, path, body, query=query, **more)
         except ClientError as error:
             if error.code == "too_few_healthy_members":
-                raise ClientError(f"{error} (force: true)", **error.facts) from error
+                raise ClientError(f"{error} (to override, set force: true)", **error.facts) from error
             raise
 
     def check_unchanged(self, pool: Any) -> None:
@@ -374,7 +374,7 @@ class Member:
         else:
             self.revision = pool["revision"]
             return
-        message = f"member {self.name} of pool {self.pool} was {change} by another change; the history shows by whom"
+        message = f"member {self.name} of pool {self.pool} was {change} by another change; see the history for details"
         raise ClientError(message, code="member_changed")
 
     def is_waiting(self) -> bool:
@@ -384,7 +384,7 @@ class Member:
     def wait(self, wanted: str, look: Callable[[], str]) -> None:
         """Waits until all nodes see it so."""
         timeout_s, deadline = self.module.params["wait_timeout"], self.module.params["deadline"]
-        if deadline is not None and wanted == "free":
+        if deadline is not None and wanted == "idle":
             timeout_s = max(timeout_s, deadline + FINISH_S)
         what = f"member {self.name} of pool {self.pool} to be {wanted}"
         poll(what, timeout_s, lambda: look() or self.silent_nodes())
@@ -407,13 +407,13 @@ class Member:
     def busy_nodes(self) -> str:
         """Where something is in flight."""
         busy = [it for it in self.look() if it["in_flight"]]
-        return ", ".join(f"{it['in_flight']} in flight through {it['node']}" for it in busy)
+        return ", ".join(f"{it['in_flight']} in flight on {it['node']}" for it in busy)
 
     def sick_nodes(self) -> str:
         """Which nodes do not find it healthy, and why."""
         seen = self.look()
         sick = [f"{it['node']}: {why_not_serving(it)}" for it in seen if why_not_serving(it)]
-        return "; ".join(sick) if seen else "no node sees it"
+        return "; ".join(sick) if seen else "no node reports the member"
 
 
 def why_not_serving(seen: dict[str, Any]) -> str:
@@ -447,14 +447,14 @@ def warn_of_other_uses(module: AnsibleModule, api: Client, members: list[Member]
     serving = [it for it in seen if it["address"] in addresses and it["admin_state"] == "enabled"]
     for address, pool, name in sorted({(it["address"], it["pool"], it["member"]) for it in serving}):
         if (pool, name) not in own:
-            module.warn(f"{address} still gets traffic as member {name} of pool {pool}")
+            module.warn(f"{address} still receives traffic as member {name} of pool {pool}")
 
 
 def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
     """Brings the member into the state, in every pool."""
     state, pools = module.params["state"], dict.fromkeys(it.strip() for it in module.params["pool"])
     if not pools or "" in pools:
-        raise ClientError("pool must be the name of a pool, or a list of them")
+        raise ClientError("pool must be a pool name or a list of pool names")
     members: list[Member] = []
     try:
         members = [Member(module, api, pool) for pool in pools]

@@ -29,7 +29,7 @@ options:
     description: Returns only resources whose name, description or labels contain this string.
     type: str
   status:
-    description: Includes the runtime status from each node, such as member health or certificate expiry.
+    description: Includes the runtime status from each node, such as member health, certificate expiry or rule hits.
     type: bool
     default: false
 attributes:
@@ -45,6 +45,13 @@ EXAMPLES = r"""
     name: web
     status: true
   register: web
+
+- name: Read the hit counts of a policy's rules into shop.resources[0].status.rules
+  ballast.lb.resource_info:
+    kind: policy
+    name: shop
+    status: true
+  register: shop
 
 - name: Read all virtual servers of a team
   ballast.lb.resource_info:
@@ -103,7 +110,7 @@ def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
     parameters = module.params
     plural = PLURALS.get(parameters["kind"])
     if not plural:
-        raise ClientError(f"kind is {parameters['kind']!r}; known are {', '.join(PLURALS)}")
+        raise ClientError(f"kind must be one of {', '.join(PLURALS)} (got {parameters['kind']!r})")
     labels = parameters["labels"] or {}
     if parameters["name"]:
         found = find(api, (plural, parameters["name"]), status=parameters["status"])

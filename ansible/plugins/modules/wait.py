@@ -90,18 +90,18 @@ LOOK_TIMEOUT_S = 5
 def missing(status: dict[str, Any], wanted: dict[str, Any], index: int) -> list[str]:
     """What keeps the cluster from being healthy, in parts of a sentence. Every node must work with `index`."""
     reports = {it["name"]: it for it in status["nodes"]}
-    left = [f"there is no node {name}" for name in wanted["nodes"] or [] if name not in reports]
+    left = [f"node {name} is not in the cluster" for name in wanted["nodes"] or [] if name not in reports]
     if not status["writable"]:
-        left.append("nothing can be changed")
+        left.append("the cluster is read-only")
     for name, report in reports.items():
         node = report["status"]
         if node is None:
-            left.append(f"{name} does not answer: {report['error']}")
+            left.append(f"{name} is not responding: {report['error']}")
             continue
         if node["node_id"] not in node["raft"]["voters"]:
-            left.append(f"{name} does not vote yet")
+            left.append(f"{name} is not a voter yet")
         behind = [plane for plane in node["planes"] if plane["error"] or plane["applied_index"] < index]
-        left += [f"{name}: {it['plane']} {it['error'] or 'is behind'}" for it in behind]
+        left += [f"{name}: {it['plane']} {it['error'] or 'has not caught up'}" for it in behind]
     if wanted["serving"]:
         left += [it["message"] for it in status.get("diagnostics", []) if it["severity"] == "critical"]
     return left

@@ -161,14 +161,14 @@
         kind: pool
         timeout: 1
       register: answer
-      failed_when: answer.msg is not search('no node answers.*refused')
+      failed_when: answer.msg is not search('cannot reach any node.*refused')
 
     - name: Use a wrong token
       ballast.lb.resource_info:
         token: wrong
         kind: pool
       register: answer
-      failed_when: answer.msg is not search('the token is not accepted')
+      failed_when: answer.msg is not search('the token was rejected')
 
     - name: Use a token that ends with a line break
       ballast.lb.cluster_info:
@@ -177,7 +177,7 @@
     - name: Change a node that does not exist
       ballast.lb.node: {name: lb9, capacity: 2}
       register: answer
-      failed_when: answer.msg is not search('there is no node lb9.*lb1')
+      failed_when: answer.msg is not search('node lb9 does not exist.*lb1')
 
     - name: Trust another authority
       ballast.lb.resource_info:

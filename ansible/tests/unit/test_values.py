@@ -3,9 +3,13 @@
 
 from __future__ import annotations
 
+import io
+import json
 import unittest
+from email.message import Message
+from urllib.error import HTTPError
 
-from ansible_collections.ballast.lb.plugins.module_utils._client import Client, ClientError
+from ansible_collections.ballast.lb.plugins.module_utils._client import Client, ClientError, refusal
 from ansible_collections.ballast.lb.plugins.module_utils._declaration import conformed, merged, secrets_in
 from ansible_collections.ballast.lb.plugins.module_utils._module import duration_ms
 from ansible_collections.ballast.lb.plugins.module_utils._options import certificate, pool, virtual_server
@@ -86,6 +90,14 @@ class Values(unittest.TestCase):
         self.assertEqual(str(error), "members[0].port: is 0; labels.a/b: no")
         error = in_options(ClientError("", errors=[{"pointer": "/pools/3/spec", "message": "no"}]), "declaration")
         self.assertEqual(str(error), "declaration.pools[3].spec: no")
+
+    def test_api_errors_keep_their_code_and_message_key(self) -> None:
+        key = {"id": "field.required"}
+        errors = [{"pointer": "/spec/pool", "message": "is required", "message_key": key}]
+        body = json.dumps({"code": "invalid", "message_key": key, "errors": errors}).encode()
+        facts = in_options(refusal("https://lb1", HTTPError("https://lb1", 422, "", Message(), io.BytesIO(body)))).facts
+        self.assertEqual((facts["code"], facts["message_key"]), ("invalid", key))
+        self.assertEqual(facts["errors"][0]["message_key"], key)
 
     def test_durations_have_units(self) -> None:
         self.assertEqual([duration_ms(text) for text in ("90s", " 5m", "1d")], [90_000, 300_000, 86_400_000])

@@ -6,12 +6,12 @@
       - not ballast_machine.was_damaged
       - ballast_admin_password | length > 0
     fail_msg: >-
-      No cluster is made.
-      {{ 'Nobody knows whether there is one: ' ~ ballast_cluster_unknown | join(', ') ~ ' can not be reached.'
+      Cannot create a cluster.
+      {{ 'One may already exist on these unreachable hosts: ' ~ ballast_cluster_unknown | join(', ') ~ '.'
          if ballast_cluster_unknown | length > 0 else '' }}
-      {{ 'The store of this node was damaged, and is set aside in ' ~ ballast_state_dir ~ '. Restore a backup.'
+      {{ 'The store on this node was corrupt and is quarantined in ' ~ ballast_state_dir ~ '. Restore a backup.'
          if ballast_machine.was_damaged else '' }}
-      {{ 'ballast_admin_password must be the password of its first administrator.'
+      {{ 'Set ballast_admin_password to the password for the first administrator.'
          if ballast_admin_password | length == 0 else '' }}
     quiet: true
 

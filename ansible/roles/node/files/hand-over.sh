@@ -35,8 +35,8 @@ while [ $unchanged -lt 50 ] && [ $tries -lt 3000 ]; do
     sleep 0.2
 done
 if [ "${now:-0}" = 0 ]; then
-    echo "no ballastd runs any more. Its log says why." >&2
+    echo "ballastd is no longer running. See its log for the cause." >&2
 else
-    echo "process $before goes on, so that no client was lost. Its log says why there is no new one." >&2
+    echo "The handover failed. Process $before is still serving, so no connections were lost. See its log." >&2
 fi
 exit 1

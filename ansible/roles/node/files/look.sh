@@ -9,7 +9,7 @@ installed=""
 offered=""
 if [ -f "$package" ]; then
     if [ -n "$checksum" ] && ! echo "${checksum#sha256:}  $package" | sha256sum --check --status; then
-        echo "ballast_package does not have the checksum of ballast_package_checksum" >&2
+        echo "ballast_package does not match ballast_package_checksum" >&2
         exit 1
     fi
     case $package in
@@ -25,7 +25,7 @@ if [ -f "$package" ]; then
         # The archive's only top-level directory is named ballast-VERSION-MACHINE-linux.
         offered=$(tar -tzf "$package" | head -n 1 | sed -n 's/^ballast-\(.*\)-[^-]*-linux.*/\1/p')
         if [ -z "$offered" ]; then
-            echo "ballast_package is no archive of Ballast" >&2
+            echo "ballast_package is not a Ballast archive" >&2
             exit 1
         fi
         installed=$(ballastd --version 2>/dev/null | cut -d ' ' -f 2)

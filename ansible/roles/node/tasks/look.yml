@@ -11,7 +11,7 @@
 - name: Download the package
   ansible.builtin.get_url:
     url: "{{ ballast_package }}"
-    checksum: "{{ ballast_package_checksum | mandatory('ballast_package is a URL: give its ballast_package_checksum') }}"
+    checksum: "{{ ballast_package_checksum | mandatory('ballast_package_checksum is required for a package URL') }}"
     dest: "{{ ballast_node_package }}"
     mode: "0644"
   when: ballast_package is match('https?://')

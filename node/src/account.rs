@@ -33,7 +33,7 @@ pub(crate) fn adopt_owner(state_dir: &Path) -> Result<()> {
         return Ok(());
     }
     become_account(found.uid(), found.gid())
-        .with_context(|| format!("can't go on as the owner of {}", state_dir.display()))
+        .with_context(|| format!("cannot switch to the user that owns {}", state_dir.display()))
 }
 
 fn become_account(user: u32, group: u32) -> rustix::io::Result<()> {

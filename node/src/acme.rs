@@ -20,8 +20,8 @@ use ballast_model::limits::ACME_ORDER_MAX_COUNT;
 use ballast_model::spec::acme_account::AccountSecrets;
 use ballast_model::spec::certificate::acme::Ordered;
 use ballast_model::{
-    AcmeAccountSpec, ChallengeType, Command, CommandBody, Origin, Outcome, Rejection, Snapshot,
-    State,
+    AcmeAccountSpec, ChallengeType, Command, CommandBody, Message, Origin, Outcome, Rejection,
+    Snapshot, State, message,
 };
 use ballast_raft_store::Store;
 use futures_util::FutureExt;
@@ -224,7 +224,7 @@ fn clashes(state: &State, task: &IssuanceTask<'_>) -> bool {
 
 impl Context {
     /// Why the authority is not asked at all.
-    fn unanswered(&self, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Option<String> {
+    fn unanswered(&self, snapshot: &Snapshot, task: &IssuanceTask<'_>) -> Option<Message> {
         let (config, node) = (&snapshot.state.config, self.store.node_name());
         unanswered::reason(config, &task.account.spec, &self.config, node)
     }
@@ -238,7 +238,7 @@ impl Context {
         let asked_at_ms = issuance.asked_at_ms.unwrap_or(0);
         let failure = issuance.failure.as_ref().filter(|it| it.last_at_ms >= asked_at_ms);
         let why = failure.and_then(|_| self.unanswered(snapshot, task));
-        why.is_some() && why.as_ref() == failure.map(|failure| &failure.message)
+        why.zip(failure).is_some_and(|(why, failure)| why.text == failure.message)
     }
 
     /// Gets a certificate; how long it is to rest whatever the state says.
@@ -250,19 +250,25 @@ impl Context {
         }
         let authority = match Authority::new(task.account.spec.ca_pem.clone()).await {
             Ok(authority) => authority,
-            Err(error) => return job.fail(error.to_string(), true, next_try_ms(task, 0)).await,
+            Err(error) => return job.fail(error.to_message(), true, next_try_ms(task, 0)).await,
         };
         let obtaining = AssertUnwindSafe(job.obtain(&authority, snapshot, task));
         let obtained = obtaining.catch_unwind().await;
         let (why, keeps_order) = match obtained {
             Ok(Ok(())) => {
-                tracing::info!(certificate, "a certificate came from its authority");
+                tracing::info!(certificate, "certificate issued by the CA");
                 return Duration::ZERO;
             }
             Ok(Err(Fault::Overtaken)) => return REST_AFTER_CHANGE,
             Ok(Err(Fault::Interrupted(why))) => (why, true),
             Ok(Err(Fault::Refused(why))) => (why, false),
-            Err(_) => ("ballastd has failed at it; its log says where".to_owned(), false),
+            Err(_) => (
+                message!(
+                    "acme.internal_error",
+                    "internal error in ballastd; see its log for details"
+                ),
+                false,
+            ),
         };
         job.fail(why, keeps_order, next_try_ms(task, authority.busy_until_ms())).await
     }
@@ -299,11 +305,18 @@ fn leads(store: &Store) -> bool {
 
 /// The keys of an account.
 fn secrets(store: &Store, account: &AcmeAccountSpec) -> Result<AccountSecrets, Fault> {
-    let unusable = |why: String| Fault::Refused(format!("the account's key can't be used: {why}"));
+    let unusable = |why: Message| {
+        Fault::Refused(message!(
+            "acme.account_key_unusable",
+            "cannot use the ACME account key: {why}",
+            why
+        ))
+    };
     let sealed = account.secrets_sealed.as_ref();
-    let sealed = sealed.ok_or_else(|| unusable("there is none".to_owned()))?;
-    let opened = store.keys().open(sealed).map_err(|error| unusable(error.to_string()))?;
-    serde_json::from_slice(&opened).map_err(|error| unusable(error.to_string()))
+    let sealed =
+        sealed.ok_or_else(|| unusable(message!("acme.account_key_missing", "no key is stored")))?;
+    let opened = store.keys().open(sealed).map_err(|error| unusable(error.to_message()))?;
+    serde_json::from_slice(&opened).map_err(|error| unusable(Message::verbatim(error)))
 }
 
 /// Tells the cluster how far a certificate is; the index of that entry.
@@ -320,9 +333,9 @@ async fn note(
         Ok(Outcome::Applied { index, .. } | Outcome::Replayed { index }) => Ok(index),
         Ok(Outcome::Rejected { rejection }) => Err(match rejection {
             Rejection::OrderChanged { .. } | Rejection::NotFound { .. } => Fault::Overtaken,
-            other => Fault::Refused(other.in_full()),
+            other => Fault::Refused(other.full_message()),
         }),
-        Err(error) => Err(Fault::Interrupted(error.to_string())),
+        Err(error) => Err(Fault::Interrupted(error.to_message())),
     }
 }
 

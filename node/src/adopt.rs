@@ -29,7 +29,7 @@ pub(crate) async fn from_peers(store: Store, traffic: Arc<Traffic>, stop: Cancel
         () = stop.cancelled() => {}
         asked = timeout(ASK_LIMIT, ask_until_known(&store, &traffic)) => {
             if asked.is_err() {
-                tracing::debug!("the other nodes are not asked about members any longer");
+                tracing::debug!("timed out fetching member health from the other nodes");
             }
         }
     }
@@ -81,7 +81,7 @@ async fn ask_all(store: &Store, traffic: &Traffic) {
         match ballast_api::peer_status(store, node.spec.node_id, ANSWER_LIMIT).await {
             Ok(NodeStatus { members, .. }) => traffic.prober.adopt(&node.name, &members),
             Err(error) => {
-                tracing::debug!(node = node.name, %error, "it tells nothing of members");
+                tracing::debug!(node = node.name, %error, "cannot fetch member health from node");
             }
         }
     });

@@ -32,7 +32,7 @@ pub(crate) async fn follow(store: Store, view: Arc<View>, stop: CancellationToke
             }
         };
         if let Err(error) = identity.set_alone_request(&result) {
-            tracing::warn!(%error, "can't report the result to `ballastd recover`");
+            tracing::warn!(%error, "cannot report the result to `ballastd recover`");
         }
     }
 }

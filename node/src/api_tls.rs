@@ -90,7 +90,7 @@ impl ApiTls {
             match renewed.unwrap_or_else(|panicked| Err(panicked.into())) {
                 Ok(is_new) => {
                     if is_new {
-                        tracing::info!("the API has a new certificate");
+                        tracing::info!("loaded a new API certificate");
                     }
                     told.clear();
                 }
@@ -98,7 +98,9 @@ impl ApiTls {
                     let error = format!("{error:#}");
                     // Once, and not at each look.
                     if told != error {
-                        tracing::error!("the API keeps the certificate that it has: {error}");
+                        tracing::error!(
+                            "cannot reload the API certificate; keeping the current one: {error}"
+                        );
                     }
                     told = error;
                 }
@@ -133,7 +135,7 @@ impl Source {
         let key = pem::private_key(&text_of(&key_pem));
         let key = key.map_err(|fault| anyhow!("api.private_key_file {fault}"))?;
         CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider())
-            .context("the API's certificate and key can't be used together")
+            .context("the API certificate and private key are invalid or do not match")
     }
 }
 
@@ -154,7 +156,7 @@ fn names(config: &NodeConfig) -> Vec<String> {
 }
 
 fn read(setting: &str, path: &Path) -> Result<Vec<u8>> {
-    std::fs::read(path).with_context(|| format!("api.{setting}: {} can't be read", path.display()))
+    std::fs::read(path).with_context(|| format!("api.{setting}: cannot read {}", path.display()))
 }
 
 #[cfg(test)]

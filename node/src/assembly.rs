@@ -185,7 +185,7 @@ impl Node {
             control.inform(predecessor);
         }
         if let Some(traffic) = node.shared.traffic.clone() {
-            node.reporting.spawn("sampling responses", |stop| traffic.sample_responses(stop));
+            node.reporting.spawn("response sampling", |stop| traffic.sample_responses(stop));
         }
         node.watch_connections();
         // Not before: until then the old process says that there is measured.
@@ -205,11 +205,12 @@ impl Node {
             return;
         };
         if let Some(predecessor) = self.predecessor.clone() {
-            self.reporting.spawn_finite("counting the old process's connections", |stop| {
+            self.reporting.spawn_finite("old process connection count", |stop| {
                 predecessor.count_connections(Arc::clone(&traffic), stop)
             });
         }
-        self.reporting.spawn("lost addresses", |stop| traffic.close_at_lost_addresses(ha, stop));
+        self.reporting
+            .spawn("lost address cleanup", |stop| traffic.close_at_lost_addresses(ha, stop));
     }
 
     /// A second descriptor of every listening socket that is not of a virtual server.
@@ -265,14 +266,14 @@ impl Node {
         match &self.control {
             Some(control) => control.failed().await,
             // It was lost in an upgrade that failed.
-            None => StoreFailure::Broken("it could not be opened again".to_owned()),
+            None => StoreFailure::Broken("it could not be reopened".to_owned()),
         }
     }
 
     /// Hands over to a process that works by the new keys, so that no client notices. Where that fails, whoever starts
     /// ballastd again does the same.
     async fn take_new_keys(&mut self, signals: &mut Signals) -> Result<End> {
-        tracing::info!("the cluster changes its keys: a new process takes them up");
+        tracing::info!("cluster key rotation: starting a new process to load the new keys");
         match self.upgrade(signals).await {
             Upgraded::Done => Ok(End::HandedOver),
             Upgraded::Failed => bail!("the store has stopped: {}", StoreFailure::Rekeyed),
@@ -293,7 +294,7 @@ impl Node {
             return false;
         }
         leaving::note(store, &Leaving::Left);
-        tracing::info!("this node has left its cluster");
+        tracing::info!("this node has left the cluster");
         true
     }
 
@@ -302,7 +303,9 @@ impl Node {
             match signals.next().await {
                 SignalEvent::Stop(stop) => return stop,
                 SignalEvent::ReopenLogs => self.reopen_logs(),
-                SignalEvent::Upgrade => tracing::warn!("no upgrade now: this process is ending"),
+                SignalEvent::Upgrade => {
+                    tracing::warn!("ignoring the upgrade request: this process is shutting down");
+                }
             }
         }
     }
@@ -334,7 +337,7 @@ impl Node {
             traffic.plane.leave_to_successor().await;
             let ended = async {
                 let cut = traffic.plane.drain(self.shared.config.upgrade_drain_timeout).await;
-                tracing::info!(cut, "the last client of the old process has ended");
+                tracing::info!(cut, "old process finished draining connections");
                 if let Some(predecessor) = &self.predecessor {
                     // Its connections go by what it hears of changes through this process.
                     predecessor.outlast().await;
@@ -343,7 +346,8 @@ impl Node {
             let told = async {
                 self.until_told(signals).await;
                 tracing::info!(
-                    "told to stop: clients are given as long as those of the new process"
+                    "received a stop signal; draining connections with the same timeout as the \
+                     new process"
                 );
                 let limit = self.shared.config.drain_timeout;
                 let _again = tokio::time::timeout(limit, self.until_told(signals)).await;
@@ -351,19 +355,24 @@ impl Node {
             // Cancel-safe: what is not drained when time is over is cut below.
             tokio::select! {
                 () = ended => {}
-                () = told => tracing::warn!("not waiting for clients any more"),
+                () = told => tracing::warn!(
+                    "shutdown drain ended; closing the remaining connections"
+                ),
                 status = self.heed(successor.as_mut()) => {
-                    tracing::error!(%status, "the new process has died: not waiting for clients");
+                    tracing::error!(
+                        %status,
+                        "the new process exited unexpectedly; closing the remaining connections"
+                    );
                     manager::is_main();
                     died = Some(status);
                 }
             }
         }
         self.end_planes(true).await;
-        tracing::info!("the old process ends");
+        tracing::info!("old process is exiting");
         match died {
             None => Ok(()),
-            Some(status) => bail!("the process that had taken over has ended with {status}"),
+            Some(status) => bail!("the new process exited after the upgrade ({status})"),
         }
     }
 
@@ -391,7 +400,9 @@ impl Node {
             // Cancel-safe: what is not drained when the second signal comes is cut below.
             tokio::select! {
                 _ = async { tokio::join!(drained, outlasted) } => {}
-                _ = self.until_told(signals) => tracing::warn!("told again: not waiting for clients"),
+                _ = self.until_told(signals) => tracing::warn!(
+                    "received a second stop signal; closing the remaining connections"
+                ),
             }
         }
         // The store ends last of all: other nodes hear of the addresses until they are gone.
@@ -430,6 +441,6 @@ fn start_otlp(shared: &Shared, store: &Store) -> Result<TaskGroup> {
         version: env!("CARGO_PKG_VERSION"),
     };
     let collector = Collector::new(settings, origin)?;
-    group.spawn("exporting spans", |stop| collector.follow(queue, totals, stop));
+    group.spawn("span export", |stop| collector.follow(queue, totals, stop));
     Ok(group)
 }

@@ -156,7 +156,7 @@ impl Exporter {
                     error,
                     host,
                     port,
-                    "the audit trail can't be sent to syslog; trying again"
+                    "cannot send the audit trail to syslog; retrying"
                 );
             }
             let history = self.store.history().await;
@@ -205,7 +205,7 @@ impl Exporter {
         if known.is_none_or(|known| known.first_index != loss.first_index) {
             tracing::error!(
                 after_index = sent,
-                "audit entries left the history before they reached syslog"
+                "audit entries expired from the history before they were sent to syslog"
             );
         }
         Some(loss)
@@ -239,7 +239,7 @@ impl Exporter {
         let origin = Origin { actor, ..Origin::default() };
         let command = Command::new(origin, now_ms(), CommandBody::NoteAuditExport { index });
         if let Err(error) = self.store.propose(command).await {
-            tracing::debug!(%error, "saving the audit export's checkpoint failed");
+            tracing::debug!(%error, "cannot save the audit export checkpoint");
         }
         true
     }

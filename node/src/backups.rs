@@ -68,7 +68,7 @@ pub(crate) async fn keep(
         let (settings, store) = (settings.clone(), store.clone());
         let looked = tokio::task::spawn_blocking(move || look(&settings, &store)).await;
         let kept = looked.unwrap_or_else(|error| KeptBackups {
-            fault: Some(format!("no backup can be made: {error}")),
+            fault: Some(format!("cannot create a backup: {error}")),
             ..KeptBackups::default()
         });
         if let Some(fault) = &kept.fault {
@@ -87,7 +87,7 @@ fn look(settings: &BackupConfig, store: &Store) -> KeptBackups {
     KeptBackups {
         count: kept.len(),
         newest_at_ms: kept.last().map(|newest| newest.made_at_ms),
-        fault: made.err().map(|error| format!("no backup can be made: {error:#}")),
+        fault: made.err().map(|error| format!("cannot create a backup: {error:#}")),
     }
 }
 
@@ -100,7 +100,7 @@ pub(crate) async fn before_upgrade(settings: Option<&BackupConfig>, store: Optio
         false => make(&settings, &store, Occasion::Upgrade),
     });
     if let Err(error) = made.await.map_err(anyhow::Error::from).flatten() {
-        tracing::error!("no backup was made before the upgrade: {error:#}");
+        tracing::error!("cannot create the pre-upgrade backup: {error:#}");
     }
 }
 
@@ -109,9 +109,12 @@ fn make(settings: &BackupConfig, store: &Store, occasion: Occasion) -> Result<()
     let index = last_change_index(store);
     let bytes = ballast_api::back_up(store, &settings.lock)?;
     let path = write(&settings.directory, &bytes, now_ms(), occasion)?;
-    tracing::info!(path = %path.display(), "made a backup");
+    tracing::info!(path = %path.display(), "created a backup");
     if let Err(error) = fs::write(&settings.marker, marker(&path, index)) {
-        tracing::warn!(%error, "recording the backup's index failed; the next reload makes another backup");
+        tracing::warn!(
+            %error,
+            "cannot record the backup's index; the next reload will create another backup"
+        );
     }
     remove_old(&settings.directory, settings.kept_count, occasion)
 }
@@ -149,7 +152,7 @@ fn due(kept: &[Kept], interval: Duration) -> Option<Occasion> {
 }
 
 fn write(directory: &Path, bytes: &[u8], made_at_ms: u64, occasion: Occasion) -> Result<PathBuf> {
-    let what = || format!("writing to {}", directory.display());
+    let what = || format!("cannot write to {}", directory.display());
     DirBuilder::new().recursive(true).mode(0o700).create(directory).with_context(what)?;
     let mut file = tempfile::NamedTempFile::new_in(directory).with_context(what)?;
     file.write_all(bytes).and_then(|()| file.as_file().sync_all()).with_context(what)?;
@@ -164,7 +167,7 @@ fn remove_old(directory: &Path, kept_count: usize, occasion: Occasion) -> Result
     kept.retain(|it| it.occasion == occasion);
     let old_count = kept.len().saturating_sub(kept_count);
     for old in &kept[..old_count] {
-        let what = || format!("removing {}", old.path.display());
+        let what = || format!("cannot remove {}", old.path.display());
         fs::remove_file(&old.path).with_context(what)?;
     }
     Ok(())
@@ -176,7 +179,7 @@ fn list(directory: &Path) -> Result<Vec<Kept>> {
         Ok(entries) => entries,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => {
-            return Err(error).with_context(|| format!("reading {}", directory.display()));
+            return Err(error).with_context(|| format!("cannot read {}", directory.display()));
         }
     };
     let mut kept = Vec::new();

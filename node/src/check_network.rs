@@ -104,24 +104,25 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
 }
 
 fn check(config: &NodeConfig, to_come: &[IpAddr]) -> Result<Vec<Check>> {
-    let mut netlink = Netlink::open().context("no netlink socket")?;
-    let devices = netlink.devices().context("devices can't be listed")?;
+    let mut netlink = Netlink::open().context("cannot open a netlink socket")?;
+    let devices = netlink.devices().context("cannot list network interfaces")?;
     let mut checks = Vec::new();
     let known = match known::read(&config.state_dir) {
         Ok(Some(known)) => known,
         Ok(None) => {
             checks.push(Check::warning(
                 "configuration",
-                "this node has not run yet, so its networks and traffic groups are not known here",
-                "run this again once the node has joined, or name floating addresses with --address",
+                "this node has not run yet, so its networks and traffic groups are unknown",
+                "run this command again after the node has joined, or pass floating addresses \
+                 with --address",
             ));
             Known::default()
         }
         Err(error) => {
             checks.push(Check::warning(
                 "configuration",
-                format!("{} can't be read: {error}", known::path(&config.state_dir).display()),
-                "start the node, which writes it anew",
+                format!("cannot read {}: {error}", known::path(&config.state_dir).display()),
+                "start the node to recreate the file",
             ));
             Known::default()
         }

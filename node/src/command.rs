@@ -25,14 +25,14 @@ fn admin_password() -> Result<Option<String>> {
     let Some(path) = std::env::var_os(ADMIN_PASSWORD_FILE) else { return Ok(None) };
     let name = path.display().to_string();
     let file = std::fs::File::open(&path)
-        .with_context(|| format!("{ADMIN_PASSWORD_FILE} names {name}, which can't be opened"))?;
+        .with_context(|| format!("cannot open {name} (set in {ADMIN_PASSWORD_FILE})"))?;
     let mut password = String::new();
     file.take(PASSWORD_MAX_BYTES as u64 + 2)
         .read_to_string(&mut password)
-        .with_context(|| format!("{ADMIN_PASSWORD_FILE} names {name}, which can't be read"))?;
+        .with_context(|| format!("cannot read {name} (set in {ADMIN_PASSWORD_FILE})"))?;
     let password = password.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
-        bail!("{ADMIN_PASSWORD_FILE} names {name}, which is empty");
+        bail!("{name} (set in {ADMIN_PASSWORD_FILE}) is empty");
     }
     Ok(Some(password.to_owned()))
 }

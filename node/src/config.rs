@@ -243,11 +243,11 @@ impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Invalid { path, faults } => {
-                write!(f, "{} can't be used:", path.display())?;
+                write!(f, "{} is invalid:", path.display())?;
                 faults.iter().try_for_each(|fault| write!(f, "\n  {fault}"))
             }
-            Self::Parse { path, .. } => write!(f, "{} is not a node's file", path.display()),
-            Self::Read { path, .. } => write!(f, "{} can't be read", path.display()),
+            Self::Parse { path, .. } => write!(f, "cannot parse {}", path.display()),
+            Self::Read { path, .. } => write!(f, "cannot read {}", path.display()),
         }
     }
 }
@@ -313,8 +313,8 @@ impl NodeFile {
         }
         require(
             self.cluster.advertise.is_some() || !self.cluster.listen.ip().is_unspecified(),
-            "cluster.advertise: must be set where cluster.listen is every address, \
-             for the other nodes to know where to connect",
+            "cluster.advertise: is required when cluster.listen is a wildcard address, so that \
+             other nodes know where to connect",
         );
         let advertised = self.cluster.advertise.as_deref().is_none_or(|address| {
             address.rsplit_once(':').is_some_and(|(host, port)| {
@@ -324,31 +324,31 @@ impl NodeFile {
         require(advertised, "cluster.advertise: must be host:port");
         require(
             self.api.certificate_file.is_some() == self.api.private_key_file.is_some(),
-            "api.certificate_file and api.private_key_file: give both or none",
+            "api.certificate_file and api.private_key_file: must be set together",
         );
         require(
             self.data_plane.workers <= WORKER_MAX_COUNT,
-            "data_plane.workers: at most 256 (0 means one for each CPU)",
+            "data_plane.workers: must be at most 256 (0 means one per CPU)",
         );
         require(
             self.data_plane.drain_timeout_s <= DRAIN_TIMEOUT_MAX_S,
-            "data_plane.drain_timeout_s: at most 3600",
+            "data_plane.drain_timeout_s: must be at most 3600",
         );
         require(
             (1..=UPGRADE_TIMEOUT_MAX_S).contains(&self.data_plane.upgrade_timeout_s),
-            "data_plane.upgrade_timeout_s: from 1 to 600",
+            "data_plane.upgrade_timeout_s: must be between 1 and 600",
         );
         require(
             self.data_plane.upgrade_drain_timeout_s <= UPGRADE_DRAIN_TIMEOUT_MAX_S,
-            "data_plane.upgrade_drain_timeout_s: at most 604800",
+            "data_plane.upgrade_drain_timeout_s: must be at most 604800",
         );
         require(
             BUFFERING_BYTES.contains(&self.data_plane.buffering_max_bytes),
-            "data_plane.buffering_max_bytes: from 1048576 to 68719476736",
+            "data_plane.buffering_max_bytes: must be between 1048576 and 68719476736",
         );
         require(
             RATE_LIMIT_KEYS.contains(&self.data_plane.rate_limit_key_max_count),
-            "data_plane.rate_limit_key_max_count: from 1024 to 16777216",
+            "data_plane.rate_limit_key_max_count: must be between 1024 and 16777216",
         );
         require(
             self.log.level.parse::<tracing_subscriber::EnvFilter>().is_ok(),

@@ -95,7 +95,7 @@ impl ControlPlane {
     pub(crate) fn inform(&mut self, predecessor: &Arc<PredecessorChannel>) {
         let (predecessor, snapshots) = (Arc::clone(predecessor), self.store.watch());
         // That process ends once its clients have.
-        self.following.spawn_finite("changes for the old process", |stop| {
+        self.following.spawn_finite("old process configuration sync", |stop| {
             predecessor.inform(snapshots, stop)
         });
     }
@@ -157,21 +157,21 @@ async fn open_store(shared: &Shared, identity: Identity) -> Result<Store> {
 fn follow(shared: &Shared, store: &Store) -> TaskGroup {
     let mut group = TaskGroup::default();
     let Some((traffic, ha)) = shared.traffic.as_ref().zip(shared.ha.as_ref()) else { return group };
-    group.spawn("turns to attach the XDP program", |stop| {
+    group.spawn("XDP attach coordination", |stop| {
         traffic::attach_turn::coordinate(traffic, ha.clone(), store.clone(), stop)
     });
-    group.spawn("following the configuration", |stop| {
+    group.spawn("configuration watch", |stop| {
         traffic::follow(Arc::clone(traffic), ha.clone(), store.watch(), stop)
     });
-    group.spawn_finite("members' health as other nodes know it", |stop| {
+    group.spawn_finite("initial member health sync", |stop| {
         adopt::from_peers(store.clone(), Arc::clone(traffic), stop)
     });
-    group.spawn_finite("closing inherited sockets that nobody wants", |stop| {
+    group.spawn_finite("inherited socket cleanup", |stop| {
         traffic::settle(Arc::clone(traffic), store.clone(), stop)
     });
-    group.spawn("what is seen of members", |stop| traffic::observe(Arc::clone(traffic), stop));
-    group.spawn("JWT providers' keys", |stop| jwks::follow(traffic.plane.providers(), stop));
-    group.spawn("OCSP responses", |stop| ocsp::follow(traffic.plane.certificates(), stop));
+    group.spawn("member observation", |stop| traffic::observe(Arc::clone(traffic), stop));
+    group.spawn("JWKS refresh", |stop| jwks::follow(traffic.plane.providers(), stop));
+    group.spawn("OCSP refresh", |stop| ocsp::follow(traffic.plane.certificates(), stop));
     group
 }
 
@@ -182,42 +182,42 @@ fn serve(shared: &Shared, store: &Store, listeners: Vec<TcpListener>) -> (TaskGr
     if let Some(traffic) = traffic {
         // Clients that are let go still belong to members, and use up rate limits.
         let share = traffic.sharing.clone();
-        group.spawn("what traffic nodes share", |stop| share.run(store.clone(), stop));
+        group.spawn("runtime state sync", |stop| share.run(store.clone(), stop));
         group.spawn("events", |stop| Arc::clone(view).gather_events(stop));
     }
     if let Some(measuring) = measuring {
         let (node, events) = (store.node_name().to_owned(), view.events());
-        group.spawn("marks on charts", |stop| Arc::clone(measuring).note(node, events, stop));
-        group.spawn("merging measurements", |stop| Arc::clone(measuring).merge(stop));
+        group.spawn("chart markers", |stop| Arc::clone(measuring).note(node, events, stop));
+        group.spawn("metrics history compaction", |stop| Arc::clone(measuring).merge(stop));
     }
-    group.spawn("ticket keys", |stop| tickets::rotate(store.clone(), stop));
-    group.spawn("certificates of authorities", |stop| {
+    group.spawn("session ticket key rotation", |stop| tickets::rotate(store.clone(), stop));
+    group.spawn("ACME orders", |stop| {
         acme::follow(store.clone(), Arc::clone(view), config.acme.clone(), stop)
     });
-    group.spawn("when to renew certificates", |stop| acme::renewal::follow(store.clone(), stop));
-    group.spawn("exposed keys", |stop| exposed_keys::remove(store.clone(), stop));
+    group.spawn("ACME renewal information", |stop| acme::renewal::follow(store.clone(), stop));
+    group.spawn("exposed key removal", |stop| exposed_keys::remove(store.clone(), stop));
     if let Some(settings) = &config.backup {
         let (settings, view) = (settings.clone(), Arc::clone(view));
         group.spawn("backups", |stop| backups::keep(settings, store.clone(), view, stop));
     }
-    group.spawn("the known network", |stop| {
+    group.spawn("network state file", |stop| {
         known::keep(config.state_dir.clone(), store.watch(), stop)
     });
-    group.spawn("continuing alone", |stop| alone::follow(store.clone(), Arc::clone(view), stop));
-    group.spawn("leaving the cluster", |stop| {
-        leaving::follow(store.clone(), Arc::clone(view), stop)
+    group.spawn("continue-alone requests", |stop| {
+        alone::follow(store.clone(), Arc::clone(view), stop)
     });
+    group.spawn("leave requests", |stop| leaving::follow(store.clone(), Arc::clone(view), stop));
     if let Some(receiver) = config.audit_syslog.clone() {
-        group.spawn("sending the audit trail", |stop| {
+        group.spawn("audit export", |stop| {
             audit_syslog::follow(store.clone(), receiver, view.audit_export.clone(), stop)
         });
     }
-    group.spawn("the API's certificate", |stop| Arc::clone(tls).keep_fresh(stop));
+    group.spawn("API certificate reload", |stop| Arc::clone(tls).keep_fresh(stop));
     let api = Api::start(store.clone(), Arc::<View>::clone(view), group.stop_token());
     let (tls, router) = (Arc::clone(tls.config()), api.router());
-    group.spawn("the API", |stop| async move {
+    group.spawn("API server", |stop| async move {
         if let Err(error) = ballast_api::serve(listeners, tls, router, stop).await {
-            tracing::error!("the API failed: {:#}", anyhow::Error::from(error));
+            tracing::error!("API server failed: {:#}", anyhow::Error::from(error));
         }
     });
     (group, api)

@@ -51,18 +51,15 @@ async fn propose(store: &Store, edit: Edit) -> bool {
     match store.propose(command).await {
         Ok(Outcome::Rejected { rejection }) => {
             let why = rejection.in_full();
-            tracing::warn!(
-                certificate = name,
-                why,
-                "a private key can't be taken out of chain_pem"
-            );
+            tracing::warn!(certificate = name, why, "cannot remove a private key from chain_pem");
         }
         Ok(_) => tracing::warn!(
             certificate = name,
-            "a private key stood in chain_pem, for every viewer to read: it is taken out; replace it"
+            "removed a private key from chain_pem, where every viewer could read it; replace \
+             the key"
         ),
         Err(error) => {
-            tracing::debug!(%error, "a private key can't be taken out of chain_pem yet");
+            tracing::debug!(%error, "cannot remove a private key from chain_pem yet; retrying");
             return false;
         }
     }

@@ -45,9 +45,9 @@ pub(crate) fn start(
         is_successor,
     };
     let view = View { traffic, watch: Mutex::new(Watch::new(Instant::now())) };
-    let ha = Ha::start(options, Arc::new(view)).context("high availability can't be started")?;
+    let ha = Ha::start(options, Arc::new(view)).context("cannot start high availability")?;
     ha.guard_listeners(&listeners.cluster, &listeners.api, config.api_on_floating_addresses)
-        .context("api.on_floating_addresses can't be applied")?;
+        .context("cannot apply api.on_floating_addresses")?;
     for hook in hooks::configured(&config.ha, &config.name) {
         ha.add_hook(hook, config.ha.hook_timing());
     }
@@ -109,7 +109,10 @@ impl TrafficView for View {
         let traffic = Arc::clone(&self.traffic);
         Box::pin(async move {
             let quiet = traffic.plane.quiesce(&addresses, limit).await;
-            tracing::debug!(left = quiet.left_count, "clients of floating addresses were let go");
+            tracing::debug!(
+                left = quiet.left_count,
+                "finished draining connections on floating addresses"
+            );
             // Whoever is left goes on there, if its kernel knows the flow.
             traffic.sharing.settle(SETTLE_LIMIT).await;
             Box::new(quiet) as Quiet

@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use ballast_model::{Message, message};
 use ballast_raft_store::connect;
 use ballast_tls::roots::RootsError;
 use ballast_tls::{SystemRoots, Trusted};
@@ -62,29 +63,57 @@ pub(crate) struct HttpClient {
 
 /// Why there is no answer, or not the one that was wanted.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 pub(crate) enum HttpError {
-    #[error("the URL can't be used")]
     Url,
-    #[error("TLS failed: {0}")]
     Authorities(#[from] RootsError),
-    #[error("the credentials hold characters that can't be sent")]
     Credentials,
-    #[error("connecting failed: {0}")]
     Connect(#[source] io::Error),
-    #[error("proxy {proxy}: {reason}")]
-    Proxy { proxy: String, reason: String },
-    #[error("TLS failed: {0}")]
+    Proxy { proxy: String, reason: Message },
     Tls(String),
-    #[error("the answer can't be read: {0}")]
     Exchange(#[from] hyper::Error),
-    #[error("the answer has status {}, not 200", .0.as_u16())]
     Status(StatusCode),
-    #[error("the answer is longer than {0} bytes")]
     TooLong(usize),
-    #[error("the answer broke off")]
     Broken,
-    #[error("no whole answer within {} s", .0.as_secs())]
     Late(Duration),
+}
+
+impl HttpError {
+    /// The error as a message with a key.
+    pub(crate) fn to_message(&self) -> Message {
+        match self {
+            Self::Url => message!("daemon.http_url", "the URL is invalid or not supported"),
+            Self::Authorities(error) => message!("daemon.http_tls", "TLS error: {error}", error),
+            Self::Credentials => message!(
+                "daemon.http_credentials",
+                "the credentials contain characters that are not allowed in an HTTP header"
+            ),
+            Self::Connect(error) => {
+                message!("daemon.http_connect", "cannot connect: {error}", error)
+            }
+            Self::Proxy { proxy, reason } => {
+                message!("daemon.http_proxy", "proxy {proxy}: {reason}", proxy, reason)
+            }
+            Self::Tls(error) => message!("daemon.http_tls", "TLS error: {error}", error),
+            Self::Exchange(error) => {
+                message!("daemon.http_exchange", "cannot read the response: {error}", error)
+            }
+            Self::Status(status) => message!(
+                "daemon.http_status",
+                "the response has status {status}, expected 200",
+                status = status.as_u16()
+            ),
+            Self::TooLong(max) => {
+                message!("daemon.http_too_long", "the response is larger than {max} bytes", max)
+            }
+            Self::Broken => message!("daemon.http_truncated", "the response is truncated"),
+            Self::Late(limit) => message!(
+                "daemon.http_timeout",
+                "no complete response within {seconds} s",
+                seconds = limit.as_secs()
+            ),
+        }
+    }
 }
 
 /// Marks a response that a proxy has forwarded in plain HTTP, or made itself.
@@ -157,9 +186,10 @@ impl HttpClient {
             self.proxy.as_ref().filter(|_| response.extensions().get::<Proxied>().is_some());
         match (response.status(), proxy) {
             (StatusCode::OK, _) => read(response.into_body(), answer_max_bytes).await,
-            (other, Some(proxy)) => Err(proxy.error(format_args!(
-                "status {}, from the proxy or from the server behind it",
-                other.as_u16()
+            (other, Some(proxy)) => Err(proxy.failure(message!(
+                "daemon.proxy_or_server_status",
+                "status {status} from the proxy or the server behind it",
+                status = other.as_u16()
             ))),
             (other, None) => Err(HttpError::Status(other)),
         }
@@ -219,7 +249,7 @@ impl HttpClient {
         let forwarded = exchange(stream, forwarded).await.map_err(|error| proxy.error(error));
         let error = match forwarded {
             Ok((response, _)) if is_proxy_failure(response.status(), proxy) => {
-                proxy.refusal("the request", response.status())
+                proxy.refusal(&message!("daemon.proxy_request", "the request"), response.status())
             }
             Ok((mut response, connection)) => {
                 response.extensions_mut().insert(Proxied);
@@ -275,7 +305,12 @@ impl HttpClient {
             }
             (Err(direct), HttpError::Proxy { proxy, reason }) => Err(HttpError::Proxy {
                 proxy,
-                reason: format!("{reason}; without the proxy: {direct}"),
+                reason: message!(
+                    "daemon.proxy_and_direct_failed",
+                    "{reason}; without the proxy: {direct}",
+                    reason,
+                    direct = direct.to_message()
+                ),
             }),
             (Err(_), error) => Err(error),
         }

@@ -47,7 +47,7 @@ pub(crate) async fn follow(store: Store, view: Arc<View>, stop: CancellationToke
             // The node ends when its store says that it is out.
             Some(Ok(())) => return stop.cancelled().await,
             Some(Err(why)) => {
-                tracing::warn!(why, "this node was asked to leave the cluster and can't");
+                tracing::warn!(why, "cannot leave the cluster as requested");
                 note(&store, &Leaving::Refused { why });
             }
         }
@@ -63,19 +63,18 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
         return Ok(());
     };
     if config.nodes.len() == 1 {
-        return Err(
-            "it is the only node of its cluster; to end the cluster, stop ballastd".to_owned()
-        );
+        return Err("it is the only node in the cluster; to shut down the cluster, stop ballastd"
+            .to_owned());
     }
     let referrers = config.referrers(&ResourceRef { kind: Kind::Node, name: node.name.clone() });
     if !referrers.is_empty() {
         let names: Vec<_> = referrers.iter().map(ToString::to_string).collect();
         return Err(format!(
-            "{} name this node: take it out of their `nodes` first",
+            "it is still listed in `nodes` of {}; remove it there first",
             names.join(", ")
         ));
     }
-    tracing::info!("this node was asked to leave the cluster");
+    tracing::info!("leaving the cluster as requested");
     let availability = match store.identity().leaving() {
         // It was at it before this start, and in maintenance for that.
         Some(Leaving::Underway { availability, .. }) => availability,
@@ -85,7 +84,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
         note(store, &Leaving::Underway { step: step.to_owned(), availability });
     };
     if node.spec.role == NodeRole::Traffic {
-        step("other nodes take its addresses");
+        step("moving its floating addresses to other nodes");
         // In maintenance it keeps what nobody else can take.
         set_availability(store, Availability::Maintenance).await?;
         if let Err(why) = hand_over(view).await {
@@ -93,7 +92,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
             return Err(why);
         }
     }
-    step("the cluster goes on without it");
+    step("removing it from the cluster");
     let removed = store.remove_node(&node.name, origin(store)).await;
     let why = match removed {
         Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => return Ok(()),
@@ -121,7 +120,8 @@ async fn hand_over(view: &View) -> Result<(), String> {
         }
         if Instant::now() > deadline {
             return Err(format!(
-                "no other node takes traffic group {}: `ballastctl ha status` says why",
+                "no other node has taken over traffic group {}; run `ballastctl ha status` to \
+                 see why",
                 owned.join(", ")
             ));
         }
@@ -130,7 +130,10 @@ async fn hand_over(view: &View) -> Result<(), String> {
 
 async fn give_back(store: &Store, availability: Availability) {
     if let Err(why) = set_availability(store, availability).await {
-        tracing::warn!(why, "this node stays in maintenance: `ballastctl ha available` ends that");
+        tracing::warn!(
+            why,
+            "cannot take this node out of maintenance; run `ballastctl ha available`"
+        );
     }
 }
 
@@ -159,6 +162,6 @@ fn origin(store: &Store) -> Origin {
 /// Tells who asked.
 pub(crate) fn note(store: &Store, now: &Leaving) {
     if let Err(error) = store.identity().note_leaving(now) {
-        tracing::warn!(%error, "it can't be told how far this node is on its way out");
+        tracing::warn!(%error, "cannot report progress to `ballastd leave`");
     }
 }

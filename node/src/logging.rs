@@ -92,7 +92,10 @@ pub(crate) fn start(config: &NodeConfig) -> Result<LogEnd> {
         Err(_) => filter_of(&config.log_level)?,
     };
     // A descriptor of its own: nobody waits for the lock of this one.
-    let output = stderr().as_fd().try_clone_to_owned().context("standard error")?;
+    let output = stderr()
+        .as_fd()
+        .try_clone_to_owned()
+        .context("cannot duplicate standard error for logging")?;
     let (writer, end) = NonBlockingBuilder::default()
         .buffered_lines_limit(WAITING_MAX_COUNT)
         .lossy(true)

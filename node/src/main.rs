@@ -62,8 +62,9 @@ enum Command {
     /// Create a cluster with this machine as its first node
     Init(command::init::Arguments),
     /// Join this machine to an existing cluster
+    #[command(after_help = command::join::EXIT_CODES)]
     Join(command::join::Arguments),
-    /// Rejoin the cluster after this node was dropped or its store was damaged
+    /// Rejoin the cluster after this node was dropped or its store was corrupted
     Rejoin(command::rejoin::Arguments),
     /// Permanently leave the cluster, after moving this node's floating addresses to other nodes
     Leave(command::leave::Arguments),
@@ -97,9 +98,14 @@ fn main() -> ExitCode {
     // The allocator asks for huge pages, of which each that is touched is resident as a whole: a node that
     // does nothing would be twice as large.
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
-        eprintln!("ballastd: huge pages can't be turned off, memory is used more freely: {error}");
+        eprintln!(
+            "ballastd: cannot disable transparent huge pages, so memory usage may be higher: \
+             {error}"
+        );
     }
-    let result = match Arguments::parse().command {
+    let command = Arguments::parse().command;
+    let is_join = matches!(command, Command::Join(_));
+    let result = match command {
         Command::Init(arguments) => command::init::run(&arguments),
         Command::Join(arguments) => command::join::run(&arguments),
         Command::Rejoin(arguments) => command::rejoin::run(&arguments),
@@ -117,7 +123,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("ballastd: {error:#}");
-            ExitCode::FAILURE
+            if is_join { command::join::exit_code(&error) } else { ExitCode::FAILURE }
         }
     }
 }

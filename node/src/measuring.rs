@@ -65,7 +65,11 @@ impl Measuring {
             })),
             Err(error) => {
                 let folder = folder.display();
-                tracing::error!(%error, %folder, "nothing is measured: the folder can't be made");
+                tracing::error!(
+                    %error,
+                    %folder,
+                    "metrics history is disabled: cannot create its directory"
+                );
                 None
             }
         }
@@ -106,11 +110,13 @@ impl Measuring {
             tokio::select! {
                 measured = measuring => {
                     if let Err(error) = measured {
-                        tracing::error!(%error, "measuring failed");
+                        tracing::error!(%error, "metrics history collection failed");
                     }
                 }
                 () = given_up => {
-                    return tracing::warn!("the last measurements are not written yet, and may be lost");
+                    return tracing::warn!(
+                        "timed out writing the metrics history; the latest samples may be lost"
+                    );
                 }
             }
             if is_last {
@@ -140,14 +146,17 @@ impl Measuring {
                 let (back, done) = match piece.await {
                     Ok(ended) => ended,
                     Err(error) => {
-                        tracing::error!(%error, "merging measurements failed");
+                        tracing::error!(%error, "metrics history compaction failed");
                         // Without anybody who deletes the oldest, files would fill the disk.
                         (begin(), Ok(true))
                     }
                 };
                 work = back;
                 let is_idle = done.unwrap_or_else(|error| {
-                    tracing::warn!(%error, "measurements can't be merged or deleted, and stay as they are");
+                    tracing::warn!(
+                        %error,
+                        "cannot compact or delete metrics history files; leaving them unchanged"
+                    );
                     true
                 });
                 if is_idle || stop.run_until_cancelled(sleep(PIECE_PAUSE)).await.is_none() {
@@ -174,7 +183,7 @@ impl Measuring {
             let Some(mark) = mark_of(event, &node, &mut down) else { continue };
             let timeline = Arc::clone(&self.timeline);
             if let Err(error) = spawn_blocking(move || timeline.mark(mark)).await {
-                tracing::error!(%error, "noting a mark failed");
+                tracing::error!(%error, "cannot record a chart marker");
             }
         }
     }
@@ -189,7 +198,7 @@ impl Measuring {
                 timeline.read(&ask)
             });
             let read = reading.await.map_err(|error| error.to_string())?;
-            read.map_err(|error| format!("its measurements can't be read: {error}"))
+            read.map_err(|error| format!("cannot read the metrics history: {error}"))
         })
     }
 
@@ -199,12 +208,12 @@ impl Measuring {
     }
 
     fn tell(&self, written: io::Result<()>) {
-        let fault = written.err().map(|error| format!("nothing can be written: {error}"));
+        let fault = written.err().map(|error| format!("write failed: {error}"));
         let mut told = self.fault.lock().unwrap_or_else(PoisonError::into_inner);
         if *told != fault {
             match &fault {
-                Some(fault) => tracing::error!("measurements are not kept: {fault}"),
-                None => tracing::info!("measurements are written again"),
+                Some(fault) => tracing::error!("cannot store the metrics history: {fault}"),
+                None => tracing::info!("resumed writing the metrics history"),
             }
             *told = fault;
         }
@@ -238,7 +247,7 @@ impl Work {
             self.merge = Some(merge);
         } else if merge.lost_bytes() > 0 {
             let (lost_bytes, since_s) = (merge.lost_bytes(), merge.start_s());
-            tracing::warn!(lost_bytes, since_s, "some measurements were damaged and are lost");
+            tracing::warn!(lost_bytes, since_s, "discarded corrupted metrics history data");
         }
         Ok(false)
     }
@@ -259,7 +268,7 @@ fn mark_of(event: EventBody, node: &str, down: &mut BTreeSet<(String, String)>) 
                 transition.to == GroupState::Active && transition.from != GroupState::Active;
             has_taken_over.then(|| Mark::of_transition(&transition))
         }
-        EventBody::Health { pool, member, health, reason, .. } => {
+        EventBody::Health { pool, member, health, reason, diagnostic } => {
             let who = (pool.clone(), member.clone());
             let is_news = match health {
                 Health::Down => {
@@ -275,7 +284,7 @@ fn mark_of(event: EventBody, node: &str, down: &mut BTreeSet<(String, String)>) 
             };
             let node = node.to_owned();
             let body = MarkBody::Health { node, pool, member, health, reason };
-            is_news.then_some(Mark { at_ms: now_ms(), body })
+            is_news.then_some(Mark { at_ms: now_ms(), body, diagnostic })
         }
         EventBody::Config { .. } | EventBody::Lagged | EventBody::Leader { .. } => None,
     }

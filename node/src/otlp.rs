@@ -50,7 +50,7 @@ pub(crate) struct Collector {
 enum SendError {
     #[error(transparent)]
     Http(#[from] HttpError),
-    #[error("it took too long")]
+    #[error("the request timed out")]
     Timeout,
 }
 
@@ -122,7 +122,7 @@ impl Collector {
                     totals.count_dropped(span_count);
                     // The first failure of several; the others are counted.
                     if was_well {
-                        tracing::warn!(%error, url = %self.url, "spans can't be exported");
+                        tracing::warn!(%error, url = %self.url, "cannot export spans");
                     }
                 }
             }
@@ -207,12 +207,12 @@ pub(crate) fn headers(path: &Path) -> Result<HeaderMap> {
         let (Ok(name), Ok(mut value)) =
             (name.trim().parse::<HeaderName>(), value.trim().parse::<HeaderValue>())
         else {
-            bail!("line {number} is no header field");
+            bail!("line {number} is not a valid HTTP header");
         };
         value.set_sensitive(true);
         headers.insert(name, value);
         if headers.len() > HEADER_MAX_COUNT {
-            bail!("has more than {HEADER_MAX_COUNT} header fields");
+            bail!("has more than {HEADER_MAX_COUNT} headers");
         }
     }
     Ok(headers)

@@ -46,8 +46,8 @@ impl Node {
         };
         tracing::error!(
             why,
-            "the configuration can't be stored any more: traffic goes on with the one that there is, \
-             and no change comes through until the disk has room and takes writes"
+            "cannot write to the store; serving traffic with the current configuration, and \
+             applying no changes until the disk has free space and is writable"
         );
         ha.store_failed(why);
         let interval = interval_after(self.reopened);
@@ -59,19 +59,19 @@ impl Node {
                 () = disk_works(&self.shared.config.state_dir, interval) => {}
             }
             if let Some(control) = self.control.take() {
-                tracing::info!("the disk takes writes: opening the store again");
+                tracing::info!("the disk is writable again; reopening the store");
                 control.stop().await;
             }
             match self.take_back().await {
                 Ok(()) => {
-                    tracing::info!("the store is open again");
+                    tracing::info!("reopened the store");
                     self.reopened = Some(Reopened { at: Instant::now(), interval });
                     return Ok(None);
                 }
                 Err(error) => {
                     let error = format!("{error:#}");
                     if error != said {
-                        tracing::error!("the store can't be opened again: {error}");
+                        tracing::error!("cannot reopen the store: {error}");
                         said = error;
                     }
                 }
@@ -97,8 +97,8 @@ async fn disk_works(directory: &Path, interval: Duration) {
         let directory = directory.to_owned();
         match tokio::task::spawn_blocking(move || write_probe(&directory)).await {
             Ok(Ok(())) => return,
-            Ok(Err(error)) => tracing::debug!(%error, "the disk takes no writes yet"),
-            Err(error) => tracing::debug!(%error, "the disk could not be tried"),
+            Ok(Err(error)) => tracing::debug!(%error, "the disk is still not writable"),
+            Err(error) => tracing::debug!(%error, "disk write probe failed"),
         }
     }
 }

@@ -35,7 +35,9 @@ pub(crate) async fn run(test: ServerTest) -> ServerTestReport {
     report.fault = match timeout(ANSWER_TIMEOUT, send(test, &mut report)).await {
         Ok(Ok(())) => None,
         Ok(Err(error)) => Some(error.to_string()),
-        Err(_elapsed) => Some(format!("no whole answer within {} s", ANSWER_TIMEOUT.as_secs())),
+        Err(_elapsed) => {
+            Some(format!("no complete response within {} s", ANSWER_TIMEOUT.as_secs()))
+        }
     };
     report
 }

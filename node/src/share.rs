@@ -58,7 +58,7 @@ impl Flows for SharedFlows {
 
     fn take_in(&self, node_id: u64, boot: u64, told: &[u8]) {
         if let Err(error) = self.0.take_in(node_id, boot, told) {
-            tracing::debug!(node_id, %error, "flows that another node tells of are left out");
+            tracing::debug!(node_id, %error, "ignoring flows synced from another node");
         }
     }
 

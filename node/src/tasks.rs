@@ -17,7 +17,7 @@ pub(crate) struct TaskGroup {
 
 impl TaskGroup {
     /// Starts a task that goes on until the token is cancelled that it is given. A panic is logged at once, and so is
-    /// an end before that. `name` follows "the task of".
+    /// an end before that. `name` identifies the task in those log lines.
     pub(crate) fn spawn<F>(&mut self, name: &'static str, task: impl FnOnce(CancellationToken) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -25,7 +25,7 @@ impl TaskGroup {
         let (task, stop) = (task(self.stop.clone()), self.stop.clone());
         self.tasks.spawn(async move {
             if ran(name, task).await && !stop.is_cancelled() {
-                tracing::error!("the task of {name} has ended by itself; restart ballastd");
+                tracing::error!("background task {name:?} exited unexpectedly; restart ballastd");
             }
         });
     }
@@ -67,7 +67,7 @@ async fn ran(name: &str, task: impl Future<Output = ()>) -> bool {
     // Nobody sees what the task had in hand afterwards.
     let ended = AssertUnwindSafe(task).catch_unwind().await;
     if ended.is_err() {
-        tracing::error!("the task of {name} has panicked; restart ballastd");
+        tracing::error!("background task {name:?} panicked; restart ballastd");
     }
     ended.is_ok()
 }

@@ -37,18 +37,18 @@ pub(crate) async fn rotate(store: Store, stop: CancellationToken) {
         let body = match rotation(&cluster.ticket_keys, at_ms, seal) {
             Ok(body) => body,
             Err(error) => {
-                tracing::error!(%error, "no new key for session tickets");
+                tracing::error!(%error, "cannot generate a session ticket key");
                 continue;
             }
         };
         let actor = format!("node/{}", store.node_name());
         let origin = Origin { actor, ..Origin::default() };
         match store.propose(Command { origin, at_ms, idempotency: None, note: None, body }).await {
-            Ok(Outcome::Applied { .. }) => tracing::info!("session tickets have a new key"),
+            Ok(Outcome::Applied { .. }) => tracing::info!("rotated the session ticket key"),
             Ok(outcome) => {
-                tracing::debug!(?outcome, "the new key for session tickets was not taken");
+                tracing::debug!(?outcome, "the new session ticket key was not accepted");
             }
-            Err(error) => tracing::warn!(%error, "no new key for session tickets"),
+            Err(error) => tracing::warn!(%error, "cannot rotate the session ticket key"),
         }
     }
 }

@@ -106,7 +106,7 @@ impl Traffic {
             handlers,
             inheritance,
         )
-        .context("the data plane's threads can't be started")?;
+        .context("cannot start the data plane threads")?;
         let prober = Prober::start(ProberOptions::new(seed), &Handle::current());
         kernel::follow_members(kernel.clone(), prober.events());
         Ok(Self {
@@ -136,7 +136,7 @@ impl Traffic {
         let access_log = self.records.access_log.clone();
         let ending = tokio::task::spawn_blocking(move || access_log.shutdown(ACCESS_LOG_LIMIT));
         if ending.await.is_err() {
-            tracing::error!("ending the access log panicked");
+            tracing::error!("access log shutdown panicked");
         }
     }
 }

@@ -99,13 +99,14 @@ impl Node {
         let store = self.take_back().await;
         let Some(line) = &self.line else {
             tracing::error!(
-                "`ballastd dev` hands over to no new process: stop it, and start it anew"
+                "`ballastd dev` does not support in-place upgrades; stop it and start it again"
             );
             return Upgraded::Failed;
         };
         if let Err(error) = store {
             tracing::error!(
-                "no upgrade without a store: see to the disk, then reload again: {error:#}"
+                "cannot upgrade while the store is unavailable; fix the disk, then reload \
+                 again: {error:#}"
             );
             return Upgraded::Failed;
         }
@@ -118,19 +119,19 @@ impl Node {
             Ok(successor) => successor,
             Err(error) => {
                 manager::ready(FAILED_STATUS);
-                tracing::error!(program, %error, "the upgrade failed: the program can't be started");
+                tracing::error!(program, %error, "upgrade failed: cannot start the new process");
                 return Upgraded::Failed;
             }
         };
         let pid = successor.pid();
-        tracing::info!(program, pid, "an upgrade begins");
+        tracing::info!(program, pid, "starting upgrade");
         let until = Instant::now() + self.shared.config.upgrade_timeout;
         let mut talk = Talk { successor: &mut successor, signals, until, reopens_logs: false };
         let broken = match self.hand_over(&mut talk).await {
             Ok(()) => {
                 tracing::info!(
                     pid,
-                    "the new process serves; this one waits for its clients to end"
+                    "the new process is serving; draining the old process's connections"
                 );
                 if let Some(predecessor) = &self.predecessor {
                     // Whoever does not hear it has ended.
@@ -156,9 +157,9 @@ impl Node {
         match broken {
             Broken::Stopped(stop) => Upgraded::Stopped(stop),
             Broken::Failed(why) => {
-                tracing::error!(pid, why, "the upgrade failed: this process goes on");
+                tracing::error!(pid, why, "upgrade failed; the current process keeps serving");
                 if let Err(error) = self.take_back().await {
-                    tracing::error!("the store can't be opened again: {error:#}");
+                    tracing::error!("cannot reopen the store: {error:#}");
                 }
                 manager::ready(FAILED_STATUS);
                 Upgraded::Failed
@@ -221,10 +222,12 @@ impl Node {
         match timeout(DONE_LIMIT, rest).await {
             Ok(Ok(())) => {}
             Ok(Err(Broken::Failed(why))) => {
-                tracing::warn!(why, "the new process does not hear what is left to say");
+                tracing::warn!(why, "cannot send the final handover state to the new process");
             }
             Ok(Err(Broken::Stopped(_))) => {}
-            Err(_) => tracing::warn!("the new process takes too long to hear what is left to say"),
+            Err(_) => {
+                tracing::warn!("timed out sending the final handover state to the new process");
+            }
         }
         Ok(())
     }
@@ -244,7 +247,7 @@ impl Node {
             talk.say(&ToNew::Sessions { sessions }, &sockets).await?;
             batch.into_iter().for_each(|session| session.delivery.confirm());
         }
-        tracing::info!(count, "sessions of datagrams are handed over");
+        tracing::info!(count, "handed over UDP sessions");
         Ok(())
     }
 
@@ -257,18 +260,24 @@ impl Node {
                 Learned::SinceThen => share.pack_changes(),
             };
             if left_out_count > 0 {
-                tracing::warn!(left_out_count, "clients are forgotten: too many for an upgrade");
+                tracing::warn!(
+                    left_out_count,
+                    "dropped persistence entries that exceed the upgrade handover limit"
+                );
             }
             pack_bytes(&parcel)
         });
         match packing.await {
             Ok(Ok(parcel)) => Some(parcel),
             Ok(Err(error)) => {
-                tracing::warn!(%error, "clients are forgotten: they can't be handed over");
+                tracing::warn!(%error, "cannot hand over persistence entries; they are lost");
                 None
             }
             Err(error) => {
-                tracing::error!(%error, "packing what is known of clients panicked");
+                tracing::error!(
+                    %error,
+                    "serializing persistence entries for the handover panicked"
+                );
                 None
             }
         }
@@ -317,7 +326,9 @@ impl Talk<'_> {
         match timeout_at(self.until, saying).await {
             Ok(Err(ChannelError::Closed)) => Err(self.ended().await),
             Ok(said) => Ok(said?),
-            Err(_) => Err(Broken::Failed("the new process does not listen".to_owned())),
+            Err(_) => Err(Broken::Failed(
+                "timed out sending a handover message to the new process".to_owned(),
+            )),
         }
     }
 
@@ -338,7 +349,9 @@ impl Talk<'_> {
                 told = self.signals.next() => match told {
                     SignalEvent::Stop(stop) => return Err(Broken::Stopped(stop)),
                     SignalEvent::Upgrade => {
-                        tracing::warn!("an upgrade is under way already");
+                        tracing::warn!(
+                            "ignoring the upgrade request: an upgrade is already in progress"
+                        );
                         continue;
                     }
                     // The new process opens them anew anyway, if it comes to that.
@@ -348,7 +361,7 @@ impl Talk<'_> {
                     }
                 },
                 () = tokio::time::sleep_until(self.until) => {
-                    let why = "the new process takes too long (data_plane.upgrade_timeout_s)";
+                    let why = "timed out waiting for the new process (data_plane.upgrade_timeout_s)";
                     return Err(Broken::Failed(why.to_owned()));
                 }
             };
@@ -369,10 +382,10 @@ impl Talk<'_> {
     /// What became of a process that hung up.
     async fn ended(&mut self) -> Broken {
         let ended = timeout(END_LIMIT, self.successor.ended()).await;
-        let how = |status: ExitStatus| format!("the new process ended with {status}");
+        let how = |status: ExitStatus| format!("the new process exited ({status})");
         Broken::Failed(match ended {
             Ok(Ok(status)) => how(status),
-            _ => "the new process has hung up".to_owned(),
+            _ => "the new process closed the handover channel".to_owned(),
         })
     }
 }
@@ -383,5 +396,5 @@ fn hello(node_id: u64) -> Hello {
 }
 
 fn unexpected(word: &ToOld) -> Broken {
-    Broken::Failed(format!("the new process says {word:?}, which was not to be said now"))
+    Broken::Failed(format!("unexpected handover message from the new process: {word:?}"))
 }

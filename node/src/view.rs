@@ -276,7 +276,7 @@ impl NodeView for View {
         Box::pin(async move {
             let Some(traffic) = traffic else { return Err(IS_WITNESS.to_owned()) };
             let told = tokio::task::spawn_blocking(move || traffic.explain_packet(&packet)).await;
-            told.unwrap_or_else(|error| Err(format!("asking the kernel failed: {error}")))
+            told.unwrap_or_else(|error| Err(format!("kernel query failed: {error}")))
         })
     }
 
@@ -288,9 +288,7 @@ impl NodeView for View {
         Box::pin(async move {
             let Some(traffic) = traffic else { return Err(IS_WITNESS.to_owned()) };
             let listed = tokio::task::spawn_blocking(move || traffic.kernel.connections(&filter));
-            listed
-                .await
-                .unwrap_or_else(|error| Err(format!("reading the flow table failed: {error}")))
+            listed.await.unwrap_or_else(|error| Err(format!("cannot read the flow table: {error}")))
         })
     }
 
@@ -370,7 +368,9 @@ impl NodeView for View {
     fn measured(&self, ask: Ask) -> BoxFuture<'static, Result<Measured, String>> {
         match &self.measuring {
             Some(measuring) => measuring.read(ask),
-            None => Box::pin(std::future::ready(Err("this node keeps no measurements".to_owned()))),
+            None => Box::pin(std::future::ready(Err(
+                "the metrics history is disabled on this node".to_owned(),
+            ))),
         }
     }
 
@@ -380,7 +380,7 @@ impl NodeView for View {
             match ha {
                 Some(ha) => ha.move_group(&group, &to).await,
                 None => {
-                    let error = Some("a witness owns no traffic group".to_owned());
+                    let error = Some("a witness cannot own a traffic group".to_owned());
                     MoveReport { group, to, error, ..MoveReport::default() }
                 }
             }

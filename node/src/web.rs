@@ -18,7 +18,7 @@ const ANSWER_MAX_BYTES: usize = 1024 * 1024;
 pub(crate) async fn ask(request: WebRequest) -> Result<WebAnswer, String> {
     match tokio::time::timeout(ASK_TIMEOUT, send(request)).await {
         Ok(answer) => answer.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no whole answer within {} s", ASK_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("no complete response within {} s", ASK_TIMEOUT.as_secs())),
     }
 }
 

@@ -86,7 +86,9 @@ fn a_group_in_no_subnet_and_an_address_that_is_taken_are_failures() {
     let output = check(directory.path(), squatter, "--json");
     assert_eq!(output.status.code(), Some(1));
     let found = checks(&output);
-    assert!(found["group web"]["found"].as_str().is_some_and(|it| it.contains("not by the node")));
+    assert!(
+        found["group web"]["found"].as_str().is_some_and(|it| it.contains("outside of Ballast"))
+    );
 }
 
 #[test]

@@ -33,7 +33,9 @@ pub(crate) fn decode(compressed: &[u8]) -> io::Result<Vec<u8>> {
     let (frame, length) = compressed.split_last_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
     let length = u32::from_le_bytes(*length) as usize;
     if length > MESSAGE_MAX_BYTES {
-        return Err(io::Error::other(format!("it would be {length} bytes long")));
+        return Err(io::Error::other(format!(
+            "the decompressed size ({length} bytes) exceeds the limit"
+        )));
     }
     let mut json = vec![0; length];
     FrameDecoder::new(frame).read_exact(&mut json)?;

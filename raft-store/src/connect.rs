@@ -25,7 +25,8 @@ pub async fn connect(to: impl ToSocketAddrs) -> io::Result<TcpStream> {
 async fn connect_to_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
     let mut addresses = addresses.fuse();
     let mut attempts = FuturesUnordered::new();
-    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    let mut failure =
+        io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve to any address");
     loop {
         let next = addresses.next();
         attempts.extend(next.map(TcpStream::connect));

@@ -305,16 +305,15 @@ impl Chain {
         for record in &self.records {
             let fault = |why: &str| AuditFault { index: record.index, why: why.to_owned() };
             if before.is_some_and(|before| before.sha256 != record.previous_sha256) {
-                return Err(fault("it does not follow the entry before it"));
+                return Err(fault("its hash does not link to the previous entry"));
             }
             record.verify().map_err(fault)?;
             before = Some(record);
         }
         match before {
-            Some(newest) if newest.sha256 != self.head => Err(AuditFault {
-                index: newest.index,
-                why: "entries after it are missing".to_owned(),
-            }),
+            Some(newest) if newest.sha256 != self.head => {
+                Err(AuditFault { index: newest.index, why: "later entries are missing".to_owned() })
+            }
             _ => Ok(()),
         }
     }

@@ -155,19 +155,19 @@ pub enum IdentityError {
     #[error("{0}")]
     Invalid(String),
     /// The directory holds an identity already.
-    #[error("{} holds a node already; a node's state is never written over", path.display())]
+    #[error("{} already contains a node's state; refusing to overwrite it", path.display())]
     Exists {
         /// The state directory.
         path: PathBuf,
     },
     /// The directory holds no identity yet.
-    #[error("{} holds no node yet: run `ballastd init` or `ballastd join` first", path.display())]
+    #[error("{} contains no node state; run `ballastd init` or `ballastd join` first", path.display())]
     Missing {
         /// The state directory.
         path: PathBuf,
     },
     /// The store was damaged and set aside with the identity.
-    #[error("this node's store was damaged and is set aside in {}. {advice}", path.display())]
+    #[error("this node's store was corrupted and has been moved to {}. {advice}", path.display())]
     Quarantined {
         /// Where it is.
         path: PathBuf,
@@ -175,7 +175,7 @@ pub enum IdentityError {
         advice: String,
     },
     /// A file of the identity is damaged.
-    #[error("{} can't be used: {why}", path.display())]
+    #[error("cannot use {}: {why}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -192,26 +192,26 @@ pub enum IdentityError {
         source: std::io::Error,
     },
     /// A key or certificate can't be made.
-    #[error("a certificate can't be made: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Certificate(String),
     /// There is none, and nothing else that would let this node in.
     #[error(
-        "a join token is needed: `ballastctl cluster join-token` prints one. Only a node whose store was \
-         set aside here does without"
+        "a join token is required; create one with `ballastctl cluster join-token`. Only a node \
+         whose corrupted store was quarantined on this machine can join without one"
     )]
     NoToken,
     /// The join token can't be read.
-    #[error("this is not a join token")]
+    #[error("the join token is malformed")]
     NotAToken,
     /// The peer can't be reached, or is not of the cluster that made the token.
-    #[error("can't join through {peer}: {why}")]
+    #[error("request to {peer} failed: {why}")]
     Peer {
         /// The peer's address.
         peer: String,
         /// Why.
         why: String,
     },
-    /// The peer refuses.
+    /// The peer refuses. Released Ansible roles match `refuses:`, so no other error may contain it.
     #[error("{peer} refuses: {why}")]
     Refused {
         /// The peer's address.
@@ -317,7 +317,7 @@ pub fn load(state_dir: &Path) -> Result<Identity, IdentityError> {
     node.ca_key_sealed = keychain.used().ca_key_sealed.clone();
     let keys = keychain
         .cluster_key()
-        .ok_or_else(|| files.damaged(files::CLUSTER_KEY, "it is not a key"))?;
+        .ok_or_else(|| files.damaged(files::CLUSTER_KEY, "it does not contain a valid key"))?;
     let ca_fingerprint_sha256 = authority::fingerprint(&keychain.used().ca_pem)?;
     Ok(Identity(Arc::new(Inner { node, files, keychain, ca_fingerprint_sha256, keys })))
 }
@@ -420,7 +420,7 @@ impl Identity {
         let made = self.authority()?.issue_server(names)?;
         if let Err(error) = self.0.files.write_api_certificate(names, &made, now_ms()) {
             // As on a full disk. The next start makes another one.
-            tracing::warn!(%error, "can't store the API's certificate");
+            tracing::warn!(%error, "cannot store the API certificate");
         }
         Ok(made)
     }
@@ -434,7 +434,7 @@ impl Identity {
     /// The cluster's authority, with its private key.
     pub(crate) fn authority(&self) -> Result<Authority, IdentityError> {
         let key = self.0.keys.open(&self.0.node.ca_key_sealed).map_err(|e| {
-            self.0.files.damaged(files::NODE, &format!("the authority's key in it: {e}"))
+            self.0.files.damaged(files::NODE, &format!("cannot decrypt the CA key: {e}"))
         })?;
         Authority::open(self.ca_pem(), &key)
     }
@@ -515,13 +515,13 @@ fn check(errors: FieldErrors) -> Result<(), IdentityError> {
 fn administrator(password: &str) -> Result<UserSpec, IdentityError> {
     if password.chars().count() < PASSWORD_MIN_CHARS || password.len() > PASSWORD_MAX_BYTES {
         return Err(IdentityError::Invalid(format!(
-            "the administrator's password must have {PASSWORD_MIN_CHARS} characters to \
-             {PASSWORD_MAX_BYTES} bytes"
+            "the administrator's password must be at least {PASSWORD_MIN_CHARS} characters and \
+             at most {PASSWORD_MAX_BYTES} bytes long"
         )));
     }
     let hash = Argon2::default()
         .hash_password(password.as_bytes())
-        .map_err(|e| IdentityError::Invalid(format!("the password can't be hashed: {e}")))?;
+        .map_err(|e| IdentityError::Invalid(format!("cannot hash the password: {e}")))?;
     Ok(UserSpec {
         role: Role::Admin,
         password: None,

@@ -7,8 +7,8 @@ use std::fmt;
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, Nonce, RandomizedNonceKey};
 use aws_lc_rs::{digest, hkdf, rand};
-use ballast_model::Sealed;
 use ballast_model::hex;
+use ballast_model::{Message, Sealed, message};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
@@ -36,10 +36,22 @@ struct Key {
 /// Why something sealed can't be opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
+#[error("{}", self.to_message())]
 pub enum KeyError {
     /// It was sealed with another key, or it is damaged.
-    #[error("the secret was sealed with another cluster's key, or it is damaged")]
     NotOurs,
+}
+
+impl KeyError {
+    /// The error as a message with a key.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::NotOurs => message!(
+                "store.secret_undecryptable",
+                "the secret was encrypted with another cluster's key, or is corrupted"
+            ),
+        }
+    }
 }
 
 impl fmt::Debug for ClusterKey {

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ballast_clock::now_ms;
-use ballast_model::{Origin, Snapshot, State};
+use ballast_model::{Message, Origin, Snapshot, State, message};
 use futures_util::future::join_all;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::{BasicNode, CommittedLeaderId, Membership, RaftLogReader};
@@ -42,6 +42,7 @@ const SKIPPED_COUNT: u64 = 1_000_000;
 /// Why a node can't go on alone.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
+#[error("{}", self.to_message())]
 pub enum RecoveryError {
     /// There is no node here.
     #[error(transparent)]
@@ -50,34 +51,66 @@ pub enum RecoveryError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// There is nothing to do.
-    #[error("{0} is the only node of its cluster already")]
     Alone(String),
     /// It never got what the others had.
-    #[error("this node has not heard from its cluster yet: it has nothing to go on with")]
     Empty,
     /// The others went on without it.
-    #[error(
-        "this node was removed from the cluster, which went on without it: what it has is out of date. \
-         It can come back only by joining anew, with an empty state directory"
-    )]
     Removed,
     /// Another node is up.
-    #[error(
-        "{0} is up, so this node can't continue alone: stop ballastd there first, or power it off"
-    )]
     PeerAlive(String),
     /// The other nodes do not vote, so nothing is blocked.
-    #[error("this node has a quorum on its own: remove other nodes with `ballastctl node remove`")]
     HasQuorum,
     /// The store is damaged beyond recovery.
-    #[error(
-        "no configuration can be read from the damaged store: create a cluster with `ballastd init`, and restore a \
-         backup with `ballastctl restore`"
-    )]
     Unreadable,
     /// The replication has stopped or does not respond.
-    #[error("the store does not work: {0}")]
     Stopped(String),
+}
+
+impl RecoveryError {
+    /// The error as a message with a key.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::Identity(IdentityError::Io { what, source }) => {
+                Message::verbatim(format_args!("{what}: {source}"))
+            }
+            Self::Identity(error) => Message::verbatim(error),
+            Self::Storage(error) => error.to_message(),
+            Self::Alone(node) => message!(
+                "store.already_alone",
+                "{node} is already the only node in its cluster",
+                node
+            ),
+            Self::Empty => message!(
+                "store.nothing_to_recover",
+                "this node has not received the configuration from its cluster yet, so there is \
+                 nothing to recover"
+            ),
+            Self::Removed => message!(
+                "store.recover_removed",
+                "this node was removed from the cluster, so its configuration is out of date; \
+                 to add it back, join again with an empty state directory"
+            ),
+            Self::PeerAlive(node) => message!(
+                "store.peer_still_up",
+                "{node} is up, so this node cannot continue alone; stop ballastd there first, \
+                 or power it off",
+                node
+            ),
+            Self::HasQuorum => message!(
+                "store.has_own_quorum",
+                "this node has a quorum on its own; remove other nodes with `ballastctl node \
+                 remove`"
+            ),
+            Self::Unreadable => message!(
+                "store.unreadable",
+                "cannot read any configuration from the corrupted store; create a cluster with \
+                 `ballastd init`, and restore a backup with `ballastctl restore`"
+            ),
+            Self::Stopped(why) => {
+                message!("store.not_working", "the store is not working: {why}", why)
+            }
+        }
+    }
 }
 
 /// What is left of a cluster on this machine. Nobody else can open it meanwhile.
@@ -154,13 +187,13 @@ impl StoppedNode {
     pub fn go_on_alone(self) -> Result<DroppedNodes, RecoveryError> {
         let Opened { log, machine, writer_thread } = self.opened;
         let origin = Origin { actor: "node/recovery".to_owned(), ..Origin::default() };
-        let note = self.salvage.as_ref().map(|_| "recovered from a damaged store".to_owned());
+        let note = self.salvage.as_ref().map(|_| "recovered from a corrupted store".to_owned());
         let LogId { leader_id, index } = self.last;
         let (dropped, _) =
             write_alone(&machine, self.identity.node_id(), (leader_id, index), (origin, note))?;
         drop((log, machine));
         if writer_thread.join().is_err() {
-            tracing::warn!("the store's writing thread panicked");
+            tracing::warn!("the store's writer thread panicked");
         }
         // The operator has chosen this node over the one that dropped it.
         self.identity.forget_dropped()?;
@@ -185,7 +218,7 @@ pub async fn stored_peer_addresses(state_dir: &Path) -> Result<Vec<String>, Reco
     let snapshot = machine.published().overlay.committed();
     drop((log, machine));
     if writer_thread.join().is_err() {
-        tracing::warn!("the store's writing thread panicked");
+        tracing::warn!("the store's writer thread panicked");
     }
     applied?;
     Ok(KnownPeer::all_but(&snapshot.state, node_id).into_iter().map(|it| it.address).collect())

@@ -27,6 +27,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use ballast_model::{Message, message};
+
 use self::backend::Backend;
 use self::log::LogStore;
 use self::machine::StateMachine;
@@ -46,10 +48,10 @@ pub(crate) const SEQUENCE_FILE: &str = "store-sequence";
 #[non_exhaustive]
 pub enum StorageError {
     /// It is damaged: it must not be used again.
-    #[error("the store is damaged: {0}")]
+    #[error("the store is corrupted: {0}")]
     Corrupt(String),
     /// It is fine as far as one can tell, but can't be read or written now.
-    #[error("the store can't be used now: {what}")]
+    #[error("the store is unavailable: cannot {what}")]
     Io {
         /// What was tried.
         what: String,
@@ -59,8 +61,8 @@ pub enum StorageError {
     },
     /// Another process has it.
     #[error(
-        "{} is in use by another process: stop the ballastd that runs with this state directory, or give \
-         this one a directory of its own",
+        "{} is in use by another process; stop the ballastd that uses this state directory, or \
+         use a different directory",
         .0.display()
     )]
     InUse(PathBuf),
@@ -70,6 +72,16 @@ pub enum StorageError {
 }
 
 impl StorageError {
+    /// The error and its cause as a message.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::Io { what, source } => {
+                message!("store.io", "store I/O error ({what}): {source}", what, source)
+            }
+            other => Message::verbatim(other),
+        }
+    }
+
     pub(crate) fn io(what: impl Into<String>, source: io::Error) -> Self {
         Self::Io { what: what.into(), source }
     }

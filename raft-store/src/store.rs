@@ -18,7 +18,8 @@ use axum::Router;
 use ballast_clock::now_ms;
 use ballast_model::status::RaftStatus;
 use ballast_model::{
-    Command, CommandBody, NodeRole, Origin, Outcome, Rejection, ResourceRef, Snapshot,
+    Command, CommandBody, Message, NodeRole, Origin, Outcome, Problem, Rejection, ResourceRef,
+    Snapshot, message,
 };
 use tokio::sync::{RwLock, Semaphore, broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -148,7 +149,7 @@ pub struct JoinToken {
 #[non_exhaustive]
 pub enum OpenError {
     /// The store is damaged. It and the identity were set aside; the node must join anew.
-    #[error("the store is damaged and was set aside in {}: {why}. {advice}", quarantine.display())]
+    #[error("the store is corrupted and has been moved to {}: {why}. {advice}", quarantine.display())]
     Quarantined {
         /// Where it is now.
         quarantine: PathBuf,
@@ -167,7 +168,7 @@ pub enum OpenError {
     #[error(transparent)]
     Identity(#[from] IdentityError),
     /// The cluster address can't be listened on.
-    #[error("can't listen for the other nodes on {address}")]
+    #[error("cannot listen for cluster traffic on {address}")]
     Listen {
         /// The address.
         address: String,
@@ -179,31 +180,28 @@ pub enum OpenError {
     #[error("{0}")]
     Copy(String),
     /// The replication does not start.
-    #[error("the replication does not start: {0}")]
+    #[error("cannot start replication: {0}")]
     Raft(String),
 }
 
 /// Why a command has no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
+#[error("{}", self.to_message())]
 pub enum ProposeError {
     /// Certainly not done: too few nodes can be reached.
-    #[error("the configuration can't be changed now: {why}")]
     NoQuorum {
         /// Who is missing, in a sentence.
-        why: String,
+        why: Message,
     },
     /// Certainly not done: the cluster could not decide on anything afterwards.
-    #[error("the cluster would lose its quorum: {why}")]
     QuorumAtRisk {
         /// Who is missing, in a sentence.
-        why: String,
+        why: Message,
     },
     /// It may or may not take effect, now or later.
-    #[error("no answer in time: the change may or may not take effect")]
     Unknown,
     /// Certainly not done: the command is too large.
-    #[error("the change is {bytes} bytes long; the most is {max}")]
     TooLarge {
         /// Its size.
         bytes: usize,
@@ -211,37 +209,80 @@ pub enum ProposeError {
         max: usize,
     },
     /// This node's store has failed, for example because its disk is full.
-    #[error("this node can't store changes: {why}")]
     StoreFailed {
         /// The cause, and what to do.
-        why: String,
+        why: Message,
     },
     /// The store is stopping.
-    #[error("this node's store has stopped")]
     Stopped,
+}
+
+impl ProposeError {
+    /// The error as a message with a key.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::NoQuorum { why } => {
+                message!("store.no_quorum", "the configuration is read-only: {why}", why)
+            }
+            Self::QuorumAtRisk { why } => {
+                message!("store.quorum_at_risk", "the cluster would lose its quorum: {why}", why)
+            }
+            Self::Unknown => message!(
+                "store.outcome_unknown",
+                "timed out waiting for the cluster; the change may or may not take effect"
+            ),
+            Self::TooLarge { bytes, max } => message!(
+                "store.change_too_large",
+                "the change is too large ({bytes} bytes); the limit is {max} bytes",
+                bytes,
+                max
+            ),
+            Self::StoreFailed { why } => {
+                message!("store.failed", "this node cannot store changes: {why}", why)
+            }
+            Self::Stopped => message!("store.stopped", "this node's store has stopped"),
+        }
+    }
 }
 
 /// Why a join token can't be made.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
+#[error("{}", self.to_message())]
 pub enum TokenError {
     /// It could not be stored.
     #[error(transparent)]
     Propose(#[from] ProposeError),
     /// It was refused.
-    #[error("the join token was refused: {0}")]
     Rejected(Rejection),
     /// The node that is to be replaced is there.
-    #[error(
-        "{node} is there ({by} reaches it), so it can't be replaced: stop ballastd there first, or run `ballastd \
-         leave` there"
-    )]
     Alive {
         /// Its name.
         node: String,
         /// The node that reaches it; itself where it was asked.
         by: String,
     },
+}
+
+impl TokenError {
+    /// The error as a message with a key.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::Propose(error) => error.to_message(),
+            Self::Rejected(rejection) => message!(
+                "store.token_rejected",
+                "cannot create the join token: {why}",
+                why = Problem::from(rejection.clone()).to_message()
+            ),
+            Self::Alive { node, by } => message!(
+                "store.node_still_up",
+                "cannot replace {node} while it is up (reachable from {by}); stop ballastd on \
+                 it first, or run `ballastd leave` there",
+                node,
+                by
+            ),
+        }
+    }
 }
 
 /// The replicated store of one node. Cloning is cheap. It runs until [`Store::shutdown`], also when
@@ -441,7 +482,7 @@ impl Store {
     pub async fn shutdown(&self) {
         self.0.stop.cancel();
         if let Err(error) = self.0.raft.shutdown().await {
-            tracing::warn!(%error, "the replication did not end well");
+            tracing::warn!(%error, "replication did not shut down cleanly");
         }
         self.0.tasks.close();
         self.0.tasks.wait().await;
@@ -452,8 +493,10 @@ impl Store {
         let closed = tokio::task::spawn_blocking(move || thread.join());
         match tokio::time::timeout(CLOSE_TIMEOUT, closed).await {
             Ok(Ok(Ok(()))) => {}
-            Ok(_) => tracing::warn!("the store's writing thread panicked"),
-            Err(_) => tracing::warn!("the store is still being written; leaving it to itself"),
+            Ok(_) => tracing::warn!("the store's writer thread panicked"),
+            Err(_) => tracing::warn!(
+                "timed out waiting for the store's writer thread; continuing the shutdown"
+            ),
         }
     }
 }

@@ -366,6 +366,7 @@ async fn without_a_quorum_a_write_is_refused_and_says_who_is_missing() {
     wait_for("it notices", || !nodes[0].store().status().has_quorum).await;
     match nodes[0].store().propose(put("n")).await {
         Err(ProposeError::NoQuorum { why }) => {
+            let why = why.text;
             assert!(why.contains("2 of the 3 voting nodes"), "{why}");
             assert!(why.contains("b (127.0.0.1:") && why.contains("c (127.0.0.1:"), "{why}");
         }

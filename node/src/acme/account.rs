@@ -3,13 +3,11 @@
 //! The library makes no account that has both a key of ours and an external account, so that this one request is signed
 //! here.
 
-use std::fmt::Display;
-
 use aws_lc_rs::hmac;
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
-use ballast_model::AcmeAccountSpec;
 use ballast_model::spec::acme_account::AccountSecrets;
+use ballast_model::{AcmeAccountSpec, Message, message};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use hyper::body::Bytes;
@@ -51,19 +49,30 @@ pub(super) async fn open(
     spec: &AcmeAccountSpec,
     secrets: &AccountSecrets,
 ) -> Result<Account, Fault> {
-    let unusable = || Fault::Refused("the account's key can't be used".to_owned());
+    let unusable =
+        || Fault::Refused(message!("acme.account_key_invalid", "the ACME account key is invalid"));
     let key = STANDARD.decode(&secrets.account_key).map_err(|_| unusable())?;
     let signer = Signer::new(&key).ok_or_else(unusable)?;
-    let answer = authority.ask(Method::GET, &spec.directory_url, "").await.map_err(unasked)?;
+    let answer = authority
+        .ask(Method::GET, &spec.directory_url, "")
+        .await
+        .map_err(|error| unasked(&error.to_message()))?;
     if let Some(problem) = refusal(&answer) {
-        return Err(unasked(words(&problem)));
+        return Err(unasked(&words(&problem)));
     }
-    let directory: Directory = serde_json::from_slice(answer.body())
-        .map_err(|_| Fault::Refused("directory_url leads to no ACME directory".to_owned()))?;
+    let directory: Directory = serde_json::from_slice(answer.body()).map_err(|_| {
+        Fault::Refused(message!(
+            "acme.not_a_directory",
+            "directory_url does not point to an ACME directory"
+        ))
+    })?;
     let contacts: Vec<String> = spec.contacts.iter().map(|it| format!("mailto:{it}")).collect();
 
     let existing = json!({"onlyReturnExisting": true});
-    let mut answer = signer.post(authority, &directory, &existing).await.map_err(unasked)?;
+    let mut answer = signer
+        .post(authority, &directory, &existing)
+        .await
+        .map_err(|error| unasked(&error.to_message()))?;
     let is_new = refusal(&answer).is_some_and(|it| kind(&it) == Some("accountDoesNotExist"));
     if is_new {
         let mut wanted = json!({
@@ -73,28 +82,42 @@ pub(super) async fn open(
         if let (Some(external), Some(hmac_key)) = (&spec.external_account, &secrets.hmac_key) {
             let bound = signer.bind(&external.key_id, hmac_key, &directory.new_account);
             wanted["externalAccountBinding"] = bound.ok_or_else(|| {
-                let why = "the external account's hmac_key can't be used: it is no base64url";
-                Fault::Refused(why.to_owned())
+                let why = message!(
+                    "acme.hmac_key_invalid",
+                    "the external account's hmac_key is not valid base64url"
+                );
+                Fault::Refused(why)
             })?;
         }
-        answer = signer.post(authority, &directory, &wanted).await.map_err(unasked)?;
+        answer = signer
+            .post(authority, &directory, &wanted)
+            .await
+            .map_err(|error| unasked(&error.to_message()))?;
         if refusal(&answer).is_some() {
             // Another certificate may have made it at the same moment.
-            let made = signer.post(authority, &directory, &existing).await.map_err(unasked)?;
+            let made = signer
+                .post(authority, &directory, &existing)
+                .await
+                .map_err(|error| unasked(&error.to_message()))?;
             if refusal(&made).is_none() {
                 answer = made;
             }
         }
     }
     if let Some(problem) = refusal(&answer) {
-        let why = format!("the authority gives no account: {}", words(&problem));
+        let why = message!(
+            "acme.account_rejected",
+            "the CA rejected the account request: {reason}",
+            reason = words(&problem)
+        );
         return Err(match is_passing(&problem) {
             true => Fault::Interrupted(why),
             false => Fault::Refused(why),
         });
     }
-    let url = text_of(answer.headers(), LOCATION.as_str())
-        .ok_or_else(|| Fault::Refused("the authority does not name the account".to_owned()))?;
+    let url = text_of(answer.headers(), LOCATION.as_str()).ok_or_else(|| {
+        Fault::Refused(message!("acme.account_url_missing", "the CA's response has no account URL"))
+    })?;
     let opened = Account::builder_with_http(Box::new(authority.clone()));
     let key = PrivatePkcs8KeyDer::from(key.as_slice());
     let account = opened.from_parts(url, key, spec.directory_url.clone()).await?;
@@ -102,14 +125,14 @@ pub(super) async fn open(
     if !is_new && known.contact != contacts {
         let contacts: Vec<&str> = contacts.iter().map(String::as_str).collect();
         if let Err(error) = account.update_contacts(&contacts).await {
-            tracing::warn!(%error, "an authority does not take the contacts of its account");
+            tracing::warn!(%error, "cannot update the ACME account's contacts");
         }
     }
     Ok(account)
 }
 
-fn unasked(why: impl Display) -> Fault {
-    Fault::Interrupted(format!("the authority can't be asked: {why}"))
+fn unasked(why: &Message) -> Fault {
+    Fault::Interrupted(message!("acme.request_failed", "request to the CA failed: {why}", why))
 }
 
 /// What an answer says is wrong, if it fails.

@@ -8,8 +8,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use ballast_model::ChallengeType;
 use ballast_model::issuance::{Challenge, IssuanceTask, Order};
+use ballast_model::{ChallengeType, Message, message};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use tokio::io::AsyncReadExt;
@@ -64,7 +64,7 @@ impl Records {
     ///
     /// # Errors
     /// Why one could not be created.
-    pub(super) async fn create(&self, context: &Context) -> Result<(), String> {
+    pub(super) async fn create(&self, context: &Context) -> Result<(), Message> {
         for challenge in &self.challenges {
             self.change(context, Action::Present, challenge).await?;
         }
@@ -75,7 +75,7 @@ impl Records {
     pub(super) async fn delete(self, context: &Context) {
         for challenge in &self.challenges {
             if let Err(error) = self.change(context, Action::Cleanup, challenge).await {
-                tracing::warn!(error, "deleting a dns-01 record failed");
+                tracing::warn!(error = error.text, "cannot delete a dns-01 record");
             }
         }
     }
@@ -85,7 +85,7 @@ impl Records {
         context: &Context,
         action: Action,
         challenge: &Challenge,
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         let (config, limit) = (&context.config, context.config.dns_hook_timeout);
         if let Some(program) = config.dns_hooks.get(&self.provider) {
             return run(program, limit, action, challenge).await;
@@ -94,10 +94,26 @@ impl Records {
             return Err(unanswered::no_hook(&self.provider, context.store.node_name()));
         };
         let (name, value) = record(challenge);
-        let what = format!("DNS update of {name} at {}", server.server);
-        match tokio::time::timeout(limit, rfc2136::update(server, action, &name, &value)).await {
-            Ok(updated) => updated.map_err(|error| format!("{what} failed: {error:#}")),
-            Err(_) => Err(format!("{what} timed out after {} s", limit.as_secs())),
+        let updated =
+            tokio::time::timeout(limit, rfc2136::update(server, action, &name, &value)).await;
+        let server = &server.server;
+        match updated {
+            Ok(updated) => updated.map_err(|error| {
+                message!(
+                    "acme.dns_update_failed",
+                    "DNS update of {name} at {server} failed: {error}",
+                    name,
+                    server,
+                    error = rfc2136::to_message(error)
+                )
+            }),
+            Err(_) => Err(message!(
+                "acme.dns_update_timeout",
+                "DNS update of {name} at {server} timed out after {seconds} s",
+                name,
+                server,
+                seconds = limit.as_secs()
+            )),
         }
     }
 }
@@ -117,9 +133,9 @@ async fn run(
     limit: Duration,
     action: Action,
     challenge: &Challenge,
-) -> Result<(), String> {
+) -> Result<(), Message> {
     let (name, value) = record(challenge);
-    let what = format!("{} {} {name}", program.display(), action.as_str());
+    let command = format!("{} {} {name}", program.display(), action.as_str());
     let child = Command::new(program)
         .args([action.as_str(), &name, &value])
         .stdin(Stdio::null())
@@ -127,7 +143,9 @@ async fn run(
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn();
-    let mut child = child.map_err(|error| format!("{what} can't be started: {error}"))?;
+    let mut child = child.map_err(|error| {
+        message!("acme.hook_not_started", "cannot run {command}: {error}", command, error)
+    })?;
     let mut complaint = Vec::new();
     let ended = tokio::time::timeout(limit, async {
         if let Some(mut output) = child.stderr.take() {
@@ -142,13 +160,29 @@ async fn run(
         Ok(Ok(status)) => {
             let complaint = String::from_utf8_lossy(&complaint);
             let complaint = match complaint.trim() {
-                "" => "it did not say why",
-                complaint => complaint,
+                "" => message!("acme.hook_no_output", "no error output"),
+                complaint => Message::verbatim(complaint),
             };
-            Err(format!("{what} ended with {status}: {complaint}"))
+            Err(message!(
+                "acme.hook_failed",
+                "{command} failed ({status}): {complaint}",
+                command,
+                status,
+                complaint
+            ))
         }
-        Ok(Err(error)) => Err(format!("{what} can't be followed: {error}")),
-        Err(_) => Err(format!("{what} still ran after {} s", limit.as_secs())),
+        Ok(Err(error)) => Err(message!(
+            "acme.hook_wait_failed",
+            "cannot wait for {command}: {error}",
+            command,
+            error
+        )),
+        Err(_) => Err(message!(
+            "acme.hook_timeout",
+            "{command} timed out after {seconds} s",
+            command,
+            seconds = limit.as_secs()
+        )),
     }
 }
 
@@ -179,7 +213,7 @@ mod tests {
         let limit = Duration::from_secs(20);
         run(&program, limit, Action::Present, &challenge).await.unwrap();
         let refused = run(&program, limit, Action::Cleanup, &challenge).await.unwrap_err();
-        assert!(refused.ends_with("ended with exit status: 3: no zone"), "{refused}");
+        assert!(refused.text.ends_with("failed (exit status: 3): no zone"), "{refused}");
         let value = URL_SAFE_NO_PAD.encode(digest(&SHA256, b"token.thumb"));
         let record = format!("_acme-challenge.a.test; rm|{value}|");
         assert_eq!(
@@ -187,6 +221,6 @@ mod tests {
             format!("present|{record}cleanup|{record}")
         );
         let missing = run(&place.path().join("none"), limit, Action::Present, &challenge).await;
-        assert!(missing.unwrap_err().contains("can't be started"));
+        assert!(missing.unwrap_err().text.contains("cannot run"));
     }
 }

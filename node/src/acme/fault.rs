@@ -1,5 +1,8 @@
 //! Why there is no certificate yet, in words that people can act on.
 
+use std::fmt::Display;
+
+use ballast_model::{Message, message};
 use hyper::StatusCode;
 use instant_acme::{Error, Problem};
 
@@ -12,9 +15,9 @@ const KIND_PREFIX: &str = "urn:ietf:params:acme:error:";
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     /// The order can be gone on with later.
-    Interrupted(String),
+    Interrupted(Message),
     /// The order is of no use any more, or there is none.
-    Refused(String),
+    Refused(Message),
     /// Somebody else has gone on with it, or something else is declared now: there is nothing to tell.
     Overtaken,
 }
@@ -24,17 +27,31 @@ impl From<Error> for Fault {
         match error {
             Error::Api(problem) if is_passing(&problem) => Self::Interrupted(words(&problem)),
             Error::Api(problem) => Self::Refused(words(&problem)),
-            Error::Timeout(_) => {
-                Self::Interrupted("the authority takes its time; it is asked again".to_owned())
-            }
+            Error::Timeout(_) => Self::Interrupted(message!(
+                "acme.order_timeout",
+                "timed out waiting for the CA; the order will be retried"
+            )),
             Error::Other(error) => {
-                Self::Interrupted(format!("the authority can't be asked: {error}"))
+                let why = error
+                    .downcast_ref()
+                    .map_or_else(|| Message::verbatim(&error), HttpError::to_message);
+                Self::Interrupted(message!(
+                    "acme.request_failed",
+                    "request to the CA failed: {why}",
+                    why
+                ))
             }
             // An overloaded authority may answer with a problem where a client expects something else.
-            Error::Json(error) => {
-                Self::Interrupted(format!("the authority's answer is of no use: {error}"))
-            }
-            error => Self::Refused(format!("the authority's answer is of no use: {error}")),
+            Error::Json(error) => Self::Interrupted(message!(
+                "acme.invalid_response",
+                "invalid response from the CA: {error}",
+                error
+            )),
+            error => Self::Refused(message!(
+                "acme.invalid_response",
+                "invalid response from the CA: {error}",
+                error
+            )),
         }
     }
 }
@@ -69,18 +86,30 @@ pub(super) fn kind(problem: &Problem) -> Option<&str> {
 }
 
 /// What an authority says is wrong.
-pub(super) fn words(problem: &Problem) -> String {
-    let kind = kind(problem).or(problem.r#type.as_deref()).unwrap_or("no reason given");
-    let mut text = match &problem.detail {
-        Some(detail) => format!("{} ({kind})", detail.trim_end_matches('.')),
-        None => kind.to_owned(),
+pub(super) fn words(problem: &Problem) -> Message {
+    let no_reason = || message!("acme.no_reason", "no reason given");
+    let detail = problem.detail.as_deref().map(|detail| detail.trim_end_matches('.'));
+    let summary = match (detail, kind(problem).or(problem.r#type.as_deref())) {
+        (Some(detail), Some(kind)) => message!("acme.problem", "{detail} ({kind})", detail, kind),
+        (Some(text), None) | (None, Some(text)) => Message::verbatim(text),
+        (None, None) => no_reason(),
     };
-    for part in &problem.subproblems {
-        let name = part.identifier.as_ref().map(|it| it.authorized(false).to_string());
-        let detail = part.detail.as_deref().unwrap_or("refused");
-        text += &format!("; {}: {detail}", name.as_deref().unwrap_or("one name"));
+    if problem.subproblems.is_empty() {
+        return summary;
     }
-    text
+    let parts = problem.subproblems.iter().map(|part| {
+        let why = part.detail.as_ref().map_or_else(no_reason, Message::verbatim);
+        match &part.identifier {
+            Some(name) => about(name.authorized(false), &why),
+            None => why,
+        }
+    });
+    Message::clauses(std::iter::once(summary).chain(parts))
+}
+
+/// Prefixes a reason with the name that it applies to.
+pub(super) fn about(name: impl Display, why: &Message) -> Message {
+    message!("acme.name_problem", "{name}: {why}", name, why)
 }
 
 #[cfg(test)]
@@ -94,15 +123,21 @@ mod tests {
             (
                 r#"{"type": "urn:ietf:params:acme:error:rejectedIdentifier", "detail": "No.",
                     "subproblems": [{"identifier": {"type": "dns", "value": "a.test"}, "detail": "Blocked"}]}"#,
-                Fault::Refused("No (rejectedIdentifier); a.test: Blocked".to_owned()),
+                (false, "No (rejectedIdentifier); a.test: Blocked"),
             ),
             (
                 r#"{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many"}"#,
-                Fault::Interrupted("too many (rateLimited)".to_owned()),
+                (true, "too many (rateLimited)"),
             ),
-            ("{}", Fault::Refused("no reason given".to_owned())),
+            ("{}", (false, "no reason given")),
         ] {
-            assert_eq!(Fault::from(problem(text)), fault);
+            let (is_transient, why) = match Fault::from(problem(text)) {
+                Fault::Interrupted(why) => (true, why),
+                Fault::Refused(why) => (false, why),
+                Fault::Overtaken => panic!("unexpected fault for {text}"),
+            };
+            assert_eq!((is_transient, why.text.as_str()), fault);
+            assert!(why.key.is_some(), "{why}");
         }
     }
 

@@ -6,13 +6,12 @@
 //!
 //! Invariant: whatever another node needs to go on stands in the log before the authority hears of it.
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use ballast_clock::now_ms;
 use ballast_model::issuance::{Challenge, IssuanceStep, IssuanceTask, NewCertificate, Order};
 use ballast_model::spec::certificate::acme::renew_at_ms;
-use ballast_model::{ChallengeType, Sealed, Snapshot};
+use ballast_model::{ChallengeType, Message, Sealed, Snapshot, message};
 use ballast_tls::pem;
 use instant_acme::{
     Account, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, Error, Identifier,
@@ -21,7 +20,7 @@ use instant_acme::{
 
 use super::authority::Authority;
 use super::dns::Records;
-use super::fault::{Fault, is_forgotten, is_passing, kind, words};
+use super::fault::{Fault, about, is_forgotten, is_passing, kind, words};
 use super::{Context, REST_AFTER_CHANGE, REST_UNTOLD, account, note, request, secrets, unanswered};
 
 /// How long nodes may take to carry out what they are to answer. One that is down for longer is not waited for.
@@ -77,8 +76,13 @@ impl Job {
         }
         self.clean_up().await;
         let opened = known.private_key_sealed.as_ref().map(|sealed| keys.open(sealed));
-        let key_pem =
-            opened.transpose().map_err(|error| unusable("the certificate's key", error))?;
+        let key_pem = opened.transpose().map_err(|error| {
+            Fault::Refused(message!(
+                "acme.certificate_key_unusable",
+                "cannot use the certificate's private key: {why}",
+                why = error.to_message()
+            ))
+        })?;
         let key_pem = key_pem.map(|pem| String::from_utf8_lossy(&pem).into_owned());
         let (key_pem, csr) = request::make(&task.wanted, key_pem).await?;
         if known.private_key_sealed.is_none() {
@@ -99,20 +103,26 @@ impl Job {
     /// Tells the cluster why there is no certificate, and when to try again; how long to wait whatever the state says.
     pub(super) async fn fail(
         &mut self,
-        message: String,
+        message: Message,
         keeps_order: bool,
         next_try_at_ms: u64,
     ) -> Duration {
         let certificate = self.certificate.clone();
-        tracing::warn!(certificate, why = message, "no certificate came from its authority");
+        tracing::warn!(certificate, why = message.text, "certificate order failed");
         if !keeps_order {
             self.clean_up().await;
         }
-        match self.note(IssuanceStep::Fail { message, next_try_at_ms, keeps_order }).await {
+        let step =
+            self.context.store.snapshot().state.failure_step(message, next_try_at_ms, keeps_order);
+        match self.note(step).await {
             Ok(()) => Duration::ZERO,
             Err(Fault::Overtaken) => REST_AFTER_CHANGE,
             Err(Fault::Interrupted(why) | Fault::Refused(why)) => {
-                tracing::warn!(certificate, why, "the status can't tell it");
+                tracing::warn!(
+                    certificate,
+                    why = why.text,
+                    "cannot record the failed certificate order in the status"
+                );
                 REST_UNTOLD
             }
         }
@@ -178,7 +188,9 @@ impl Job {
         looked.map_err(|fault| {
             let snapshot = self.context.store.snapshot();
             match (fault, unanswered::hint(&snapshot.state.config, known)) {
-                (Fault::Refused(why), Some(hint)) => Fault::Refused(format!("{why}. {hint}")),
+                (Fault::Refused(why), Some(hint)) => {
+                    Fault::Refused(message!("acme.with_hint", "{why}. {hint}", why, hint))
+                }
                 (fault, _) => fault,
             }
         })
@@ -192,7 +204,7 @@ impl Job {
     }
 
     /// Has everybody ready whom the authority may ask.
-    async fn present(&self, task: &IssuanceTask<'_>) -> Result<(), String> {
+    async fn present(&self, task: &IssuanceTask<'_>) -> Result<(), Message> {
         if let Some(records) = &self.records {
             records.create(&self.context).await?;
             let propagation_s = task.account.spec.dns.as_ref().map_or(0, |dns| dns.propagation_s);
@@ -203,7 +215,10 @@ impl Job {
         let late = ballast_api::until_carried_out(store, &**view, self.index, APPLY_TIMEOUT).await;
         if !late.is_empty() {
             let late = late.join(", ");
-            tracing::warn!(late, "an authority may ask nodes that can't answer yet");
+            tracing::warn!(
+                late,
+                "starting ACME validation although some nodes have not applied the challenge yet"
+            );
         }
         Ok(())
     }
@@ -228,18 +243,22 @@ fn checked(
     private_key_sealed: Sealed,
     node: &str,
 ) -> Result<NewCertificate, Fault> {
-    let what = "the chain that the authority sent";
-    let chain = pem::certificates(&chain_pem).map_err(|fault| unusable(what, fault))?;
-    let facts = ballast_tls::leaf::facts(&chain).map_err(|error| unusable(what, error))?;
+    let chain =
+        pem::certificates(&chain_pem).map_err(|fault| unusable(&Message::verbatim(fault)))?;
+    let facts =
+        ballast_tls::leaf::facts(&chain).map_err(|error| unusable(&Message::verbatim(error)))?;
     let fingerprint_sha256 = request::fingerprint(&chain);
-    request::check_key(chain, key_pem).map_err(|error| unusable(what, error))?;
+    request::check_key(chain, key_pem).map_err(|error| unusable(&Message::verbatim(error)))?;
     let to_ms = |at_s: i64| u64::try_from(at_s).unwrap_or(0).saturating_mul(1_000);
     let (not_before_ms, not_after_ms) = (to_ms(facts.not_before_s), to_ms(facts.not_after_s));
     // The next one would be ordered at once, and so on without end.
     if renew_at_ms(not_before_ms, not_after_ms) <= now_ms() {
-        let why =
-            format!("by the clock of {node} it is due for renewal already; set the clock right");
-        return Err(unusable(what, why));
+        let why = message!(
+            "acme.already_due",
+            "it is already due for renewal according to the clock of {node}; correct the clock",
+            node
+        );
+        return Err(unusable(&why));
     }
     Ok(NewCertificate {
         chain_pem,
@@ -250,8 +269,12 @@ fn checked(
     })
 }
 
-fn unusable(what: &str, why: impl Display) -> Fault {
-    Fault::Refused(format!("{what} can't be used: {why}"))
+fn unusable(why: &Message) -> Fault {
+    Fault::Refused(message!(
+        "acme.chain_unusable",
+        "cannot use the certificate chain from the CA: {why}",
+        why
+    ))
 }
 
 /// Orders what is wanted.
@@ -279,7 +302,12 @@ async fn ordered(
                 return Err(Error::Api(problem));
             }
             // RFC 9773 §5: another order may have replaced it, or the authority does not know it.
-            Err(error) => tracing::debug!(%error, "an authority takes an order for no renewal"),
+            Err(error) => {
+                tracing::debug!(
+                    %error,
+                    "cannot order the certificate as a replacement; placing a regular order"
+                );
+            }
         }
     }
     account.new_order(&wanted()).await
@@ -317,7 +345,12 @@ async fn open_challenges(
         };
         let Some(challenge) = authorization.challenge(in_library(wanted)) else {
             let wanted = wanted.as_str();
-            return Err(Fault::Refused(format!("the authority has no {wanted} for {name}")));
+            return Err(Fault::Refused(message!(
+                "acme.challenge_not_offered",
+                "the CA does not offer the {wanted} challenge for {name}",
+                wanted,
+                name
+            )));
         };
         let key_authorization = challenge.key_authorization().as_str().to_owned();
         challenges.push(Challenge { name, key_authorization });
@@ -344,19 +377,20 @@ async fn look(order: &mut instant_acme::Order, challenge: ChallengeType) -> Resu
         Err(error) => return Err(error.into()),
     };
     let why = refusal(order).await.or(error);
-    Err(Fault::Refused(why.unwrap_or_else(|| "the authority refuses the order".to_owned())))
+    Err(Fault::Refused(
+        why.unwrap_or_else(|| message!("acme.order_rejected", "the CA rejected the order")),
+    ))
 }
 
 /// What the authority has found wrong with each name.
-async fn refusal(order: &mut instant_acme::Order) -> Option<String> {
+async fn refusal(order: &mut instant_acme::Order) -> Option<Message> {
     let mut refusals = Vec::new();
     let mut authorizations = order.authorizations();
     while let Some(Ok(authorization)) = authorizations.next().await {
         let error = authorization.challenges.iter().find_map(|challenge| challenge.error.as_ref());
-        refusals
-            .extend(error.map(|error| format!("{}: {}", authorization.identifier(), words(error))));
+        refusals.extend(error.map(|error| about(authorization.identifier(), &words(error))));
     }
-    (!refusals.is_empty()).then(|| refusals.join("; "))
+    (!refusals.is_empty()).then(|| Message::clauses(refusals))
 }
 
 fn in_library(challenge: ChallengeType) -> instant_acme::ChallengeType {
@@ -385,6 +419,6 @@ mod tests {
         assert!(check(&params).is_ok());
         params.not_after = date_time_ymd(2020, 1, 1);
         let Err(Fault::Refused(why)) = check(&params) else { panic!("it is taken") };
-        assert!(why.contains("by the clock of lb1"), "{why}");
+        assert!(why.text.contains("according to the clock of lb1"), "{why}");
     }
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ballast_clock::now_ms;
+use ballast_model::Message;
 use ballast_model::issuance::{IssuanceStep, IssuanceTask, Renewal};
 use ballast_model::limits::ACME_TEXT_MAX_BYTES;
 use ballast_raft_store::Store;
@@ -62,7 +63,7 @@ async fn ask_for_all(store: &Store, times: &mut Times) {
             None => {
                 let account = client(store, &task).await.inspect_err(|fault| {
                     let account = &task.account.name;
-                    tracing::debug!(account, ?fault, "an authority can't be asked when to renew");
+                    tracing::debug!(account, ?fault, "cannot query the CA for renewal information");
                 });
                 let account = account.ok();
                 accounts.insert(task.account.name.clone(), account.clone());
@@ -87,9 +88,9 @@ async fn ask_for_all(store: &Store, times: &mut Times) {
 async fn client(store: &Store, task: &IssuanceTask<'_>) -> Result<Account, Fault> {
     let spec = &task.account.spec;
     let key = STANDARD.decode(secrets(store, spec)?.account_key);
-    let key = key.map_err(|error| Fault::Refused(error.to_string()))?;
+    let key = key.map_err(|error| Fault::Refused(Message::verbatim(error)))?;
     let authority = Authority::new(spec.ca_pem.clone()).await;
-    let authority = authority.map_err(|error| Fault::Refused(error.to_string()))?;
+    let authority = authority.map_err(|error| Fault::Refused(error.to_message()))?;
     let client = Account::builder_with_http(Box::new(authority));
     let key = PrivatePkcs8KeyDer::from(key.as_slice());
     Ok(client.from_parts(String::new(), key, spec.directory_url.clone()).await?)
@@ -113,7 +114,7 @@ async fn ask(store: &Store, account: &Account, task: &IssuanceTask<'_>) -> Optio
         Ok(told) => told,
         Err(Error::Unsupported(_)) => return Some(PAUSE_MAX),
         Err(error) => {
-            tracing::debug!(certificate, %error, "an authority does not say when to renew");
+            tracing::debug!(certificate, %error, "the CA returned no renewal information");
             return (!is_silence(&error)).then_some(PAUSE_AFTER_FAILURE);
         }
     };
@@ -121,11 +122,15 @@ async fn ask(store: &Store, account: &Account, task: &IssuanceTask<'_>) -> Optio
     let issuance = snapshot.state.issuances.get(certificate);
     let known = issuance.and_then(|issuance| issuance.renewal.as_ref());
     if let Some(renewal) = renewal(&told, known, now_ms()) {
-        tracing::info!(certificate, at_ms = renewal.at_ms, "an authority says when to renew");
+        tracing::info!(
+            certificate,
+            at_ms = renewal.at_ms,
+            "scheduled renewal within the CA's suggested window"
+        );
         let step = IssuanceStep::Schedule(renewal);
         let known_order_url = task.known_order_url.map(str::to_owned);
         if let Err(fault) = note(store, certificate, known_order_url, step).await {
-            tracing::debug!(certificate, ?fault, "a window for renewal was not taken");
+            tracing::debug!(certificate, ?fault, "cannot store the renewal window");
             return Some(PAUSE_MIN);
         }
     }

@@ -1,8 +1,8 @@
 //! The private key of a certificate, and the request that an authority signs (PKCS #10, RFC 2986).
 
 use aws_lc_rs::digest::{SHA256, digest};
-use ballast_model::hex;
 use ballast_model::spec::certificate::acme::{CertificateKeyType, Ordered};
+use ballast_model::{hex, message};
 use ballast_tls::pem;
 use rcgen::{
     CertificateParams, DistinguishedName, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384,
@@ -27,7 +27,13 @@ pub(super) async fn make(
     let made = tokio::task::spawn_blocking(move || request(names, key_type, key_pem.as_deref()));
     let made = made.await.map_err(|error| error.to_string());
     let made = made.and_then(|made| made.map_err(|error| error.to_string()));
-    made.map_err(|error| Fault::Refused(format!("the request can't be made: {error}")))
+    made.map_err(|error| {
+        Fault::Refused(message!(
+            "acme.csr_failed",
+            "cannot create the certificate signing request: {error}",
+            error
+        ))
+    })
 }
 
 fn request(

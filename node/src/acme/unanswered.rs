@@ -1,7 +1,9 @@
 //! Why an authority would get no answer, found out before it asks: what fails there counts against its limits.
 
 use ballast_model::issuance::Order;
-use ballast_model::{AcmeAccountSpec, ChallengeType, Config, Protocol, VirtualServerSpec};
+use ballast_model::{
+    AcmeAccountSpec, ChallengeType, Config, Message, Protocol, VirtualServerSpec, message,
+};
 
 use crate::config::AcmeConfig;
 
@@ -16,21 +18,24 @@ pub(super) fn reason(
     account: &AcmeAccountSpec,
     programs: &AcmeConfig,
     node: &str,
-) -> Option<String> {
+) -> Option<Message> {
     match account.challenge {
-        ChallengeType::Http01 if !serves(config, |spec| spec.protocol.is_http()) => Some(
-            "http-01 needs a virtual server with protocol http on port 80, and there is none; declare one, or \
-             take tls-alpn-01"
-                .to_owned(),
-        ),
-        ChallengeType::TlsAlpn01 if !serves(config, |spec| spec.protocol.ends_tls()) => Some(
-            "tls-alpn-01 needs a virtual server with protocol https or tls on port 443, and there is none; declare \
-             one, or take http-01"
-                .to_owned(),
-        ),
+        ChallengeType::Http01 if !serves(config, |spec| spec.protocol.is_http()) => Some(message!(
+            "acme.no_http_server",
+            "http-01 requires a virtual server with protocol http on port 80; create one, or \
+             use tls-alpn-01"
+        )),
+        ChallengeType::TlsAlpn01 if !serves(config, |spec| spec.protocol.ends_tls()) => {
+            Some(message!(
+                "acme.no_tls_server",
+                "tls-alpn-01 requires a virtual server with protocol https or tls on port 443; \
+                 create one, or use http-01"
+            ))
+        }
         ChallengeType::Dns01 => {
             let hook = account.dns.as_ref().map_or("", |dns| dns.hook.as_str());
-            let is_known = programs.dns_hooks.contains_key(hook) || programs.rfc2136.contains_key(hook);
+            let is_known =
+                programs.dns_hooks.contains_key(hook) || programs.rfc2136.contains_key(hook);
             (!is_known).then(|| no_hook(hook, node))
         }
         ChallengeType::Http01 | ChallengeType::TlsAlpn01 => None,
@@ -38,27 +43,34 @@ pub(super) fn reason(
 }
 
 /// What is said where a node lacks a program.
-pub(super) fn no_hook(hook: &str, node: &str) -> String {
-    format!(
-        "the file of {node} has no {hook:?} in acme.dns_hooks or acme.rfc2136; enter it on every node and restart them"
+pub(super) fn no_hook(hook: &str, node: &str) -> Message {
+    message!(
+        "acme.dns_provider_missing",
+        "node.toml on {node} has no \"{hook}\" in acme.dns_hooks or acme.rfc2136; add it on \
+         every node and restart them",
+        node,
+        hook
     )
 }
 
 /// What may be the matter where an authority was not satisfied: a port may be forwarded to another one, so that this is
 /// no reason not to ask.
-pub(super) fn hint(config: &Config, order: &Order) -> Option<&'static str> {
+pub(super) fn hint(config: &Config, order: &Order) -> Option<Message> {
     let listens = |port: u16, speaks: fn(Protocol) -> bool| {
         serves(config, |spec| {
             speaks(spec.protocol) && spec.sockets().any(|(_, address)| address.port() == port)
         })
     };
     match order.challenge {
-        ChallengeType::Http01 if !listens(HTTP_PORT, |it| it == Protocol::Http) => {
-            Some("No virtual server with protocol http listens on port 80, where authorities ask")
-        }
-        ChallengeType::TlsAlpn01 if !listens(TLS_PORT, Protocol::ends_tls) => Some(
-            "No virtual server with protocol https or tls listens on port 443, where authorities ask",
-        ),
+        ChallengeType::Http01 if !listens(HTTP_PORT, |it| it == Protocol::Http) => Some(message!(
+            "acme.hint_port_80",
+            "No virtual server with protocol http listens on port 80, which the CA connects to"
+        )),
+        ChallengeType::TlsAlpn01 if !listens(TLS_PORT, Protocol::ends_tls) => Some(message!(
+            "acme.hint_port_443",
+            "No virtual server with protocol https or tls listens on port 443, which the CA \
+             connects to"
+        )),
         _ => None,
     }
 }
@@ -78,7 +90,7 @@ mod tests {
         let mut account = AcmeAccountSpec::at("https://ca.test/dir");
         let programs = AcmeConfig::default();
         let why = |config: &Config, account: &AcmeAccountSpec| {
-            reason(config, account, &programs, "node-1").unwrap_or_default()
+            reason(config, account, &programs, "node-1").unwrap_or_default().text
         };
         let nothing = Config::default();
         assert!(why(&nothing, &account).contains("port 80"));
@@ -92,6 +104,6 @@ mod tests {
         account.challenge = ChallengeType::TlsAlpn01;
         assert!(why(&served, &account).contains("port 443"));
         account.challenge = ChallengeType::Dns01;
-        assert!(why(&served, &account).contains("the file of node-1 has no"));
+        assert!(why(&served, &account).contains("node.toml on node-1 has no"));
     }
 }

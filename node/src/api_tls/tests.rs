@@ -44,7 +44,10 @@ async fn certificate_is_served_as_soon_as_its_files_are_replaced() {
 
     std::fs::write(&chain, second.cert.pem()).unwrap();
     let error = tls.renew().unwrap_err();
-    assert_eq!(error.to_string(), "the API's certificate and key can't be used together");
+    assert_eq!(
+        error.to_string(),
+        "the API certificate and private key are invalid or do not match"
+    );
     assert!(is_served(&tls, &first).await, "the one that there was stays");
 
     let stop = CancellationToken::new();

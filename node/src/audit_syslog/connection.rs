@@ -105,13 +105,13 @@ fn connector(receiver: &SyslogReceiver) -> Result<TlsConnector> {
                 pem::certificates(&read(chain)?).context("audit.syslog_certificate_file")?;
             let key = pem::private_key(&read(key)?).context("audit.syslog_private_key_file")?;
             let config = builder.with_client_auth_cert(chain, key);
-            config.context("audit.syslog_private_key_file does not fit the certificate")?
+            config.context("audit.syslog_private_key_file does not match the certificate")?
         }
     };
     Ok(TlsConnector::from(std::sync::Arc::new(config)))
 }
 
 fn read(path: &Path) -> Result<String> {
-    let bytes = std::fs::read(path).with_context(|| format!("reading {}", path.display()))?;
+    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     Ok(text_of(&bytes).into_owned())
 }

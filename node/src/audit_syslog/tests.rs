@@ -138,7 +138,7 @@ async fn a_receiver_that_requires_a_client_certificate_gets_it_and_its_refusal_i
     receiver.client_certificate =
         Some((chain.clone(), file("other", server.signing_key.serialize_pem())));
     let error = export_until_error(&store, receiver.clone()).await.error.unwrap();
-    assert!(error.contains("does not fit the certificate"), "{error}");
+    assert!(error.contains("does not match the certificate"), "{error}");
 
     receiver.client_certificate = Some((chain, file("key", client.signing_key.serialize_pem())));
     tokio::select! {

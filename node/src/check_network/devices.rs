@@ -17,7 +17,7 @@ const PROBE_LIMIT: Duration = Duration::from_secs(1);
 /// Locally administered, for a device that lasts a moment.
 const PROBE_MAC: [u8; 6] = [0x02, 0, 0x5e, 0, 0, 1];
 const PROBE_DEVICE: &str = "bv-check";
-const AS_ROOT: &str = "run this command as root, or as the service does";
+const AS_ROOT: &str = "run this command as root, or with the service's capabilities";
 /// ip-sysctl: what comes in must come from where answers would go.
 const RP_FILTER_STRICT: i32 = 1;
 
@@ -31,14 +31,14 @@ pub(super) fn listeners(config: &NodeConfig, devices: &[Device]) -> Vec<Check> {
 fn listener(key: &str, address: SocketAddr, devices: &[Device]) -> Check {
     let ip = address.ip();
     if ip.is_unspecified() {
-        return Check::ok(key, format!("{address}, on every address"));
+        return Check::ok(key, format!("{address}, on all addresses"));
     }
     match devices.iter().find(|device| has(device, ip)) {
         Some(device) => Check::ok(key, format!("{address}, on {}", device.name)),
         None => Check::failed(
             key,
-            format!("no device has {ip}"),
-            format!("give a device the address, or correct {key} in the node's file"),
+            format!("no interface has address {ip}"),
+            format!("add the address to an interface, or correct {key} in node.toml"),
         ),
     }
 }
@@ -55,22 +55,23 @@ pub(super) fn judge_interface(interface: &NodeInterface, devices: &[Device]) -> 
     let name = &interface.device;
     let Some(device) = devices.iter().find(|device| device.name == *name) else {
         let there: Vec<_> = devices.iter().map(|device| device.name.as_str()).collect();
-        let remedy = format!("correct `interfaces` of this node; there are {}", there.join(", "));
-        return Check::failed(what, format!("there is no device {name}"), remedy);
+        let remedy =
+            format!("correct this node's `interfaces`; available interfaces: {}", there.join(", "));
+        return Check::failed(what, format!("interface {name} does not exist"), remedy);
     };
     if !device.up {
-        let remedy = format!("`ip link set {name} up`; look at its cable");
+        let remedy = format!("run `ip link set {name} up`, and check the cable");
         return Check::failed(what, format!("{name} is down or has no link"), remedy);
     }
     let configured = [interface.ipv4.map(IpAddr::from), interface.ipv6.map(IpAddr::from)];
     for address in configured.into_iter().flatten() {
         if !has(device, address) {
-            let remedy = format!("add the address to {name}, or correct `interfaces` of this node");
-            return Check::failed(what, format!("{name} does not have {address}"), remedy);
+            let remedy = format!("add the address to {name}, or correct this node's `interfaces`");
+            return Check::failed(what, format!("{name} does not have address {address}"), remedy);
         }
     }
     if device.addresses.is_empty() {
-        let remedy = format!("give {name} an address of the network");
+        let remedy = format!("add an address in this network to {name}");
         return Check::failed(what, format!("{name} has no address of its own"), remedy);
     }
     Check::ok(what, format!("{name} is up and has its addresses"))
@@ -89,12 +90,12 @@ pub(super) fn groups(
         let what = format!("group {}", group.name);
         let placed = group.place.and_then(|place| {
             let device = devices.iter().find(|device| device.index == place.device);
-            Ok((place, device.ok_or("its device is gone")?))
+            Ok((place, device.ok_or("its interface no longer exists")?))
         });
         match placed {
             Err(why) => {
-                let remedy = "add an address in its subnet to a device, or name a device in \
-                              `interfaces` of this node";
+                let remedy = "add an address in the group's subnet to an interface, or set an \
+                     interface in this node's `interfaces`";
                 checks.push(Check::failed(what, why, remedy));
             }
             Ok((place, device)) => {
@@ -136,7 +137,7 @@ impl<'a> Use<'a> {
 fn judge_group(what: &str, place: &Place, device: &Device, devices: &[Device]) -> Vec<Check> {
     let name = &device.name;
     if !device.up {
-        let remedy = format!("`ip link set {name} up`; look at its cable");
+        let remedy = format!("run `ip link set {name} up`, and check the cable");
         return vec![Check::failed(what, format!("{name} is down or has no link"), remedy)];
     }
     let mut checks = Vec::new();
@@ -147,18 +148,18 @@ fn judge_group(what: &str, place: &Place, device: &Device, devices: &[Device]) -
         if let Some(squatter) = squatter {
             checks.push(Check::failed(
                 what,
-                format!("{address} is configured on {}, and not by the node", squatter.name),
+                format!("{address} is configured on {} outside of Ballast", squatter.name),
                 format!(
-                    "`ip address del {address} dev {}`, and take it out of the machine's own \
-                         configuration: it belongs to whoever owns the group",
+                    "run `ip address del {address} dev {}`, and remove the address from the \
+                     host's network configuration; only the group's owner may hold it",
                     squatter.name
                 ),
             ));
         } else if !is_in_subnet {
             checks.push(Check::warning(
                 what,
-                format!("{address} is in no subnet of {name}"),
-                format!("route it to this segment, or add an address of its subnet to {name}"),
+                format!("{address} is not in any subnet of {name}"),
+                format!("route it to this segment, or add an address in its subnet to {name}"),
             ));
         }
     }
@@ -167,7 +168,10 @@ fn judge_group(what: &str, place: &Place, device: &Device, devices: &[Device]) -
         checks.push(Check::ok(what, format!("{} on {name}", addresses.join(", "))));
     } else if checks.is_empty() {
         let sources: Vec<_> = place.sources.iter().map(ToString::to_string).collect();
-        checks.push(Check::ok(what, format!("on {name}, from {}", sources.join(" and "))));
+        checks.push(Check::ok(
+            what,
+            format!("on {name}, advertising from {}", sources.join(" and ")),
+        ));
     }
     checks
 }
@@ -178,10 +182,11 @@ fn multicast(device: &Device, families: &BTreeSet<bool>) -> Vec<Check> {
     let what = format!("multicast on {}", device.name);
     if !device.multicast {
         let remedy = format!(
-            "`ip link set {} multicast on`, or let its groups advertise by unicast",
+            "run `ip link set {} multicast on`, or use unicast advertisements for its traffic \
+             groups",
             device.name
         );
-        return vec![Check::failed(what, "the device carries none", remedy)];
+        return vec![Check::failed(what, "multicast is disabled on the interface", remedy)];
     }
     if !device.up {
         // Told of with its groups; nothing can be sent on it.
@@ -194,24 +199,24 @@ fn multicast(device: &Device, families: &BTreeSet<bool>) -> Vec<Check> {
             ("224.0.0.18", "iptables -I INPUT -p vrrp -j ACCEPT")
         };
         match multicast_passes(*v6, device, PROBE_LIMIT) {
-            Ok(true) => Check::ok(&what, format!("{group} passes this machine's packet filter")),
+            Ok(true) => Check::ok(&what, format!("this host's firewall allows VRRP to {group}")),
             Ok(false) => Check::failed(
                 &what,
-                format!("VRRP (IP protocol 112) to {group} is dropped by this machine"),
+                format!("this host drops VRRP (IP protocol 112) to {group}"),
                 format!(
-                    "accept it in and out, such as `nft insert rule inet filter input meta \
-                         l4proto vrrp accept` or `{rule}`, and the same for output"
+                    "allow it in both directions, for example with `nft insert rule inet filter \
+                     input meta l4proto vrrp accept` or `{rule}`, and the same rule for output"
                 ),
             ),
             Err(error) => Check::failed(
                 &what,
-                format!("{group} can't be tried: {error}"),
+                format!("cannot test {group}: {error}"),
                 match error.kind() {
                     io::ErrorKind::PermissionDenied => AS_ROOT,
                     io::ErrorKind::AddrNotAvailable => {
-                        "wait until its own address of that family can be used, or add one"
+                        "wait until the interface's address of that family is usable, or add one"
                     }
-                    _ => "look at the device and its addresses",
+                    _ => "check the interface and its addresses",
                 },
             ),
         }
@@ -233,13 +238,16 @@ fn filter(device: &Device, devices: &[Device]) -> Option<Check> {
         return Some(Check::ok(what, "not strict"));
     }
     if ways.count() < 2 {
-        return Some(Check::ok(what, "strict, and there is no other way that answers could take"));
+        return Some(Check::ok(
+            what,
+            "strict, but responses cannot leave through another interface",
+        ));
     }
     Some(Check::warning(
         what,
-        "strict: requests whose answers would leave by another device are dropped",
+        "strict: requests are dropped if their responses would leave through another interface",
         format!(
-            "where clients come in by {name} and answers leave elsewhere: \
+            "if requests arrive on {name} and responses leave through another interface, run \
              `sysctl net.ipv4.conf.{name}.rp_filter=2`",
             name = device.name
         ),
@@ -254,14 +262,14 @@ fn macvlan(device: &Device, netlink: &mut Netlink) -> Check {
         .add_macvlan(device.index, PROBE_DEVICE, PROBE_MAC, "ballastd check-network")
         .and_then(|index| netlink.remove_macvlan(index));
     match made {
-        Ok(()) => Check::ok(what, "a macvlan can be made"),
+        Ok(()) => Check::ok(what, "macvlan interfaces are supported"),
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            Check::failed(what, format!("can't be tried: {error}"), AS_ROOT)
+            Check::failed(what, format!("cannot create a test macvlan interface: {error}"), AS_ROOT)
         }
         Err(error) => Check::failed(
             what,
-            format!("no macvlan can be made: {error}"),
-            "load the kernel's macvlan module, or turn `virtual_mac` off",
+            format!("cannot create a macvlan interface: {error}"),
+            "load the macvlan kernel module, or disable `virtual_mac`",
         ),
     }
 }
@@ -274,14 +282,14 @@ pub(super) fn addresses_to_come(addresses: &[IpAddr], devices: &[Device]) -> Vec
             Some(device) if device.up => Check::ok(what, format!("in a subnet of {}", device.name)),
             Some(device) => {
                 let name = &device.name;
-                let remedy = format!("`ip link set {name} up`; look at its cable");
+                let remedy = format!("run `ip link set {name} up`, and check the cable");
                 Check::failed(what, format!("{name} is down or has no link"), remedy)
             }
             None => Check::failed(
                 what,
-                "no device has an address in its subnet",
-                "give one an address there, or give the traffic group a `network` and name its \
-                 device in `interfaces` of this node",
+                "no interface has an address in its subnet",
+                "add an address in that subnet to an interface, or set the traffic group's \
+                 `network` and map it to an interface in this node's `interfaces`",
             ),
         }
     });

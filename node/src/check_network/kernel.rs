@@ -20,8 +20,8 @@ pub(super) fn check(config: &KernelConfig, known: &Known) -> Vec<Check> {
 fn off(server: &str) -> Check {
     Check::warning(
         "kernel.interfaces",
-        format!("the kernel forwards no packets, and virtual server {server} wants it to"),
-        "name devices there, or \"auto\", in the node's file",
+        format!("kernel forwarding is disabled, but virtual server {server} uses a kernel mode"),
+        "set kernel.interfaces in node.toml to a list of interfaces or \"auto\"",
     )
 }
 

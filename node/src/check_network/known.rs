@@ -52,7 +52,7 @@ pub(crate) fn read(state_dir: &Path) -> io::Result<Option<Known>> {
     };
     let known: Known = serde_json::from_slice(&bytes)?;
     if known.version != VERSION {
-        return Err(io::Error::other(format!("version {} is unknown", known.version)));
+        return Err(io::Error::other(format!("unsupported file version {}", known.version)));
     }
     Ok(Some(known))
 }
@@ -74,7 +74,7 @@ pub(crate) async fn keep(
             let path = path(&state_dir);
             let write = tokio::task::spawn_blocking(move || write(&path, &known));
             if let Ok(Err(error)) = write.await {
-                tracing::warn!(%error, "what is known of the network can't be written");
+                tracing::warn!(%error, "cannot write network.json for `ballastd check-network`");
             }
         }
         // Cancel-safe: both branches only wait.

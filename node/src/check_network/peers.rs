@@ -28,12 +28,16 @@ pub(super) fn check(config: &NodeConfig, known: &Known) -> Vec<Check> {
 fn advertised(address: &str) -> Check {
     let what = "cluster.advertise";
     match address.to_socket_addrs().map(|mut found| found.next()) {
-        Ok(Some(found)) => Check::ok(what, format!("{address} is {}", found.ip())),
-        Ok(None) => Check::failed(what, format!("{address} is no address"), "correct the name"),
+        Ok(Some(found)) => Check::ok(what, format!("{address} resolves to {}", found.ip())),
+        Ok(None) => Check::failed(
+            what,
+            format!("{address} does not resolve to any address"),
+            "correct the host name",
+        ),
         Err(error) => Check::failed(
             what,
-            format!("{address} can't be resolved: {error}"),
-            "correct the name, or write the address itself",
+            format!("cannot resolve {address}: {error}"),
+            "correct the host name, or use an IP address",
         ),
     }
 }
@@ -43,9 +47,9 @@ fn moved(address: &str, known: &str) -> Option<Check> {
     (address != known).then(|| {
         Check::warning(
             "cluster.advertise",
-            format!("the cluster has {known} for this node, not {address}"),
-            "start the node while most others run: it tells them, and they must reach it there; move one \
-             node after the other",
+            format!("the cluster knows this node as {known}, not {address}"),
+            "start the node while a majority is up; it announces its new address, and the other \
+             nodes must be able to reach it there. Move one node at a time",
         )
     })
 }
@@ -55,27 +59,28 @@ pub(super) fn reach(node: &str, address: &str) -> Check {
     let found = match address.to_socket_addrs() {
         Ok(found) => found,
         Err(error) => {
-            let remedy = "make the name known here, or let the node advertise its address";
-            return Check::failed(what, format!("{address} can't be resolved: {error}"), remedy);
+            let remedy = "make the name resolvable on this host, or set that node's \
+                 cluster.advertise to an IP address";
+            return Check::failed(what, format!("cannot resolve {address}: {error}"), remedy);
         }
     };
     let mut last = io::Error::from(io::ErrorKind::NotFound);
     for address in found {
         match TcpStream::connect_timeout(&address, CONNECT_LIMIT) {
-            Ok(_) => return Check::ok(what, format!("{address} takes connections")),
+            Ok(_) => return Check::ok(what, format!("{address} accepts connections")),
             Err(error) => last = error,
         }
     }
     if last.kind() == io::ErrorKind::ConnectionRefused {
         return Check::warning(
             what,
-            format!("{address} is reached, but nothing listens there"),
-            "start the node, if it should run",
+            format!("{address} is reachable, but nothing is listening on the port"),
+            "start the node if it should be running",
         );
     }
     Check::failed(
         what,
-        format!("{address} can't be reached: {last}"),
-        "let TCP to that port pass between the nodes; look at cables, routes and packet filters",
+        format!("cannot reach {address}: {last}"),
+        "allow TCP to that port between the nodes; check cables, routes and firewalls",
     )
 }

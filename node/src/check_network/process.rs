@@ -8,20 +8,25 @@ use super::{Check, Verdict};
 
 /// Numbers of capabilities (capabilities(7)), and what it is to lack them.
 const WANTED: [(u32, &str, Verdict, &str); 4] = [
-    (12, "CAP_NET_ADMIN", Verdict::Failed, "floating addresses can't be added or removed"),
-    (13, "CAP_NET_RAW", Verdict::Failed, "VRRP can't be spoken and takeovers can't be announced"),
+    (12, "CAP_NET_ADMIN", Verdict::Failed, "floating addresses cannot be added or removed"),
+    (
+        13,
+        "CAP_NET_RAW",
+        Verdict::Failed,
+        "VRRP advertisements and failover announcements cannot be sent",
+    ),
     (
         39,
         "CAP_BPF",
         Verdict::Warning,
-        "connections that clients open at the moment of a planned move are reset, and the kernel forwards no packets \
-         for virtual servers",
+        "connections opened during a planned failover are reset, and the kernel modes are \
+         unavailable",
     ),
     (
         38,
         "CAP_PERFMON",
         Verdict::Warning,
-        "the kernel may refuse the program that forwards packets of virtual servers",
+        "the kernel may reject the XDP program that the kernel modes need",
     ),
 ];
 /// As the VRRP thread asks for; any will do to find out.
@@ -35,17 +40,24 @@ pub(super) fn check() -> Vec<Check> {
         Ok(Ok(())) => Check::ok("real-time priority", "granted"),
         Ok(Err(error)) => Check::warning(
             "real-time priority",
-            format!("refused ({error}): a busy machine may be taken for dead"),
-            "give the service CAP_SYS_NICE, or LimitRTPRIO=10",
+            format!(
+                "denied ({error}): other nodes may consider this node down when it is under \
+                 heavy load"
+            ),
+            "grant the service CAP_SYS_NICE, or set LimitRTPRIO=10",
         ),
-        Err(_) => Check::warning("real-time priority", "could not be asked for", "run this again"),
+        Err(_) => Check::warning(
+            "real-time priority",
+            "the check could not be run",
+            "run this command again",
+        ),
     });
     checks.push(match kernel::lock_memory() {
         Ok(()) => Check::ok("locked memory", "granted"),
         Err(error) => Check::warning(
             "locked memory",
-            format!("refused ({error}): a machine that swaps may be taken for dead"),
-            "give the service CAP_IPC_LOCK, or LimitMEMLOCK=infinity",
+            format!("denied ({error}): other nodes may consider this node down when it swaps"),
+            "grant the service CAP_IPC_LOCK, or set LimitMEMLOCK=infinity",
         ),
     });
     checks
@@ -54,16 +66,17 @@ pub(super) fn check() -> Vec<Check> {
 fn capabilities() -> Vec<Check> {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let Some(effective) = effective(&status) else {
-        let found = "/proc/self/status does not tell them";
+        let found = "cannot read the capabilities from /proc/self/status";
         return vec![Check::warning("capabilities", found, "mount /proc")];
     };
     let judged = WANTED.iter().map(|(number, name, verdict, without)| {
         if effective & (1 << number) != 0 {
-            return Check::ok(*name, "granted to who runs this command");
+            return Check::ok(*name, "granted to this process");
         }
-        let found = format!("not granted to who runs this command: {without}");
+        let found = format!("not granted to this process: {without}");
         let remedy = format!(
-            "run this command as the service does; give the service AmbientCapabilities={name}"
+            "run this command with the service's capabilities; set AmbientCapabilities={name} \
+             for the service"
         );
         Check { verdict: *verdict, ..Check::failed(*name, found, remedy) }
     });

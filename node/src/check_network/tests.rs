@@ -73,7 +73,7 @@ fn a_node_that_listens_is_told_from_one_that_does_not() {
     assert_eq!(peers::reach("lb2", &address).verdict, Verdict::Ok);
     drop(listener);
     let refused = peers::reach("lb2", &address);
-    assert!(refused.verdict == Verdict::Warning && refused.found.contains("nothing listens"));
+    assert!(refused.verdict == Verdict::Warning && refused.found.contains("nothing is listening"));
     assert_eq!(peers::reach("lb2", "no-such-host.invalid:7400").verdict, Verdict::Failed);
 }
 

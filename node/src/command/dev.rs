@@ -66,7 +66,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     match identity::init(&state_dir, &init_options(&config)?) {
         Ok(report) => say(&access(&report)),
         Err(IdentityError::Exists { .. }) => {
-            say(&format!("state: {} (made before)", state_dir.display()));
+            say(&format!("state: {} (existing)", state_dir.display()));
         }
         Err(error) => return Err(error.into()),
     }
@@ -80,9 +80,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let on_ready = || {
         say(&format!("console: https://{api_address}/"));
         if passing.is_some() {
-            say("nothing is kept when this stops; --state DIR keeps it");
+            say("state is discarded on exit; use --state DIR to keep it");
         }
-        say(&format!("ready in {} ms; Ctrl-C stops", started.elapsed().as_millis()));
+        say(&format!("ready in {} ms; press Ctrl-C to stop", started.elapsed().as_millis()));
     };
     assembly::block_on_node(assembly::control_runtime()?, options, on_ready)
 }
@@ -94,11 +94,11 @@ fn say(text: &str) {
 
 fn api_listener(wanted: Option<SocketAddr>) -> Result<TcpListener> {
     if let Some(address) = wanted {
-        return TcpListener::bind(address).with_context(|| format!("can't listen on {address}"));
+        return TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"));
     }
     TcpListener::bind((Ipv4Addr::LOCALHOST, USUAL_API_PORT))
         .or_else(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
-        .context("can't listen on loopback")
+        .context("cannot listen on a loopback address")
 }
 
 fn node_config(

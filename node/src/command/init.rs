@@ -38,7 +38,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     if arguments.json {
         println!("{}", as_json(&report));
     } else {
-        println!("cluster {:?} is made; this is its node {}", options.cluster_name, report.node_id);
+        println!(
+            "created cluster {:?} with this machine as node {}",
+            options.cluster_name, report.node_id
+        );
         println!("{}", access(&report));
         println!("next: ballastd run --config {}", arguments.config.display());
     }
@@ -49,7 +52,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
 pub(crate) fn access(report: &InitReport) -> String {
     let first = match &report.setup_code {
         Some(code) => format!("setup code: {code}"),
-        None => "user \"admin\" has the password that you gave".to_owned(),
+        None => "sign in as \"admin\" with the password that you provided".to_owned(),
     };
     format!("{first}\nAPI CA fingerprint (SHA-256): {}", report.ca_fingerprint_sha256)
 }

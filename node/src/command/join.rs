@@ -1,13 +1,23 @@
 //! `ballastd join`: makes this machine a node of a cluster that is there.
 
 use std::path::PathBuf;
+use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use ballast_raft_store::identity::{self, JoinOptions};
+use ballast_raft_store::identity::{self, IdentityError, JoinOptions};
 use clap::Args;
 
 use crate::account;
 use crate::config::NodeConfig;
+
+/// The end of `ballastd join --help`.
+pub(crate) const EXIT_CODES: &str = "Exit codes:
+  0  The node joined
+  1  The join failed, for example because the peer is unreachable; another peer may work
+  2  Invalid arguments
+  4  The cluster refused the join, for example because the token has expired";
+
+const EXIT_REFUSED: u8 = 4;
 
 /// Options of `ballastd join`.
 #[derive(Debug, Args)]
@@ -15,7 +25,7 @@ pub(crate) struct Arguments {
     /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// Join token from `ballastctl cluster join-token`; not required if the node's store was damaged and moved aside
+    /// Join token from `ballastctl cluster join-token`; not required if the node's store was corrupted and quarantined
     #[arg(long, env = "BALLAST_JOIN_TOKEN", hide_env_values = true)]
     token: Option<String>,
     /// Cluster address (host:port) of any existing node
@@ -40,7 +50,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             None => identity::rejoin(state_dir, peer, &options).await,
         }
     };
-    let report = runtime.block_on(joining).with_context(|| format!("can't join through {peer}"))?;
+    let report =
+        runtime.block_on(joining).with_context(|| format!("cannot join through {peer}"))?;
     println!(
         "joined cluster {:?} as {} node {}",
         report.cluster_name,
@@ -50,7 +61,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     println!("API CA fingerprint (SHA-256): {}", report.ca_fingerprint_sha256);
     if report.role != config.role {
         println!(
-            "the token makes this a {} node: set role = \"{}\" in {}",
+            "the join token made this a {} node; set role = \"{}\" in {}",
             report.role.as_str(),
             report.role.as_str(),
             arguments.config.display()
@@ -58,4 +69,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     }
     println!("next: ballastd run --config {}", arguments.config.display());
     Ok(())
+}
+
+/// The exit code for an error of [`run`].
+pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
+    match error.downcast_ref() {
+        Some(IdentityError::Refused { .. }) => ExitCode::from(EXIT_REFUSED),
+        _ => ExitCode::FAILURE,
+    }
 }

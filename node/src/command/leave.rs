@@ -33,27 +33,30 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let identity = identity::load(&config.state_dir)?;
     let (node, cluster) = (identity.node_name(), identity.cluster_name());
     if identity.leaving() == Some(Leaving::Left) {
-        bail!("{node} has left its cluster already");
+        bail!("{node} has already left the cluster");
     }
     if !arguments.yes && !is_agreed(node, cluster)? {
-        bail!("nothing was changed: answer with \"yes\", or give --yes");
+        bail!("nothing was changed: type \"yes\" to confirm, or pass --yes");
     }
     identity::ask_to_leave(&config.state_dir)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(watch(&config.state_dir, node))?;
     println!(
-        "{node} has left cluster {cluster:?}. ballastd ends once its clients are let go. To join again, \
-         empty {} first.",
+        "{node} has left cluster {cluster:?}. ballastd will exit after draining its \
+         connections. Before joining again, empty {}.",
         config.state_dir.display()
     );
     Ok(())
 }
 
 fn is_agreed(node: &str, cluster: &str) -> Result<bool> {
-    print!("Take {node} out of cluster {cluster:?} for good? [yes/no] ");
+    print!("Permanently remove {node} from cluster {cluster:?}? [yes/no] ");
     io::stdout().flush()?;
     let mut line = String::new();
-    io::stdin().lock().read_line(&mut line).context("no answer can be read")?;
+    io::stdin()
+        .lock()
+        .read_line(&mut line)
+        .context("cannot read the confirmation from standard input")?;
     Ok(line.trim() == "yes")
 }
 
@@ -73,17 +76,17 @@ async fn watch(state_dir: &Path, node: &str) -> Result<()> {
             Some(Leaving::Underway { .. }) => {}
             Some(Leaving::Refused { why }) => {
                 identity::forget_leaving(state_dir)?;
-                bail!("{node} stays in its cluster: {why}");
+                bail!("{node} cannot leave the cluster: {why}");
             }
             Some(Leaving::Asked) if asked.elapsed() < NOTICE_TIMEOUT => {}
             Some(Leaving::Asked) => {
                 identity::forget_leaving(state_dir)?;
                 bail!(
-                    "no ballastd runs here that could leave: start it, or run `ballastctl cluster \
-                     remove-node {node}` on another machine"
+                    "ballastd is not running on this machine; start it, or run `ballastctl \
+                     cluster remove-node {node}` on another machine"
                 );
             }
-            None => bail!("somebody has taken the request back"),
+            None => bail!("the leave request was canceled"),
         }
     }
 }

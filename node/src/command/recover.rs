@@ -22,9 +22,9 @@ const NOTICE_TIMEOUT_MS: u64 = 10_000;
 const RESULT_TIMEOUT_MS: u64 = 90_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-const SPLIT_BRAIN_WARNING: &str = "Do this on one node only, and only if all others are down, not just unreachable: a \
-                                   node that still runs keeps serving its old configuration and may hold the same \
-                                   addresses.";
+const SPLIT_BRAIN_WARNING: &str = "Do this on one node only, and only if all others are down, \
+     not just unreachable: a node that is still running keeps serving its old configuration and \
+     may hold the same addresses.";
 
 /// Options of `ballastd recover`.
 #[derive(Debug, Args)]
@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     /// Path to the node configuration file
     #[arg(long, default_value = "/etc/ballast/node.toml")]
     config: PathBuf,
-    /// Drop all other nodes so that this node has a quorum on its own; if its store is damaged, keep what is readable
+    /// Drop all other nodes so that this node has a quorum on its own; if its store is corrupted, keep what is readable
     #[arg(long)]
     sole_survivor: bool,
     /// Confirm by giving the cluster name, instead of at a prompt
@@ -42,7 +42,9 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     if !arguments.sole_survivor {
-        bail!("say how: --sole-survivor drops all other nodes, and this one goes on alone");
+        bail!(
+            "--sole-survivor is required; it drops all other nodes, and this node continues alone"
+        );
     }
     let config = NodeConfig::read(&arguments.config)?;
     account::adopt_owner(&config.state_dir)?;
@@ -76,15 +78,16 @@ async fn ask_running_node(identity: &Identity) -> Result<ContinueAloneReport> {
     let result = loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let waited_ms = now_ms().saturating_sub(asked_ms);
-        break match identity.alone_request().context("the request was removed")? {
+        break match identity.alone_request().context("the recovery request was canceled")? {
             AloneRequest::Done { report } => Ok(report),
             AloneRequest::Refused { why } => Err(why),
             AloneRequest::Asked { .. } if waited_ms > NOTICE_TIMEOUT_MS + 1_000 => Err(
-                "nothing was changed: the running ballastd does not react; stop it and try again"
+                "nothing was changed: the running ballastd is not responding; stop it and try again"
                     .to_owned(),
             ),
             AloneRequest::Underway if waited_ms > RESULT_TIMEOUT_MS => {
-                Err("the running ballastd reports no result: check its log and `ballastctl status`"
+                Err("the running ballastd did not report a result; check its log and \
+                     `ballastctl status`"
                     .to_owned())
             }
             AloneRequest::Asked { .. } | AloneRequest::Underway => continue,
@@ -100,12 +103,14 @@ fn warning(stopped: &StoppedNode) -> String {
     let others: Vec<_> =
         others.map(|node| format!("{} ({})", node.name, node.spec.cluster_address)).collect();
     let mut text = format!(
-        "This node has the configuration up to index {}, with users, tokens and certificates.\n",
+        "This node has the configuration up to index {}, including users, tokens and \
+         certificates.\n",
         stopped.snapshot().index
     );
     if stopped.is_salvaged() {
-        text += "Its store is damaged: later changes are lost, even if they were acknowledged. Check `ballastctl \
-                 history` afterwards, and restore a backup if you have a newer one.\n";
+        text += "Its store is corrupted: later changes are lost, even if they were \
+             acknowledged. Check `ballastctl history` afterward, and restore a backup if you \
+             have a newer one.\n";
     }
     if !others.is_empty() {
         text += &format!(
@@ -123,21 +128,22 @@ fn confirm(arguments: &Arguments, name: &str) -> Result<()> {
         None => ask(name)?,
     };
     if typed != name {
-        bail!("nothing was changed: this cluster is called {name:?}, not {typed:?}");
+        bail!("nothing was changed: this cluster is named {name:?}, not {typed:?}");
     }
     Ok(())
 }
 
 /// The cluster's name, as somebody types it.
 fn ask(name: &str) -> Result<String> {
-    print!("Type the cluster's name ({name}) to go on: ");
+    print!("Type the cluster name ({name}) to continue: ");
     io::stdout().flush()?;
     let mut line = String::new();
-    io::stdin().lock().read_line(&mut line).context("no answer can be read")?;
+    io::stdin()
+        .lock()
+        .read_line(&mut line)
+        .context("cannot read the confirmation from standard input")?;
     if line.is_empty() {
-        bail!(
-            "nothing was changed: nobody has typed the cluster's name; scripts give --cluster-name"
-        );
+        bail!("nothing was changed: no cluster name was entered; in scripts, pass --cluster-name");
     }
     Ok(line.trim().to_owned())
 }

@@ -36,10 +36,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     }
     println!("setup code: {}", made.code);
     println!(
-        "It works once, within 15 minutes, at this node alone, running or started by then. Open {} and \
-         enter it with a user's name and a new password: who has that name already keeps it and becomes \
-         an administrator with the new password.",
-        url.as_deref().unwrap_or("its console")
+        "The code is single-use, valid for 15 minutes, and works only on this node, which must \
+         be running when you use it. Open {} and enter the code with a username and a new \
+         password. If that user already exists, it becomes an administrator and gets the new \
+         password.",
+        url.as_deref().unwrap_or("this node's console")
     );
     Ok(())
 }

@@ -35,7 +35,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         None => identity::peer_addresses(&config.state_dir),
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let no_peer = "this node knows no other node: name one with --peer HOST:7400";
+    let no_peer = "this node knows no other nodes; specify one with --peer HOST:7400";
     if peers.is_empty() {
         let stored = runtime.block_on(recovery::stored_peer_addresses(&config.state_dir));
         peers = stored.context(no_peer)?;
@@ -48,8 +48,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
         match runtime.block_on(identity::rejoin(&config.state_dir, peer, &options)) {
             Ok(report) => {
                 println!(
-                    "{} has rejoined cluster {:?} as node {}. Its former state is in {}/quarantine-*; delete that when \
-                     you no longer need it.\nnext: systemctl restart ballast",
+                    "{} has rejoined cluster {:?} as node {}. Its previous state is in \
+                     {}/quarantine-*; delete it when you no longer need it.\nnext: systemctl \
+                     restart ballast",
                     config.name,
                     report.cluster_name,
                     report.node_id,
@@ -63,5 +64,5 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             Err(error) => return Err(error.into()),
         }
     }
-    bail!("can't rejoin: {}", failures.join("; "))
+    bail!("cannot rejoin: {}", failures.join("; "))
 }

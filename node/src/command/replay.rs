@@ -18,7 +18,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let replayed = recordings::replay(&arguments.file).with_context(|| file.to_string())?;
     let machine = &replayed.machine;
     println!(
-        "traffic group {:?}: {} inputs, each of which does what it did then; {} at the end",
+        "traffic group {:?}: replayed {} inputs, all matching the recording; final state: {}",
         machine.config().name,
         replayed.inputs_count,
         machine.state()

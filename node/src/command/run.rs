@@ -20,7 +20,8 @@ use crate::upgrade::PredecessorChannel;
 
 pub(crate) fn run(path: &Path) -> Result<()> {
     // First of all: what the environment says is for the process that it was meant for.
-    let predecessor = predecessor().context("this process is no successor")?;
+    let predecessor =
+        predecessor().context("cannot open the handover channel to the old process")?;
     let given = manager::sockets();
     let told = predecessor.as_ref().map(OwnedFd::try_clone).transpose()?;
     let ended = run_with(path, predecessor, given);
@@ -31,14 +32,14 @@ pub(crate) fn run(path: &Path) -> Result<()> {
 }
 
 fn run_with(path: &Path, predecessor: Option<OwnedFd>, given: Vec<OwnedFd>) -> Result<()> {
-    let line = CommandLine::current().context("it is not known how this process was started")?;
+    let line = CommandLine::current().context("cannot determine this process's command line")?;
     let mut config = NodeConfig::read(path)?;
     account::adopt_owner(&config.state_dir)?;
     let _log = logging::start(&config)?;
     let identity = identity::load(&config.state_dir)?;
     if identity.leaving() == Some(Leaving::Left) {
         bail!(
-            "this node has left its cluster: to join again, empty {} and run `ballastd join`",
+            "this node has left the cluster; to join again, empty {} and run `ballastd join`",
             config.state_dir.display()
         );
     }
@@ -46,7 +47,7 @@ fn run_with(path: &Path, predecessor: Option<OwnedFd>, given: Vec<OwnedFd>) -> R
         // The cluster can change it while the node's file stays as it is.
         let (file, role) = (path.display(), identity.role().as_str());
         tracing::warn!(
-            "the cluster knows this node as a {role} node: set role = \"{role}\" in {file}"
+            "this node's role in the cluster is {role}; set role = \"{role}\" in {file}"
         );
         config.role = identity.role();
     }
@@ -82,5 +83,5 @@ fn listen(setting: &str, address: SocketAddr, sockets: &mut Inherited) -> Result
     if let Some(ListenSocket::Stream(listener)) = sockets.remove((Transport::Tcp, address)).pop() {
         return Ok(listener);
     }
-    TcpListener::bind(address).with_context(|| format!("{setting}: can't listen on {address}"))
+    TcpListener::bind(address).with_context(|| format!("{setting}: cannot listen on {address}"))
 }

@@ -33,7 +33,8 @@ impl LogSection {
         let mut faults = Vec::new();
         let number = facility(&self.access_log_facility).unwrap_or_else(|| {
             faults.push(format!(
-                "log.access_log_facility: {:?} is none; known are kern to local7 (RFC 5424)",
+                "log.access_log_facility: {:?} is not a syslog facility; use one from kern to \
+                 local7 (RFC 5424)",
                 self.access_log_facility
             ));
             0
@@ -47,10 +48,10 @@ impl LogSection {
             LogFormat::Json
         });
         if self.access_log_max_mib > MAX_MIB_MAX {
-            faults.push(format!("log.access_log_max_mib: at most {MAX_MIB_MAX}"));
+            faults.push(format!("log.access_log_max_mib: must be at most {MAX_MIB_MAX}"));
         }
         if self.access_log_kept_count > KEPT_MAX_COUNT {
-            faults.push(format!("log.access_log_kept_count: at most {KEPT_MAX_COUNT}"));
+            faults.push(format!("log.access_log_kept_count: must be at most {KEPT_MAX_COUNT}"));
         }
         if !faults.is_empty() {
             return Err(faults);
@@ -78,7 +79,7 @@ fn sink(setting: &str, facility: u8, name: &str) -> Result<AccessLogSink, String
                 Ok(address) => target(SyslogAddress::Udp(address)),
                 Err(_) => {
                     return Err(format!(
-                        "{address:?} is neither a path from / nor an IP address and port"
+                        "{address:?} must be an absolute path or an IP address with a port"
                     ));
                 }
             },

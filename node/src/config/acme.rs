@@ -122,12 +122,14 @@ impl AcmeSection {
             let errors = errors.into_vec().into_iter();
             faults.extend(errors.map(|error| format!("acme.rfc2136.{name}: {}", error.message)));
             if self.dns_hooks.contains_key(name) {
-                faults.push(format!("acme.rfc2136.{name}: acme.dns_hooks has the same name"));
+                faults.push(format!(
+                    "acme.rfc2136.{name}: the name is already used in acme.dns_hooks"
+                ));
             }
             faults.extend(server.faults().map(|fault| format!("acme.rfc2136.{name}.{fault}")));
         }
         if !HOOK_TIMEOUT_S.contains(&self.dns_hook_timeout_s) {
-            faults.push("acme.dns_hook_timeout_s: from 1 to 600".to_owned());
+            faults.push("acme.dns_hook_timeout_s: must be between 1 and 600".to_owned());
         }
         faults
     }

@@ -50,11 +50,11 @@ impl AuditSection {
         }
         let is_tls = receiver.is_some_and(|it| it.transport == SyslogTransport::Tls);
         if self.syslog_ca_file.is_some() && !is_tls {
-            faults.push("audit.syslog_ca_file: is of no use without tls: in audit.syslog".into());
+            faults.push("audit.syslog_ca_file: requires tls: in audit.syslog".into());
         }
         if self.syslog_certificate_file.is_some() != self.syslog_private_key_file.is_some() {
             let keys = "audit.syslog_certificate_file and audit.syslog_private_key_file";
-            faults.push(format!("{keys}: give both or none"));
+            faults.push(format!("{keys}: must be set together"));
         } else if self.syslog_certificate_file.is_some() && !is_tls {
             faults.push("audit.syslog_certificate_file: requires tls: in audit.syslog".into());
         }

@@ -56,10 +56,10 @@ impl BackupSection {
             faults.push(format!("backup.recipients: {error}"));
         }
         if !INTERVAL_H.contains(&self.interval_h) {
-            faults.push("backup.interval_h: from 1 to 8760".to_owned());
+            faults.push("backup.interval_h: must be between 1 and 8760".to_owned());
         }
         if !KEPT_COUNT.contains(&self.kept_count) {
-            faults.push("backup.kept_count: from 1 to 1000".to_owned());
+            faults.push("backup.kept_count: must be between 1 and 1000".to_owned());
         }
         faults
     }

@@ -65,14 +65,18 @@ impl HaConfig {
             ),
             (
                 self.hook_url.is_empty() || is_url,
-                "ha.hook_url: must be an http or https URL; put credentials into ha.hook_headers_file",
+                "ha.hook_url: must be an http or https URL; put credentials in \
+                 ha.hook_headers_file",
             ),
             (
                 !self.hook_url.is_empty() || !has_files,
-                "ha.hook_url: must be set if ha.hook_headers_file or ha.hook_ca_file is",
+                "ha.hook_url: is required when ha.hook_headers_file or ha.hook_ca_file is set",
             ),
-            (HOOK_TIMEOUT_S.contains(&self.hook_timeout_s), "ha.hook_timeout_s: from 1 to 600"),
-            (self.hook_repeat_s <= HOOK_REPEAT_MAX_S, "ha.hook_repeat_s: at most 86400"),
+            (
+                HOOK_TIMEOUT_S.contains(&self.hook_timeout_s),
+                "ha.hook_timeout_s: must be between 1 and 600",
+            ),
+            (self.hook_repeat_s <= HOOK_REPEAT_MAX_S, "ha.hook_repeat_s: must be at most 86400"),
         ];
         checks.into_iter().filter(|(holds, _)| !holds).map(|(_, fault)| fault.to_owned()).collect()
     }

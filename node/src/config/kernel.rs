@@ -83,20 +83,25 @@ impl KernelSection {
         let mut faults = Vec::new();
         let is_auto = self.interfaces.iter().any(|name| name == AUTO);
         if is_auto && self.interfaces.len() > 1 {
-            faults.push("kernel.interfaces: either \"auto\" or names of devices".to_owned());
+            faults.push(
+                "kernel.interfaces: must be either \"auto\" or interface names, not both"
+                    .to_owned(),
+            );
         }
         if self.interfaces.len() > INTERFACE_MAX_COUNT {
-            faults.push(format!("kernel.interfaces: at most {INTERFACE_MAX_COUNT}"));
+            faults.push(format!(
+                "kernel.interfaces: must have at most {INTERFACE_MAX_COUNT} entries"
+            ));
         }
         if let Some(name) = self.interfaces.iter().find(|name| !is_device_name(name)) {
-            faults.push(format!("kernel.interfaces: {name:?} is no name of a network device"));
+            faults.push(format!("kernel.interfaces: {name:?} is not a valid interface name"));
         }
         if !self.pin_dir.as_os_str().is_empty() && !self.pin_dir.is_absolute() {
-            faults.push("kernel.pin_dir: must begin with /, or be \"\"".to_owned());
+            faults.push("kernel.pin_dir: must be an absolute path or \"\"".to_owned());
         }
         if self.flow_max_count != 0 && !FLOWS.contains(&self.flow_max_count) {
             let (least, most) = (FLOWS.start(), FLOWS.end());
-            faults.push(format!("kernel.flow_max_count: 0, or from {least} to {most}"));
+            faults.push(format!("kernel.flow_max_count: must be 0, or between {least} and {most}"));
         }
         faults
     }

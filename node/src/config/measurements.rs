@@ -23,7 +23,7 @@ impl Default for MeasurementsSection {
 impl MeasurementsSection {
     pub(super) fn faults(self) -> Option<String> {
         let is_fine = self.max_mib == 0 || MAX_MIB.contains(&self.max_mib);
-        (!is_fine).then(|| "measurements.max_mib: 0, or from 16 to 1048576".to_owned())
+        (!is_fine).then(|| "measurements.max_mib: must be 0, or between 16 and 1048576".to_owned())
     }
 
     /// None where nothing is to be kept.

@@ -34,10 +34,14 @@ impl TracingSection {
             matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some()
         });
         if !is_off && !is_url {
-            faults.push("tracing.otlp_endpoint: must be a URL of http or https".to_owned());
+            faults.push("tracing.otlp_endpoint: must be an http or https URL".to_owned());
         }
         if is_off && (self.otlp_headers_file.is_some() || self.otlp_ca_file.is_some()) {
-            faults.push("tracing.otlp_endpoint: must be set where its files are".to_owned());
+            faults.push(
+                "tracing.otlp_endpoint: is required when tracing.otlp_headers_file or \
+                 tracing.otlp_ca_file is set"
+                    .to_owned(),
+            );
         }
         faults
     }

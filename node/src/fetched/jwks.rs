@@ -78,11 +78,7 @@ async fn keep(slot: Arc<ProviderSlot>, revision: u64, spec: JwtProviderSpec) {
                 refresh
             }
             Err(error) => {
-                tracing::warn!(
-                    provider = slot.name,
-                    error,
-                    "the keys of a JWT provider can't be had"
-                );
+                tracing::warn!(provider = slot.name, error, "cannot fetch the JWT provider's keys");
                 slot.failed(revision, error);
                 let wait = retry.min(refresh);
                 retry = wait * 2;
@@ -100,7 +96,7 @@ async fn keep(slot: Arc<ProviderSlot>, revision: u64, spec: JwtProviderSpec) {
 async fn fetched(spec: &JwtProviderSpec) -> Result<Bytes, String> {
     match tokio::time::timeout(FETCH_TIMEOUT, fetch(spec)).await {
         Ok(fetched) => fetched.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no whole answer within {} s", FETCH_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("no complete response within {} s", FETCH_TIMEOUT.as_secs())),
     }
 }
 

@@ -88,7 +88,11 @@ async fn keep(certificate: Arc<Certificate>, permits: Arc<Semaphore>) {
                     }
                     Err(error) => {
                         let name = certificate.name();
-                        tracing::warn!(certificate = name, error, "no new OCSP response");
+                        tracing::warn!(
+                            certificate = name,
+                            error,
+                            "cannot refresh the OCSP response"
+                        );
                         certificate.note_failure(error);
                         let wait = retry;
                         retry = (retry * 2).min(RETRY_MAX);
@@ -120,10 +124,12 @@ async fn fetched(
     permits: &Semaphore,
 ) -> Result<(), String> {
     let (url, request) = request?;
-    let Ok(_permit) = permits.acquire().await else { return Err("the node stops".to_owned()) };
+    let Ok(_permit) = permits.acquire().await else {
+        return Err("the node is shutting down".to_owned());
+    };
     let response = match tokio::time::timeout(FETCH_TIMEOUT, fetch(url, request)).await {
         Ok(fetched) => fetched.map_err(|error| format!("{url}: {error}"))?,
-        Err(_) => return Err(format!("{url}: no answer within {} s", FETCH_TIMEOUT.as_secs())),
+        Err(_) => return Err(format!("{url}: no response within {} s", FETCH_TIMEOUT.as_secs())),
     };
     certificate.staple(&response, now_s()).map_err(|error| format!("{url}: {error}"))
 }

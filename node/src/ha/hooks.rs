@@ -68,8 +68,9 @@ impl Program {
             .process_group(0)
             .spawn();
         let mut child =
-            ProcessGroup(child.with_context(|| format!("can't run {}", self.path.display()))?);
-        let mut stderr = child.0.stderr.take().context("standard error is a pipe")?;
+            ProcessGroup(child.with_context(|| format!("cannot run {}", self.path.display()))?);
+        let mut stderr =
+            child.0.stderr.take().context("cannot capture the hook program's standard error")?;
         let (mut tail, mut buffer, mut is_open) = (Vec::new(), [0; 4_096], true);
         // The exit decides, not the end of the output: a daemon that the program starts keeps the pipe open.
         let status = loop {
@@ -86,7 +87,10 @@ impl Program {
             }
         };
         if is_open && let Err(error) = discard(stderr) {
-            tracing::warn!(%error, "background processes of the hook program lose their standard error");
+            tracing::warn!(
+                %error,
+                "cannot keep standard error open for the hook program's background processes"
+            );
         }
         let output = String::from_utf8_lossy(&tail);
         match output.split_whitespace().collect::<Vec<_>>().join(" ") {

@@ -5,6 +5,7 @@
 use std::fmt::Display;
 use std::net::IpAddr;
 
+use ballast_model::{Message, message};
 use ballast_raft_store::connect;
 use http_body_util::Empty;
 use hyper::body::Bytes;
@@ -106,27 +107,40 @@ impl Proxy {
         driving.spawn(driver.with_upgrades());
         let response = sender.send_request(request).await.map_err(|error| self.error(error))?;
         if !response.status().is_success() {
-            return Err(self.refusal(&format!("CONNECT {target}"), response.status()));
+            return Err(self
+                .refusal(&Message::verbatim(format_args!("CONNECT {target}")), response.status()));
         }
         let tunnel = hyper::upgrade::on(response).await.map_err(|error| self.error(error))?;
         Ok(Box::new(TokioIo::new(tunnel)))
     }
 
     /// The error for a request that the proxy answered with `status`.
-    pub(super) fn refusal(&self, request: &str, status: StatusCode) -> HttpError {
-        let advice = match status {
-            StatusCode::PROXY_AUTHENTICATION_REQUIRED => {
-                "; check the credentials in the proxy's URL"
-            }
-            _ => "",
-        };
-        self.error(format!("{request} failed with status {status}{advice}"))
+    pub(super) fn refusal(&self, request: &Message, status: StatusCode) -> HttpError {
+        self.failure(match status {
+            StatusCode::PROXY_AUTHENTICATION_REQUIRED => message!(
+                "daemon.proxy_auth_failed",
+                "{request} failed with status {status}; check the credentials in the proxy's URL",
+                request,
+                status
+            ),
+            _ => message!(
+                "daemon.proxy_status",
+                "{request} failed with status {status}",
+                request,
+                status
+            ),
+        })
     }
 
     /// An error that names the proxy.
     pub(super) fn error(&self, reason: impl Display) -> HttpError {
+        self.failure(Message::verbatim(reason))
+    }
+
+    /// Like [`Self::error`], for a message with a key.
+    pub(super) fn failure(&self, reason: Message) -> HttpError {
         let proxy = format!("{}:{}", self.intercept.uri().host().unwrap_or_default(), self.port());
-        HttpError::Proxy { proxy, reason: reason.to_string() }
+        HttpError::Proxy { proxy, reason }
     }
 
     fn is_tls(&self) -> bool {

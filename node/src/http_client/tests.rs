@@ -30,11 +30,14 @@ async fn fetch(answer: &'static str, max_bytes: usize) -> Result<Bytes, String> 
 async fn an_answer_is_taken_whole_or_not_at_all() {
     let whole = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nkeys";
     assert_eq!(fetch(whole, 4).await.unwrap(), "keys");
-    assert_eq!(fetch(whole, 3).await.unwrap_err(), "the answer is longer than 3 bytes");
+    assert_eq!(fetch(whole, 3).await.unwrap_err(), "the response is larger than 3 bytes");
     let half = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nkeys";
-    assert_eq!(fetch(half, 99).await.unwrap_err(), "the answer broke off");
+    assert_eq!(fetch(half, 99).await.unwrap_err(), "the response is truncated");
     let elsewhere = "HTTP/1.1 302 Found\r\nLocation: http://a.test/\r\nContent-Length: 0\r\n\r\n";
-    assert_eq!(fetch(elsewhere, 99).await.unwrap_err(), "the answer has status 302, not 200");
+    assert_eq!(
+        fetch(elsewhere, 99).await.unwrap_err(),
+        "the response has status 302, expected 200"
+    );
 }
 
 #[tokio::test]
@@ -119,7 +122,7 @@ async fn a_proxy_from_the_environment_that_fails_is_bypassed() {
     }
     let ((proxy, _), (origin, direct)) = (server(LOGIN).await, server(OK).await);
     let error = fetch_through("auto", &proxy, &format!("https://{origin}/")).await.unwrap_err();
-    assert!(error.contains("407") && error.contains("without the proxy: TLS failed"), "{error}");
+    assert!(error.contains("407") && error.contains("without the proxy: TLS error"), "{error}");
     assert_eq!(direct.await.unwrap()[0], 0x16, "a TLS handshake");
 }
 

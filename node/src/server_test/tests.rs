@@ -60,10 +60,10 @@ async fn why_nothing_came_back_is_told() {
         drop(listener.accept().await.unwrap());
     });
     assert_eq!(report.status, None);
-    assert!(report.fault.unwrap().starts_with("the answer can't be read"));
+    assert!(report.fault.unwrap().starts_with("cannot read the response"));
     drop(listener);
     let report = run(test(address, false)).await;
-    assert!(report.fault.unwrap().starts_with("connecting failed"));
+    assert!(report.fault.unwrap().starts_with("cannot connect"));
 }
 
 #[tokio::test]

@@ -48,12 +48,12 @@ async fn a_task_that_panics_is_told_at_once_and_the_others_go_on() {
         while stop.run_until_cancelled(others.send(())).await.is_some() {}
     });
     group.spawn("trouble", |_| async { panic!("as the test wants") });
-    log.until_it_says("the task of trouble has panicked").await;
+    log.until_it_says("background task \"trouble\" panicked").await;
     for _ in 0..3 {
         working.recv().await.expect("it goes on");
     }
     group.stop().await;
-    assert!(!log.text().contains("the task of work"), "{}", log.text());
+    assert!(!log.text().contains("background task \"work\""), "{}", log.text());
 }
 
 #[tokio::test]
@@ -62,7 +62,7 @@ async fn a_task_that_should_go_on_and_ends_is_told() {
     let mut group = TaskGroup::default();
     group.spawn_finite("an errand", |_| async {});
     group.spawn("work", |_| async {});
-    log.until_it_says("the task of work has ended by itself").await;
+    log.until_it_says("background task \"work\" exited unexpectedly").await;
     group.stop().await;
     assert!(!log.text().contains("errand"), "{}", log.text());
 }

@@ -136,7 +136,7 @@ impl Traffic {
             }
         };
         if tokio::time::timeout(ADOPTION_LIMIT, adopted).await.is_err() {
-            tracing::warn!("what the old process knew of members was not taken over in time");
+            tracing::warn!("timed out importing member state from the old process");
         }
     }
 
@@ -147,7 +147,11 @@ impl Traffic {
             let Some(keys) = known.iter().find(|keys| keys.uid == provider.uid) else { continue };
             let document = keys.document.as_bytes();
             if let Err(error) = provider.fetched(keys.revision, document, keys.fetched_at_ms) {
-                tracing::warn!(provider = provider.name, %error, "its last keys can't be used");
+                tracing::warn!(
+                    provider = provider.name,
+                    %error,
+                    "cannot use the JWT keys handed over by the old process"
+                );
             }
         }
     }

@@ -40,7 +40,7 @@ impl Traffic {
                 Some(Ok(updated)) => &local.insert(updated).addresses,
                 Some(Err(error)) if !has_warned => {
                     has_warned = true;
-                    tracing::warn!(%error, "can't list the node's addresses to detect lost ones");
+                    tracing::warn!(%error, "cannot list the node's addresses to detect lost ones");
                     continue;
                 }
                 Some(Err(_)) | None => continue,

@@ -28,7 +28,7 @@ fn raise_descriptor_limit() -> Option<u64> {
     match setrlimit(Resource::Nofile, raised) {
         Ok(()) => raised.current,
         Err(error) => {
-            tracing::warn!(%error, "the limit on file descriptors can't be raised");
+            tracing::warn!(%error, "cannot raise the file descriptor limit");
             limit.current
         }
     }

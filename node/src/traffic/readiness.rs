@@ -15,10 +15,10 @@ impl Traffic {
     /// What is being waited for, in a sentence.
     pub(crate) fn ready_for_addresses(&self) -> Result<(), String> {
         if self.plane.applied().borrow().index == 0 {
-            return Err("the configuration is not carried out yet".to_owned());
+            return Err("the configuration has not been applied yet".to_owned());
         }
         if !*self.names.first_round_done().borrow() {
-            return Err("the host names of members are being resolved".to_owned());
+            return Err("member host names are being resolved".to_owned());
         }
         let providers = self.plane.providers();
         let lacking = providers.borrow().values().find(|slot| slot.lacks_keys()).cloned();
@@ -26,7 +26,7 @@ impl Traffic {
             return Err(format!("the keys of JWT provider {} are being fetched", slot.name));
         }
         if *self.prober.applied().borrow() == 0 || !*self.prober.first_round_done().borrow() {
-            return Err("the first round of probes is under way".to_owned());
+            return Err("the first round of health checks is in progress".to_owned());
         }
         if *self.kernel.applied().borrow() == 0 {
             return Err("the XDP program is being configured".to_owned());
@@ -49,12 +49,13 @@ impl Traffic {
         };
         let node = &peer.node;
         if self.started.elapsed() < kernel::FLOWS_LIMIT {
-            return Err(format!("node {node} is telling of the connections that it has"));
+            return Err(format!("flows are being synced from node {node}"));
         }
         self.lacks_flows.call_once(|| {
             tracing::warn!(
                 node,
-                "floating addresses may come, though a node has not told of all its connections: some may break"
+                "allowing floating addresses before a node has synced all its flows; some \
+                 connections may break"
             );
         });
         Ok(())

@@ -96,7 +96,7 @@ impl PredecessorChannel {
                         }
                         Err(error) => {
                             process.error =
-                                Some(format!("can't read /proc/{}: {error}", process.pid));
+                                Some(format!("cannot read /proc/{}: {error}", process.pid));
                             Carried::uncounted(process)
                         }
                     }
@@ -132,7 +132,11 @@ impl Scanner {
                 dead.try_for_each(|(inode, it)| abort_connection(it.local, it.remote, *inode))
         {
             self.can_not_abort = true;
-            tracing::warn!(pid, %error, "can't close the old process's connections to addresses that have left this node");
+            tracing::warn!(
+                pid,
+                %error,
+                "cannot close the old process's connections to addresses that have left this node"
+            );
         }
         Ok(connections)
     }

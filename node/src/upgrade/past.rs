@@ -28,13 +28,14 @@ impl Node {
                     Ok((ToOld::Changed { index }, parcels)) => {
                         if let Err(error) = self.keep_up(index, parcels).await {
                             tracing::warn!(
-                                "a change does not reach all old connections: {error:#}"
+                                "cannot apply a configuration change to the old process's \
+                                 connections: {error:#}"
                             );
                         }
                     }
                     Ok((ToOld::Count, _)) => {
                         if let Err(error) = self.report_connections(successor.channel()).await {
-                            tracing::debug!("can't report the remaining connections: {error:#}");
+                            tracing::debug!("cannot report the remaining connections: {error:#}");
                         }
                     }
                     // The process has it open for as long as it lives.
@@ -53,7 +54,7 @@ impl Node {
     }
 
     async fn keep_up(&self, index: u64, mut parcels: Vec<OwnedFd>) -> Result<()> {
-        let packed = parcels.pop().context("nothing comes with it")?;
+        let packed = parcels.pop().context("the handover message contains no configuration")?;
         let state = tokio::task::spawn_blocking(move || unpack(packed)).await??;
         let snapshot = Arc::new(Snapshot { index, state });
         if let Some(traffic) = &self.shared.traffic {

@@ -63,7 +63,7 @@ impl PredecessorChannel {
         let (channel, own) = (Channel::new(end)?, super::hello(node_id));
         let hello = match channel.receive().await? {
             (ToNew::Hello(hello), _) => hello,
-            (other, _) => bail!("the old process says {other:?} first"),
+            (other, _) => bail!("expected a greeting from the old process, got {other:?}"),
         };
         own.accepts(&hello).map_err(anyhow::Error::msg)?;
         let (sent_index, ended) = (AtomicU64::new(0), CancellationToken::new());
@@ -74,7 +74,7 @@ impl PredecessorChannel {
             match predecessor.hear().await? {
                 (ToNew::Sockets { .. }, batch) => sockets.extend(batch),
                 (ToNew::SocketsDone, _) => return Ok((predecessor, sockets)),
-                (other, _) => bail!("the old process says {other:?} among its sockets"),
+                (other, _) => bail!("expected sockets from the old process, got {other:?}"),
             }
         }
     }
@@ -91,10 +91,10 @@ impl PredecessorChannel {
                 (ToNew::Sockets { of_manager: false }, batch) => sockets.open.extend(batch),
                 (ToNew::Sockets { of_manager: true }, batch) => sockets.kept.extend(batch),
                 (ToNew::Go { index }, parcels) => break (index, parcels),
-                _ => bail!("the old process does not give the store away"),
+                _ => bail!("the old process did not release the store"),
             }
         };
-        let parcel = parcels.pop().context("nothing is told of members")?;
+        let parcel = parcels.pop().context("the old process sent no member state")?;
         let known = tokio::task::spawn_blocking(move || unpack(parcel)).await??;
         Ok(Go { index, known, sockets, learned: parcels.pop() })
     }
@@ -104,7 +104,7 @@ impl PredecessorChannel {
     /// # Errors
     /// The old process goes on by itself.
     pub(crate) async fn take_over(&self, node: &Node, go: Go) -> Result<()> {
-        let control = node.control.as_ref().context("the store is open")?;
+        let control = node.control.as_ref().context("the store is not open")?;
         let mut snapshots = control.store().watch();
         // The old process waits for so long, and no longer.
         snapshots.wait_for(|snapshot| snapshot.index >= go.index).await?;
@@ -118,13 +118,13 @@ impl PredecessorChannel {
         }
         self.say(ToOld::Serving).await?;
         let (ToNew::Own { groups }, _) = self.hear().await? else {
-            bail!("the old process keeps the traffic groups");
+            bail!("the old process did not release the traffic groups");
         };
         if let Some(ha) = &node.shared.ha {
             let groups = groups.into_iter().map(|group| (group.name, group.is_manual)).collect();
             let missing = ha.resume(groups, control.store().snapshot(), OWN_LIMIT).await;
             if !missing.is_empty() {
-                bail!("traffic groups can't be owned: {}", missing.join(", "));
+                bail!("cannot take over traffic groups: {}", missing.join(", "));
             }
         }
         self.say(ToOld::Owning).await?;
@@ -136,7 +136,7 @@ impl PredecessorChannel {
         }
         // That nothing comes any more means the same as that it is done.
         if tokio::time::timeout(DONE_LIMIT, self.take_the_rest(traffic)).await.is_err() {
-            tracing::warn!("the old process has not said its last word");
+            tracing::warn!("no final handover message from the old process");
         }
         if let Some(traffic) = traffic {
             traffic.records.access_log.follow(false);
@@ -160,10 +160,14 @@ impl PredecessorChannel {
                 }
                 (Ok((ToNew::Done, _)), None) => return,
                 (Ok((other, _)), _) => {
-                    return tracing::warn!("the old process says {other:?} at the end");
+                    return tracing::warn!(
+                        "unexpected final handover message from the old process: {other:?}"
+                    );
                 }
                 (Err(error), _) => {
-                    return tracing::warn!("the old process has gone: {error:#}");
+                    return tracing::warn!(
+                        "lost the handover channel to the old process: {error:#}"
+                    );
                 }
             }
         }
@@ -177,7 +181,7 @@ impl PredecessorChannel {
         stop: CancellationToken,
     ) {
         if let Some(Err(error)) = stop.run_until_cancelled(self.tell_changes(snapshots)).await {
-            tracing::debug!("the old process hears of no further change: {error:#}");
+            tracing::debug!("stopped sending configuration changes to the old process: {error:#}");
         }
     }
 
@@ -236,10 +240,12 @@ async fn learn(traffic: &Traffic, parcel: Option<OwnedFd>) {
             clients = record_count,
             unknown = unknown_count,
             limits = limit_count,
-            "the old process has told of clients and rate limits"
+            "imported persistence entries and rate limit usage from the old process"
         ),
-        Ok(Err(error)) => tracing::warn!("what it knows of clients is not understood: {error:#}"),
-        Err(error) => tracing::error!(%error, "learning of clients panicked"),
+        Ok(Err(error)) => {
+            tracing::warn!("cannot decode persistence entries from the old process: {error:#}");
+        }
+        Err(error) => tracing::error!(%error, "importing persistence entries panicked"),
     }
 }
 

@@ -44,7 +44,7 @@ impl TryFrom<String> for Digest {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        const WHY: &str = "is no SHA-256 in hexadecimal";
+        const WHY: &str = "is not a valid hexadecimal SHA-256 digest";
         let mut bytes = [0; BYTES];
         if text.len() != 2 * BYTES || !text.is_ascii() {
             return Err(WHY);

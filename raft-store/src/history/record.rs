@@ -261,20 +261,20 @@ impl Record {
     /// Checks its hash and its documents.
     pub(super) fn verify(&self) -> Result<(), &'static str> {
         if self.hash() != self.sha256 {
-            return Err("it was changed after it was written");
+            return Err("it was modified after it was written");
         }
         if self.changed.len() == self.changed_count && hash_of(&self.changed) != self.changed_sha256
         {
-            return Err("its list of resources was changed after it was written");
+            return Err("its resource list was modified after it was written");
         }
         let Some(documents) = &self.documents else { return Ok(()) };
-        let unreadable = "what it keeps of the resources before can't be read";
+        let unreadable = "its saved resource versions are unreadable";
         let text = documents.text().map_err(|_| unreadable)?;
         let mut lines = text.split(|byte| *byte == b'\n');
         for changed in &self.changed {
             let line = lines.next().ok_or(unreadable)?;
             if changed.before != Some(line).filter(|line| !line.is_empty()).map(Digest::of) {
-                return Err("what it keeps of the resources before was changed");
+                return Err("its saved resource versions were modified");
             }
         }
         Ok(())

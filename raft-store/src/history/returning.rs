@@ -3,21 +3,41 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::plan::{PlanAction, PlanItem, compare};
-use ballast_model::{Edit, Precondition, ResourceRef, Snapshot};
+use ballast_model::{Edit, Message, Precondition, ResourceRef, Snapshot, message};
 
 use super::record::Document;
 use super::{Changed, History};
 
 /// It is not known any more, or not yet, what the configuration was then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "what the configuration was after index {index} is not kept; the oldest that is kept is {oldest}"
-)]
+#[error("{}", self.to_message())]
 pub struct NotKept {
     /// The index that was asked for.
     pub index: u64,
     /// The oldest that there is a way back to; `u64::MAX` where there is none at all.
     pub oldest: u64,
+}
+
+impl NotKept {
+    /// The error as a message with a key.
+    pub fn to_message(&self) -> Message {
+        let Self { index, oldest } = *self;
+        match oldest {
+            u64::MAX => message!(
+                "store.history_empty",
+                "the configuration at index {index} is not in the history, which has no earlier \
+                 configurations",
+                index
+            ),
+            _ => message!(
+                "store.history_not_kept",
+                "the configuration at index {index} is not in the history; the oldest available \
+                 index is {oldest}",
+                index,
+                oldest
+            ),
+        }
+    }
 }
 
 /// What resources were, by name; none stands for those that were not there.

@@ -32,7 +32,7 @@ impl Responder {
             Ok(listener) => listener,
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Ok(None),
             Err(source) => {
-                let what = format!("cluster.listen: can't listen on {address}");
+                let what = format!("cluster.listen: cannot listen on {address}");
                 return Err(IdentityError::Io { what, source });
             }
         };
@@ -60,12 +60,12 @@ pub(crate) async fn check(address: &str, nonce: &str) -> Result<(), String> {
     };
     let why = match timeout(CHECK_TIMEOUT, read).await {
         Ok(Ok(found)) if found == nonce.as_bytes() => return Ok(()),
-        Ok(Ok(_)) => "something else listens there".to_owned(),
+        Ok(Ok(_)) => "another process is listening there".to_owned(),
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("no response within {} s", CHECK_TIMEOUT.as_secs()),
     };
     Err(format!(
-        "it can't reach the new node at {address} ({why}). Correct cluster.advertise or open the firewall, and join \
-         again; the token is still valid"
+        "it cannot reach the new node at {address} ({why}). Correct cluster.advertise or open \
+         the firewall, and join again; the token is still valid"
     ))
 }

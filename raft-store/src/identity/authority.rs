@@ -46,7 +46,7 @@ impl Authority {
 
     pub(crate) fn open(ca_pem: &str, private_key_pem: &[u8]) -> Result<Self, IdentityError> {
         let private_key_pem = std::str::from_utf8(private_key_pem)
-            .map_err(|_| IdentityError::Certificate("the authority's key is not PEM".to_owned()))?;
+            .map_err(|_| IdentityError::Certificate("the CA key is not valid PEM".to_owned()))?;
         let key = KeyPair::from_pem(private_key_pem)?;
         Ok(Self { fingerprint: fingerprint(ca_pem)?, ca_pem: ca_pem.to_owned(), key })
     }
@@ -117,8 +117,9 @@ pub(crate) fn signing_request(key: &KeyPair) -> Result<String, IdentityError> {
 
 /// SHA-256 of the certificate, in hexadecimal.
 pub(crate) fn fingerprint(pem: &str) -> Result<String, IdentityError> {
-    let certificate = CertificateDer::from_pem_slice(pem.as_bytes())
-        .map_err(|e| IdentityError::Certificate(format!("the authority is not PEM: {e}")))?;
+    let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|e| {
+        IdentityError::Certificate(format!("the CA certificate is not valid PEM: {e}"))
+    })?;
     Ok(sha256_hex(&certificate))
 }
 

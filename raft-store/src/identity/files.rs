@@ -135,7 +135,7 @@ impl IdentityFiles {
             write(KEYCHAIN, &to_json(keychain)?)?;
         }
         sync_directory(&unfinished)?;
-        fs::rename(&unfinished, &self.directory).map_err(|e| io("make", &self.directory, e))?;
+        fs::rename(&unfinished, &self.directory).map_err(|e| io("create", &self.directory, e))?;
         sync_directory(&self.state_dir)?;
         Ok(())
     }
@@ -144,7 +144,7 @@ impl IdentityFiles {
         let node: NodeFile = serde_json::from_str(&self.read_text(NODE)?)
             .map_err(|e| self.damaged(NODE, &e.to_string()))?;
         if node.version > VERSION {
-            return Err(self.damaged(NODE, "a newer version wrote it"));
+            return Err(self.damaged(NODE, "it was written by a newer version"));
         }
         Ok(node)
     }
@@ -303,7 +303,7 @@ impl IdentityFiles {
 
 fn to_json(value: &impl Serialize) -> Result<Vec<u8>, IdentityError> {
     serde_json::to_vec_pretty(value)
-        .map_err(|e| IdentityError::Invalid(format!("it can't be written as JSON: {e}")))
+        .map_err(|e| IdentityError::Invalid(format!("cannot serialize the node's identity: {e}")))
 }
 
 fn write_private(path: &Path, bytes: &[u8]) -> Result<(), IdentityError> {
@@ -319,5 +319,5 @@ fn write_private(path: &Path, bytes: &[u8]) -> Result<(), IdentityError> {
 }
 
 fn io(verb: &str, path: &Path, source: std::io::Error) -> IdentityError {
-    IdentityError::Io { what: format!("can't {verb} {}", path.display()), source }
+    IdentityError::Io { what: format!("cannot {verb} {}", path.display()), source }
 }

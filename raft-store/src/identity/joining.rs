@@ -114,10 +114,10 @@ pub(super) async fn join(
     let admitted = ask(peer, &token, &request).await?;
     let broken = |why: &str| IdentityError::Peer { peer: peer.to_owned(), why: why.to_owned() };
     if authority::fingerprint(&admitted.ca_pem)? != token.ca_fingerprint_sha256() {
-        return Err(broken("it answers with another authority than the token's"));
+        return Err(broken("the CA in its response does not match the join token"));
     }
     let keys = ClusterKey::from_base64(&admitted.cluster_key)
-        .ok_or_else(|| broken("it answers without the cluster's key"))?;
+        .ok_or_else(|| broken("its response does not contain a valid cluster key"))?;
     let keychain = Keychain {
         former: admitted.former_keys.clone(),
         now: KeySet {
@@ -162,7 +162,7 @@ async fn ask(
     request: &JoinRequest,
 ) -> Result<Box<Admitted>, IdentityError> {
     let body = serde_json::to_vec(request)
-        .map_err(|e| IdentityError::Invalid(format!("the request can't be written: {e}")))?;
+        .map_err(|e| IdentityError::Invalid(format!("cannot serialize the join request: {e}")))?;
     let tls = TlsConnector::from(tls::joining_config(token.ca_fingerprint_sha256())?);
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -176,12 +176,12 @@ async fn ask(
             Ok(Err(Failure::NotThere(why))) => {
                 return Err(IdentityError::Peer { peer: peer.to_owned(), why });
             }
-            Err(_) => format!("no answer within {} s", ATTEMPT_TIMEOUT.as_secs()),
+            Err(_) => format!("no response within {} s", ATTEMPT_TIMEOUT.as_secs()),
         };
         if Instant::now() + PAUSE > deadline {
             return Err(IdentityError::Peer { peer: peer.to_owned(), why });
         }
-        tracing::info!(peer, why, "joining is not possible yet; trying again");
+        tracing::info!(peer, why, "cannot join yet; retrying");
         tokio::time::sleep(PAUSE).await;
     }
 }

@@ -145,7 +145,8 @@ impl Identity {
 
     /// What new keys are to be sealed for: made once, and kept for when they come.
     pub(crate) fn envelope_public_key(&self) -> Result<String, IdentityError> {
-        let broken = || IdentityError::Certificate("there is no key for envelopes".to_owned());
+        let broken =
+            || IdentityError::Certificate("cannot generate a key for the key exchange".to_owned());
         if let Some(key) = self.0.files.read_envelope_key() {
             return key.public_key().ok_or_else(broken);
         }
@@ -167,13 +168,15 @@ impl Identity {
 
     /// The new keys out of this node's envelope, and a certificate of the new authority.
     fn next_set(&self, keys: &NewKeys) -> Result<KeySet, IdentityError> {
-        let broken = |why: &str| IdentityError::Certificate(format!("the new keys: {why}"));
+        let broken = |why: &str| {
+            IdentityError::Certificate(format!("cannot install the new cluster keys: {why}"))
+        };
         let envelope = keys.envelopes.iter().find(|it| it.node_id == self.node_id());
-        let envelope = envelope.ok_or_else(|| broken("none are for this node"))?;
+        let envelope = envelope.ok_or_else(|| broken("they were not encrypted for this node"))?;
         let opener = self.0.files.read_envelope_key();
         let opened = opener.and_then(|opener| opener.open(envelope));
         let bytes = opened.and_then(|bytes| bytes.try_into().ok());
-        let bytes = bytes.ok_or_else(|| broken("this node can't open them"))?;
+        let bytes = bytes.ok_or_else(|| broken("this node cannot decrypt them"))?;
         let cluster_key = ClusterKey::of(keys.key_id, bytes);
         let ca_key = cluster_key.open(&keys.ca_key_sealed).map_err(|e| broken(&e.to_string()))?;
         let authority = Authority::open(&keys.ca_certificate_pem, &ca_key)?;

@@ -32,19 +32,21 @@ pub fn peer_addresses(state_dir: &Path) -> Vec<String> {
 
 /// How the node whose store was set aside in `quarantine` gets back.
 pub(crate) fn advice_after_damage(quarantine: &Path) -> String {
-    const SALVAGE: &str = "`ballastd recover --sole-survivor` continues with what is readable, which may lack the \
-                           newest changes; or run `ballastd init` and restore a backup with `ballastctl restore`";
+    const SALVAGE: &str = "run `ballastd recover --sole-survivor` to continue with the readable \
+         data, which may lack the latest changes, or run `ballastd init` and restore a backup \
+         with `ballastctl restore`";
     let steps = match read(quarantine).as_deref() {
-        Some([]) => format!("this is the only node: {SALVAGE}"),
+        Some([]) => format!("recover this node, the only node in its cluster: {SALVAGE}"),
         Some([peer]) => format!(
-            "run `ballastctl cluster continue-alone` on {}, which has no quorum without this node, and `ballastd \
-             rejoin` here",
+            "run `ballastctl cluster continue-alone` on {}, which has no quorum without this \
+             node, and `ballastd rejoin` on this machine",
             peer.name
         ),
         Some(_) => "run `ballastd rejoin` while a majority of the nodes is up".to_owned(),
         None => format!(
-            "run `ballastd rejoin --peer HOST:7400`, in a pair after `ballastctl cluster continue-alone` on the other \
-             node. Without another node, {SALVAGE}"
+            "run `ballastd rejoin --peer HOST:7400` (in a two-node cluster, first run \
+             `ballastctl cluster continue-alone` on the other node). If there is no other node, \
+             {SALVAGE}"
         ),
     };
     format!("Check the disk; then {steps}")

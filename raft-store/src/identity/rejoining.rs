@@ -49,7 +49,7 @@ pub(super) async fn rejoin(
     if former.node_name() != options.node_name {
         let name = former.node_name();
         return Err(IdentityError::Invalid(format!(
-            "this node rejoins under its former name: set name = \"{name}\" in node.toml"
+            "this node must rejoin under its previous name; set name = \"{name}\" in node.toml"
         )));
     }
     let in_use = |error: crate::StorageError| IdentityError::Invalid(error.to_string());
@@ -77,7 +77,7 @@ async fn ask(peer: &str, former: &Identity, body: &'static [u8]) -> Result<Strin
                 Err(error) => error.to_string(),
             },
             Ok(Ok((StatusCode::NOT_FOUND, _))) => {
-                let why = "its version lets nobody back in without a join token".to_owned();
+                let why = "its version does not support rejoining without a join token".to_owned();
                 return Err(refused(why));
             }
             Ok(Ok((status, said))) => {
@@ -90,12 +90,12 @@ async fn ask(peer: &str, former: &Identity, body: &'static [u8]) -> Result<Strin
             }
             Ok(Err(Failure::Lost(why))) => why,
             Ok(Err(Failure::NotThere(why))) => return Err(failed(why)),
-            Err(_) => format!("no answer within {} s", ATTEMPT_TIMEOUT.as_secs()),
+            Err(_) => format!("no response within {} s", ATTEMPT_TIMEOUT.as_secs()),
         };
         if Instant::now() + PAUSE > deadline {
             return Err(failed(why));
         }
-        tracing::info!(peer, why, "coming back is not possible yet; trying again");
+        tracing::info!(peer, why, "cannot rejoin yet; retrying");
         sleep(PAUSE).await;
     }
 }

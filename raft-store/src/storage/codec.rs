@@ -35,13 +35,13 @@ pub(crate) fn decode<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], Storag
         StorageError::corrupt(format!("the value under key {} {why}", key.escape_ascii()))
     };
     let (&version, rest) = value.split_first().ok_or_else(|| damaged("is empty"))?;
-    let (sum, body) = rest.split_first_chunk::<4>().ok_or_else(|| damaged("is cut off"))?;
+    let (sum, body) = rest.split_first_chunk::<4>().ok_or_else(|| damaged("is truncated"))?;
     if u32::from_le_bytes(*sum) != checksum(key, version, body) {
-        return Err(damaged("fails its checksum"));
+        return Err(damaged("has an invalid checksum"));
     }
     match version {
         VERSION => Ok(body),
-        newer => Err(StorageError::Newer(format!("a value has version {newer}"))),
+        newer => Err(StorageError::Newer(format!("a stored value has format version {newer}"))),
     }
 }
 

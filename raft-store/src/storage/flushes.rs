@@ -73,7 +73,7 @@ impl Flushes {
         // The sender is here, so the channel is open.
         match awaited.wait_for(is_there).await {
             Ok(awaited) if !awaited.has_failed => Ok(()),
-            _ => Err(io::Error::other("the store can't be written any more")),
+            _ => Err(io::Error::other("the store is no longer writable")),
         }
     }
 }

@@ -109,13 +109,13 @@ pub(crate) fn verify(backend: &dyn Backend) -> Result<Found, StorageError> {
             && entry.log_id.index != previous.index + 1
         {
             return Err(StorageError::corrupt(format!(
-                "the log goes from {} to {}",
+                "the log skips from index {} to {}",
                 previous.index, entry.log_id.index
             )));
         }
         if last > Some(entry.log_id) {
             return Err(StorageError::corrupt(format!(
-                "entry {} of the log is older than the one before it",
+                "log entry {} is older than the previous entry",
                 entry.log_id.index
             )));
         }
@@ -392,7 +392,7 @@ fn read_json<T: DeserializeOwned>(
     serde_json::from_slice(body).map(Some).map_err(|e| {
         // Its checksum is right.
         let key = key.escape_ascii();
-        StorageError::Newer(format!("the value under {key} can't be understood: {e}"))
+        StorageError::Newer(format!("cannot parse the value under key {key}: {e}"))
     })
 }
 
@@ -402,7 +402,7 @@ fn put_json(tree: Tree, key: &[u8], value: &impl Serialize) -> io::Result<Batch>
 }
 
 fn encode_entries(entries: &[Entry], may_compress: bool) -> Result<Vec<Batch>, StorageError> {
-    let failed = |why: io::Error| StorageError::io("write an entry as JSON", why);
+    let failed = |why: io::Error| StorageError::io("serialize a log entry", why);
     let mut changes = Vec::with_capacity(entries.len());
     for entry in entries {
         let (stored, last_flags) = if may_compress && command_bytes(entry) >= compressed::MIN_BYTES
@@ -414,7 +414,7 @@ fn encode_entries(entries: &[Entry], may_compress: bool) -> Result<Vec<Batch>, S
         let parts = stored.len().div_ceil(PART_BYTES);
         for (part, chunk) in stored.chunks(PART_BYTES).enumerate() {
             let number = u16::try_from(part)
-                .map_err(|_| failed(io::Error::other("it is too large to be stored")))?;
+                .map_err(|_| failed(io::Error::other("the entry is too large to store")))?;
             let key = part_key(entry.log_id.index, number);
             let mut body = Vec::with_capacity(1 + chunk.len());
             body.push(if part + 1 == parts { last_flags } else { 0 });
@@ -433,7 +433,9 @@ fn part_key(index: u64, part: u16) -> [u8; 10] {
 }
 
 fn split_key(key: &[u8]) -> Result<(u64, u16), StorageError> {
-    let damaged = || StorageError::corrupt(format!("the log has a key {}", key.escape_ascii()));
+    let damaged = || {
+        StorageError::corrupt(format!("the log contains an invalid key: {}", key.escape_ascii()))
+    };
     let (index, part) = key.split_first_chunk::<8>().ok_or_else(damaged)?;
     let part = part.try_into().map_err(|_| damaged())?;
     Ok((u64::from_be_bytes(*index), u16::from_be_bytes(part)))
@@ -450,11 +452,11 @@ fn visit_entries(
     backend.scan(Tree::Log, &part_key(start, 0), &mut |key, value| {
         let (index, part) = split_key(key)?;
         if (index, part) != expected.unwrap_or((index, 0)) {
-            return Err(StorageError::corrupt(format!("entry {index} of the log is incomplete")));
+            return Err(StorageError::corrupt(format!("log entry {index} is incomplete")));
         }
         let body = codec::decode(key, value)?;
         let Some((&flags, chunk)) = body.split_first() else {
-            return Err(StorageError::corrupt(format!("entry {index} of the log is empty")));
+            return Err(StorageError::corrupt(format!("log entry {index} is empty")));
         };
         json.extend_from_slice(chunk);
         if flags & IS_LAST == 0 {
@@ -464,21 +466,22 @@ fn visit_entries(
         expected = None;
         if flags & IS_COMPRESSED != 0 {
             json = compressed::decode(&json).map_err(|e| {
-                StorageError::corrupt(format!("entry {index} of the log can't be unpacked: {e}"))
+                StorageError::corrupt(format!("cannot decompress log entry {index}: {e}"))
             })?;
         }
-        let entry: Entry = serde_json::from_slice(&json).map_err(|e| {
-            StorageError::Newer(format!("entry {index} of the log can't be understood: {e}"))
-        })?;
+        let entry: Entry = serde_json::from_slice(&json)
+            .map_err(|e| StorageError::Newer(format!("cannot parse log entry {index}: {e}")))?;
         if entry.log_id.index != index {
-            return Err(StorageError::corrupt(format!("entry {index} of the log is another's")));
+            return Err(StorageError::corrupt(format!(
+                "log entry {index} contains a different index"
+            )));
         }
         let size = std::mem::take(&mut json).len();
         visit(entry, size)
     })?;
     match expected {
         Some((index, _)) if !json.is_empty() => {
-            Err(StorageError::corrupt(format!("entry {index} of the log is cut off")))
+            Err(StorageError::corrupt(format!("log entry {index} is truncated")))
         }
         _ => Ok(()),
     }
@@ -493,7 +496,7 @@ pub(crate) fn readable_entries(backend: &dyn Backend, start: u64) -> Vec<Entry> 
         Ok(is_next)
     });
     if let Err(error) = read {
-        tracing::warn!(%error, "the rest of the log can't be read");
+        tracing::warn!(%error, "cannot read the rest of the log");
     }
     entries
 }

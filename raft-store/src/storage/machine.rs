@@ -118,7 +118,7 @@ impl StateMachine {
         let covered = self.applied().last;
         if log.purged > covered {
             return Err(StorageError::corrupt(format!(
-                "the log starts after {:?}, but the snapshot covers {:?} only",
+                "the log starts after index {:?}, but the snapshot only covers up to index {:?}",
                 log.purged.map(|id| id.index),
                 covered.map(|id| id.index)
             )));

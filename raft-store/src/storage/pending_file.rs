@@ -21,7 +21,11 @@ pub(crate) fn read(state_dir: &Path) -> Vec<PendingChange> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(error) => {
             let file = path.display().to_string();
-            tracing::error!(file, %error, "can't read pending member changes: check the members' states");
+            tracing::error!(
+                file,
+                %error,
+                "cannot read pending member changes; check the member states"
+            );
             Vec::new()
         }
     }

@@ -32,8 +32,9 @@ pub(crate) fn quarantine(state_dir: &Path, parts: &[&str]) -> Result<PathBuf, St
     for part in parts {
         let (from, to) = (state_dir.join(part), place.join(part));
         if from.exists() {
-            fs::rename(&from, &to)
-                .map_err(|e| StorageError::io(format!("set {} aside", from.display()), e))?;
+            fs::rename(&from, &to).map_err(|e| {
+                StorageError::io(format!("move {} to quarantine", from.display()), e)
+            })?;
         }
     }
     sync_directory(state_dir)?;

@@ -38,7 +38,7 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.0) {
-            tracing::warn!(path = %self.0.display(), %error, "can't remove a temporary directory");
+            tracing::warn!(path = %self.0.display(), %error, "cannot remove a temporary directory");
         }
     }
 }
@@ -87,7 +87,7 @@ pub(crate) fn why_unwritable(error: &StorageError) -> Option<String> {
     use io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
     let StorageError::Io { what, source } = error else { return None };
     matches!(source.kind(), QuotaExceeded | ReadOnlyFilesystem | StorageFull)
-        .then(|| format!("can't {what}: {source}"))
+        .then(|| format!("cannot {what}: {source}"))
 }
 
 /// Opens a copy of the database in shared memory or the temporary directory, with the original snapshots. Blocks.

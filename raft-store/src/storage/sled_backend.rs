@@ -170,7 +170,7 @@ fn remove_leftovers(directory: &Path) -> Result<(), StorageError> {
         let path: PathBuf = entry.map_err(failed)?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         if name.starts_with("snap.") && LEFTOVER_SUFFIXES.iter().any(|s| name.ends_with(s)) {
-            tracing::info!(file = name, "removing what an interrupted start left behind");
+            tracing::info!(file = name, "removing a file left by an interrupted start");
             fs::remove_file(&path)
                 .map_err(|e| StorageError::io(format!("remove {}", path.display()), e))?;
         }
@@ -197,7 +197,7 @@ pub(crate) fn create_private_dir(directory: &Path) -> Result<(), StorageError> {
         .recursive(true)
         .mode(0o700)
         .create(directory)
-        .map_err(|e| StorageError::io(format!("make {}", directory.display()), e))
+        .map_err(|e| StorageError::io(format!("create {}", directory.display()), e))
 }
 
 /// Makes names that were created, renamed or removed in `directory` durable.
@@ -212,7 +212,7 @@ fn guarded<T>(what: &str, call: impl FnOnce() -> sled::Result<T>) -> Result<T, S
     match catch_unwind(AssertUnwindSafe(call)) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => Err(classify(what, error)),
-        Err(_panic) => Err(StorageError::corrupt(format!("sled panicked when asked to {what}"))),
+        Err(_panic) => Err(StorageError::corrupt(format!("sled panicked while trying to {what}"))),
     }
 }
 
@@ -226,7 +226,7 @@ fn classify(what: &str, error: sled::Error) -> StorageError {
         {
             StorageError::io(what, source)
         }
-        other => StorageError::corrupt(format!("sled can't {what}: {other}")),
+        other => StorageError::corrupt(format!("sled cannot {what}: {other}")),
     }
 }
 

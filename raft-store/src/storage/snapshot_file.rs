@@ -85,19 +85,25 @@ pub(crate) fn encode_state(state: &State, history: &History) -> Result<Vec<u8>, 
         let (version, member_states) = (FIRST_VERSION, BTreeMap::new());
         serde_json::to_vec(&DataOut { format: FORMAT, version, state, member_states, history })
     };
-    data.map_err(|e| StorageError::corrupt(format!("the state can't be written: {e}")))
+    data.map_err(|e| StorageError::corrupt(format!("cannot serialize the state: {e}")))
 }
 
 /// The state and the history that a snapshot's data holds, whichever version wrote it. Its checksums have been looked
 /// at: what can't be understood is no damage, but something that this version does not know yet.
 pub(crate) fn decode_state(data: &[u8]) -> Result<(State, History), StorageError> {
-    let unreadable = |e| StorageError::Newer(format!("the snapshot can't be understood: {e}"));
+    let unreadable = |e| StorageError::Newer(format!("cannot parse the snapshot: {e}"));
     let data: DataIn = serde_json::from_slice(data).map_err(unreadable)?;
     if data.format != FORMAT {
-        return Err(StorageError::corrupt(format!("the snapshot is a {:?}", data.format)));
+        return Err(StorageError::corrupt(format!(
+            "the snapshot has an unexpected format: {:?}",
+            data.format
+        )));
     }
     if data.version > VERSION {
-        return Err(StorageError::Newer(format!("the snapshot has version {}", data.version)));
+        return Err(StorageError::Newer(format!(
+            "the snapshot has format version {}",
+            data.version
+        )));
     }
     let mut state: State = serde_json::from_str(data.state.get()).map_err(unreadable)?;
     state.config.join_member_states(&data.member_states);
@@ -131,12 +137,12 @@ impl SnapshotFiles {
             }
             other => other,
         })?;
-        let cut_off = || StorageError::corrupt(format!("{} is cut off", path.display()));
+        let cut_off = || StorageError::corrupt(format!("{} is truncated", path.display()));
         let (length, rest) = body.split_first_chunk::<4>().ok_or_else(cut_off)?;
         let length = u32::from_le_bytes(*length) as usize;
         let (meta, data) = rest.split_at_checked(length).ok_or_else(cut_off)?;
         let meta = serde_json::from_slice(meta)
-            .map_err(|e| StorageError::corrupt(format!("{} can't be read: {e}", path.display())))?;
+            .map_err(|e| StorageError::corrupt(format!("cannot parse {}: {e}", path.display())))?;
         Ok(Some(Stored { meta, data: data.to_vec() }))
     }
 
@@ -147,7 +153,7 @@ impl SnapshotFiles {
         let unfinished =
             self.directory.join(format!("{index:020}-{}{UNFINISHED_SUFFIX}", random_id()));
         let meta = serde_json::to_vec(meta)
-            .map_err(|e| StorageError::corrupt(format!("the snapshot can't be written: {e}")))?;
+            .map_err(|e| StorageError::corrupt(format!("cannot serialize the snapshot: {e}")))?;
         let mut body = Vec::with_capacity(4 + meta.len() + data.len());
         body.extend_from_slice(&u32::try_from(meta.len()).unwrap_or(u32::MAX).to_le_bytes());
         body.extend_from_slice(&meta);

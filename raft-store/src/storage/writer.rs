@@ -64,7 +64,7 @@ impl Writer {
         let thread = thread::Builder::new()
             .name("raft-store-write".to_owned())
             .spawn(move || run(backend.as_ref(), sequence, queue))
-            .map_err(|e| StorageError::io("start the writing thread", e))?;
+            .map_err(|e| StorageError::io("start the writer thread", e))?;
         Ok((Self { requests, is_flush_due: Arc::default() }, thread))
     }
 
@@ -148,7 +148,7 @@ impl Writer {
 }
 
 fn stopped() -> io::Error {
-    io::Error::other("the store's writing thread has stopped")
+    io::Error::other("the store's writer thread has stopped")
 }
 
 fn run(backend: &dyn Backend, mut sequence: Sequence, mut queue: mpsc::Receiver<Request>) {
@@ -186,7 +186,7 @@ fn write_next(
             true
         }
         Err(error) => {
-            tracing::error!(%error, "the store can't be written any more");
+            tracing::error!(%error, "the store is no longer writable");
             let error = io::Error::from(error);
             told.for_each(|tell| tell(Err(io::Error::new(error.kind(), error.to_string()))));
             false
@@ -252,7 +252,7 @@ impl Sequence {
         };
         if outside > inside {
             return Err(StorageError::corrupt(format!(
-                "it went back to its flush {inside}, but has confirmed flush {outside}: \
+                "the database reverted to flush {inside}, but flush {outside} was confirmed; \
                  acknowledged writes are lost"
             )));
         }
@@ -287,7 +287,7 @@ fn read_beside(file: &File) -> io::Result<u64> {
     }
     Ok(decode(&value).unwrap_or_else(|error| {
         // Torn by a loss of power: it says nothing about the database.
-        tracing::warn!(%error, "the flush sequence beside the store can't be read; starting anew");
+        tracing::warn!(%error, "cannot read the store's flush sequence file; resetting it");
         0
     }))
 }
@@ -295,7 +295,7 @@ fn read_beside(file: &File) -> io::Result<u64> {
 fn decode(value: &[u8]) -> Result<u64, StorageError> {
     let body = codec::decode(SEQUENCE_KEY, value)?;
     let count =
-        body.try_into().map_err(|_| StorageError::corrupt("a flush sequence is cut off"))?;
+        body.try_into().map_err(|_| StorageError::corrupt("the flush sequence is truncated"))?;
     Ok(u64::from_be_bytes(count))
 }
 

@@ -4,7 +4,7 @@
 //! is signed only for a node that the log has admitted.
 
 use ballast_clock::now_ms;
-use ballast_model::{Command, CommandBody, IdempotencyKey, Origin, Outcome, State};
+use ballast_model::{Command, CommandBody, IdempotencyKey, Origin, Outcome, Rejection, State};
 
 use super::Store;
 use crate::identity::files::NodeFile;
@@ -16,11 +16,11 @@ use crate::keys::{random_id, sha256_hex};
 impl Store {
     pub(super) async fn admit(&self, request: JoinRequest) -> JoinAnswer {
         let Ok(_permit) = self.0.joins.try_acquire() else {
-            return JoinAnswer::NotNow { why: "other nodes are joining right now".to_owned() };
+            return JoinAnswer::NotNow { why: "other nodes are currently joining".to_owned() };
         };
         let refused = |why: String| JoinAnswer::Refused { why };
         if request.version != VERSION {
-            return refused("the software of the two nodes is too far apart".to_owned());
+            return refused("the two nodes run incompatible versions".to_owned());
         }
         if let Some(why) = self.cannot_read(request.format) {
             return refused(why);
@@ -38,7 +38,7 @@ impl Store {
                 return JoinAnswer::NotNow { why: error.to_string() };
             }
             if !knows_ticket(&self.snapshot().state, &request, &secret_hash, at_ms) {
-                return refused("the join token is unknown, used up, or expired".to_owned());
+                return refused("the join token is unknown, already used, or expired".to_owned());
             }
         }
         // It may have come back since the token was made.
@@ -57,6 +57,14 @@ impl Store {
             Ok(Outcome::Applied { index, .. } | Outcome::Replayed { index }) => {
                 self.hand_out(&request, index)
             }
+            // Released Ansible roles match "exists already".
+            Ok(Outcome::Rejected { rejection: Rejection::AlreadyExists { .. } }) => {
+                refused(format!(
+                    "node {0} exists already; choose another name, or use a token from \
+                     `ballastctl node replace {0}`",
+                    request.node_name
+                ))
+            }
             Ok(Outcome::Rejected { rejection }) => refused(rejection.in_full()),
             Err(error) => JoinAnswer::NotNow { why: error.to_string() },
         }
@@ -68,8 +76,8 @@ impl Store {
         let nodes = state.config.nodes.iter();
         let least = nodes.map(|node| state.format_of(node.spec.node_id)).min()?;
         (format < least).then(|| {
-            "its software is older than that of all nodes, and can't read what they have stored: install the \
-             version that they run"
+            "the new node runs an older version than all existing nodes and cannot read their \
+             data; install the version that they run"
                 .to_owned()
         })
     }
@@ -78,11 +86,13 @@ impl Store {
     fn hand_out(&self, request: &JoinRequest, node_id: u64) -> JoinAnswer {
         let snapshot = self.snapshot();
         if snapshot.index < node_id {
-            return JoinAnswer::NotNow { why: "this node lags behind the others".to_owned() };
+            return JoinAnswer::NotNow {
+                why: "this node has not caught up with the cluster yet".to_owned(),
+            };
         }
         let node = snapshot.state.config.nodes.get(&request.node_name);
         let Some(node) = node.filter(|node| node.spec.node_id == node_id) else {
-            let why = "the node was removed from the cluster meanwhile".to_owned();
+            let why = "the node was removed from the cluster while it was joining".to_owned();
             return JoinAnswer::Refused { why };
         };
         let chain_pem = match self.certify(request, node_id) {
@@ -100,7 +110,7 @@ impl Store {
             api_addresses: node.spec.api_addresses.clone(),
             ..identity.node_file().clone()
         };
-        tracing::info!(node = node.name, node_id, "a node joins");
+        tracing::info!(node = node.name, node_id, "admitted a new node");
         let admitted =
             Admitted::new(file, chain_pem, identity, KnownPeer::all_but(&snapshot.state, node_id));
         JoinAnswer::Admitted(Box::new(admitted))

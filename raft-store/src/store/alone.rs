@@ -71,13 +71,13 @@ impl Store {
         self.stand_for_election().await;
         drop(fence);
         let dropped = replaced?;
-        tracing::warn!(dropped = dropped.nodes.join(", "), "this node continues alone");
+        tracing::warn!(dropped = dropped.nodes.join(", "), "this node is continuing alone");
         let leading = self.0.raft.wait(Some(STEP_TIMEOUT));
         let leads = leading.metrics(super::status::leads_with_quorum, "leading alone").await;
         if let Err(error) = leads {
-            tracing::warn!(%error, "this node continues alone, but does not lead yet");
+            tracing::warn!(%error, "this node is continuing alone, but is not the leader yet");
         } else if let Err(error) = self.merge_pending().await {
-            tracing::warn!(%error, "pending member changes are not merged yet");
+            tracing::warn!(%error, "cannot merge pending member changes yet");
         }
         Ok(dropped)
     }
@@ -93,7 +93,7 @@ impl Store {
             return Err(stopped("committed entries are not being applied"));
         }
         let storage = self.0.storage.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let (mut log, machine) = storage.ok_or_else(|| stopped("it is closed"))?;
+        let (mut log, machine) = storage.ok_or_else(|| stopped("the store is closed"))?;
         let mut machine = spawn_blocking(move || machine.fork()).await.map_err(stopped)?;
         let (last, _) = recovery::apply_whole_log(&mut log, &mut machine).await?;
         let (node_id, whole) = (self.node_id(), machine.published().overlay.committed());

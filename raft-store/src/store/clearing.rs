@@ -48,8 +48,8 @@ impl Store {
             if exposed_until > told && purged >= exposed_until {
                 told = exposed_until;
                 tracing::warn!(
-                    "a private key that everybody could read is gone from this node's log and snapshots; copies of the \
-                     disk, and blocks that it has freed, may still hold it"
+                    "purged an exposed private key from this node's log and snapshots; disk \
+                     copies and freed disk blocks may still contain it"
                 );
             }
             // Nothing happens where one is being made. An error means that the replication has stopped.

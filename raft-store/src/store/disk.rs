@@ -55,7 +55,7 @@ impl Store {
                     let (identity, list) = (self.identity().clone(), peers.clone());
                     match spawn_blocking(move || identity.note_peers(&list)).await {
                         Ok(Ok(())) => stored = Some(peers),
-                        failed => tracing::debug!(?failed, "can't write the list of other nodes"),
+                        failed => tracing::debug!(?failed, "cannot write the list of other nodes"),
                     }
                 }
                 if snapshots.changed().await.is_err() {

@@ -128,7 +128,7 @@ fn answer_of(error: &PeerError) -> Answer {
         }
         PeerError::Refused { .. } => Answer::NotLeader,
         _ => {
-            tracing::warn!(%error, "a forwarded command has an open end");
+            tracing::warn!(%error, "outcome of a forwarded write is unknown");
             Answer::Unknown
         }
     }

@@ -78,7 +78,8 @@ impl Store {
             while timeout(UNREACHED_AFTER, snapshots.wait_for(|it| it.index > 0)).await.is_err() {
                 tracing::warn!(
                     address,
-                    "the cluster has not contacted this node: check cluster.advertise and the firewall, then restart"
+                    "the cluster has not contacted this node; check cluster.advertise and the \
+                     firewall, then restart"
                 );
             }
         };
@@ -105,11 +106,14 @@ impl Store {
                 None => return,
                 Some(Ok(())) => {
                     let address = &here.cluster_address;
-                    tracing::info!(address, "the cluster was told this node's new address");
+                    tracing::info!(address, "announced this node's new address to the cluster");
                     (pause, is_untold) = (PAUSES.0, false);
                 }
                 Some(Err(why)) if why != last => {
-                    tracing::warn!(why, "the cluster can't be told this node's new address yet");
+                    tracing::warn!(
+                        why,
+                        "cannot announce this node's new address to the cluster yet"
+                    );
                     last = why;
                 }
                 Some(Err(_)) => {}
@@ -125,7 +129,8 @@ impl Store {
         others.retain(|other| *other != self.node_id());
         if others.is_empty() && self.snapshot().state.cluster.uid.is_empty() {
             return Err(format!(
-                "this node knows no other: run `ballastctl node remove {}`, empty the state directory, and join again",
+                "this node knows no other nodes; run `ballastctl node remove {}`, empty the \
+                 state directory, and join again",
                 self.node_name()
             ));
         }
@@ -156,7 +161,7 @@ impl Store {
         }
         if let Err(error) = self.0.peers.connect_at(node_id, &there.cluster_address).await {
             let name = self.node_name();
-            let why = format!("{name} does not find it at its new address: {error}");
+            let why = format!("{name} cannot reach this node at its new address: {error}");
             return MoveAnswer::NotYet { why };
         }
         self.0.peers.learn(node_id, &there.cluster_address);
@@ -216,7 +221,10 @@ impl Store {
         let reached_count = reached.into_iter().filter(|reached| *reached).count();
         let is_needed = reached_count <= voters.len() / 2;
         if !is_needed {
-            tracing::warn!(candidate, "a node that can't be reached from here gets no vote");
+            tracing::warn!(
+                candidate,
+                "rejecting a vote request from a node that is unreachable from this node"
+            );
         }
         is_needed
     }

@@ -50,9 +50,10 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
         return Err(OpenError::Dropped);
     }
     let listener = bind(listen)?;
-    let listen_address = listener
-        .local_addr()
-        .map_err(|source| OpenError::Listen { address: "its socket".to_owned(), source })?;
+    let listen_address = listener.local_addr().map_err(|source| OpenError::Listen {
+        address: "the provided socket".to_owned(),
+        source,
+    })?;
     let server_tls = tls::server_config(&identity)?;
     let contact = Arc::new(Contact::default());
     let peers = Peers::new(&identity, Arc::clone(&contact))?;
@@ -137,7 +138,7 @@ pub(super) async fn open(config: StoreConfig, peer_routes: Router) -> Result<Sto
 fn bind(listen: Listen) -> Result<TcpListener, OpenError> {
     let (address, bound) = match listen {
         Listen::Address(address) => (address.to_string(), std::net::TcpListener::bind(address)),
-        Listen::Bound(listener) => ("its socket".to_owned(), Ok(listener)),
+        Listen::Bound(listener) => ("the provided socket".to_owned(), Ok(listener)),
     };
     bound
         .and_then(|listener| {
@@ -155,7 +156,7 @@ async fn open_storage(
     let directory = state_dir.to_owned();
     let open = move || {
         if !is_first && !directory.join(SEQUENCE_FILE).exists() {
-            return Err(StorageError::corrupt("it is gone"));
+            return Err(StorageError::corrupt("its files are missing"));
         }
         let error = match scratch::check_space(&directory).and_then(|()| storage::open(&directory))
         {
@@ -170,18 +171,18 @@ async fn open_storage(
         match scratch::open_copy(&directory) {
             Ok((opened, copy)) => Ok((opened, Some((why, copy)))),
             Err(failure) => {
-                tracing::error!(%failure, "can't read a copy of the store");
+                tracing::error!(%failure, "cannot read a copy of the store");
                 Err(error)
             }
         }
     };
     let opened = tokio::task::spawn_blocking(open)
         .await
-        .unwrap_or_else(|e| Err(StorageError::corrupt(format!("opening it failed: {e}"))));
+        .unwrap_or_else(|e| Err(StorageError::corrupt(format!("cannot open it: {e}"))));
     match opened {
         Ok(opened) => Ok(opened),
         Err(StorageError::Corrupt(why)) => {
-            tracing::error!(why, "the store is damaged; setting it aside");
+            tracing::error!(why, "the store is corrupted; moving it to quarantine");
             let quarantine = identity::set_aside(state_dir).map_err(OpenError::Storage)?;
             let advice = identity::known_peers::advice_after_damage(&quarantine);
             Err(OpenError::Quarantined { quarantine, why, advice })
@@ -246,7 +247,7 @@ impl Store {
     /// Makes the cluster, where this is its first node and that has not been done.
     async fn bootstrap(&self) -> Result<(), OpenError> {
         let Some(command) = self.identity().read_bootstrap()? else { return Ok(()) };
-        let failed = |why: String| OpenError::Raft(format!("the cluster can't be made: {why}"));
+        let failed = |why: String| OpenError::Raft(format!("cannot create the cluster: {why}"));
         if !self.0.raft.is_initialized().await.map_err(|e| failed(e.to_string()))? {
             let node = BasicNode::new(self.identity().cluster_address());
             let members = std::collections::BTreeMap::from([(self.node_id(), node)]);
@@ -254,7 +255,7 @@ impl Store {
         }
         tokio::time::timeout(BOOTSTRAP_TIMEOUT, self.commit_first(&command))
             .await
-            .map_err(|_| failed("it takes too long".to_owned()))?
+            .map_err(|_| failed("timed out committing the first entry".to_owned()))?
             .map_err(|e| failed(e.to_string()))?;
         self.identity().remove_bootstrap().map_err(IdentityError::into)
     }

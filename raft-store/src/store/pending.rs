@@ -9,7 +9,7 @@ use std::time::Duration;
 use ballast_model::format::OPERATIONS;
 use ballast_model::state::{DownMembers, PendingChange, PendingVerdict};
 use ballast_model::status::PendingMember;
-use ballast_model::{AdminState, Command, NodeRole, Outcome, Rejection};
+use ballast_model::{AdminState, Command, Message, NodeRole, Outcome, Rejection, message};
 use tokio::sync::{Mutex, Notify};
 
 use super::{ProposeError, Store};
@@ -35,23 +35,41 @@ pub(super) struct Pending {
 /// Why a change can't be made without a quorum.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
+#[error("{}", self.to_message())]
 pub enum PendingError {
     /// The command does not set the state of one existing member.
-    #[error("only the state of an existing member can be changed without a quorum")]
     Unsupported,
     /// Too many changes are pending.
-    #[error(
-        "{PENDING_MAX_COUNT} member changes are pending already: restore the quorum, or continue alone"
-    )]
     TooMany,
     /// The disk has no space for it.
-    #[error(
-        "the disk of {0} is full, so the change can't be stored: free at least 16 MiB on the file system of its state directory"
-    )]
     DiskFull(String),
     /// It can't be written to disk.
     #[error(transparent)]
     Storage(#[from] StorageError),
+}
+
+impl PendingError {
+    /// The error as a message with a key.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::Unsupported => message!(
+                "store.pending_unsupported",
+                "only the state of an existing member can be changed without a quorum"
+            ),
+            Self::TooMany => message!(
+                "store.pending_too_many",
+                "{max} member changes are already pending; restore the quorum, or continue alone",
+                max = PENDING_MAX_COUNT
+            ),
+            Self::DiskFull(node) => message!(
+                "store.pending_disk_full",
+                "cannot store the change because the disk of {node} is full; free at least 16 \
+                 MiB on the file system of its state directory",
+                node
+            ),
+            Self::Storage(error) => error.to_message(),
+        }
+    }
 }
 
 impl Store {
@@ -146,7 +164,7 @@ impl Store {
                 if self.has_quorum(&self.metrics())
                     && let Err(error) = self.merge_pending().await
                 {
-                    tracing::debug!(%error, "pending member changes are not merged yet");
+                    tracing::debug!(%error, "cannot merge pending member changes yet");
                 }
             }
         };
@@ -180,7 +198,11 @@ impl Store {
             merged_count += 1;
         }
         if let Err(error) = self.store_pending(changes.split_off(merged_count)).await {
-            let why = format!("merged member changes can't be removed from the disk: {error}");
+            let why = message!(
+                "store.pending_not_removed",
+                "cannot remove merged member changes from the disk: {error}",
+                error = error.to_message()
+            );
             tracing::warn!("{why}");
             return Err(ProposeError::StoreFailed { why });
         }
@@ -210,7 +232,7 @@ impl Store {
                             actor,
                             state,
                             reason,
-                            "a pending member change is not merged"
+                            "discarded a pending member change"
                         );
                     } else {
                         tracing::info!(
@@ -218,7 +240,7 @@ impl Store {
                             member,
                             actor,
                             state,
-                            "a pending member change is merged"
+                            "merged a pending member change"
                         );
                     }
                     let is_applied = self.wait_applied(index, APPLY_TIMEOUT).await;
@@ -233,7 +255,8 @@ impl Store {
                     let why = rejection.in_full();
                     tracing::error!(
                         target: "audit", pool, member, actor, state, reason, why,
-                        "a pending member change is neither merged nor recorded: the cluster rejects it"
+                        "the cluster rejected a pending member change; it was neither merged \
+                         nor recorded"
                     );
                     return Ok(());
                 }

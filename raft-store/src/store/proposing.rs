@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use ballast_model::{Command, FieldErrors, Outcome, Rejection, Snapshot};
+use ballast_model::message::MessageKey;
+use ballast_model::{Command, FieldErrors, Message, Outcome, Rejection, Snapshot, message};
 use bytes::Bytes;
 use openraft::ServerState;
 use openraft::error::{CheckIsLeaderError, ClientWriteError, RaftError};
@@ -50,13 +51,9 @@ pub(super) enum Answer {
     /// Certainly not done, for it is not the leader.
     NotLeader,
     /// Certainly not done, for it has no quorum.
-    NoQuorum {
-        why: String,
-    },
+    NoQuorum(Reason),
     /// Certainly not done, for the cluster could not decide on anything afterwards.
-    QuorumAtRisk {
-        why: String,
-    },
+    QuorumAtRisk(Reason),
     Unknown,
     Stopped,
 }
@@ -67,8 +64,28 @@ pub(super) enum Answer {
 pub(super) enum ReadAnswer {
     Index { index: u64 },
     NotLeader,
-    NoQuorum { why: String },
+    NoQuorum(Reason),
     Stopped,
+}
+
+/// Why the leader declined a request. Older nodes send and read only the text.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Reason {
+    why: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    why_key: Option<Box<MessageKey>>,
+}
+
+impl From<Message> for Reason {
+    fn from(message: Message) -> Self {
+        Self { why: message.text, why_key: message.key }
+    }
+}
+
+impl From<Reason> for Message {
+    fn from(reason: Reason) -> Self {
+        Self::from_parts(reason.why, reason.why_key)
+    }
 }
 
 /// A command as the log would hold it: written down, and read again as every node will read it.
@@ -144,12 +161,14 @@ impl Store {
                     self.wait_for_outcome(&outcome).await;
                     return Ok(outcome);
                 }
-                Answer::QuorumAtRisk { why } => return Err(ProposeError::QuorumAtRisk { why }),
+                Answer::QuorumAtRisk(why) => {
+                    return Err(ProposeError::QuorumAtRisk { why: why.into() });
+                }
                 Answer::Unknown if !may_repeat => return Err(ProposeError::Unknown),
                 Answer::Unknown => is_open = true,
                 Answer::Stopped => return Err(self.why_stopped()),
                 Answer::NotLeader => {}
-                Answer::NoQuorum { why: said } => why = Some(said),
+                Answer::NoQuorum(said) => why = Some(said.into()),
             }
             let has_waited = if is_open {
                 started.elapsed() > REPEAT_FOR
@@ -195,7 +214,7 @@ impl Store {
             return Answer::NotLeader;
         }
         if !leads_with_quorum(&metrics) {
-            return Answer::NoQuorum { why: self.why_no_quorum() };
+            return Answer::NoQuorum(self.why_no_quorum().into());
         }
         let newest = self.snapshot();
         let is_rehearsed = rehearsed_on.is_some_and(|snapshot| Arc::ptr_eq(&snapshot, &newest));
@@ -206,7 +225,7 @@ impl Store {
             match self.read_index_here().await {
                 ReadAnswer::Index { .. } => {}
                 ReadAnswer::NotLeader => return Answer::NotLeader,
-                ReadAnswer::NoQuorum { why } => return Answer::NoQuorum { why },
+                ReadAnswer::NoQuorum(why) => return Answer::NoQuorum(why),
                 ReadAnswer::Stopped => return Answer::Stopped,
             }
             if let Some(rejection) = self.rejection(&command, &encoded).await {
@@ -214,7 +233,7 @@ impl Store {
             }
         }
         if let Some(why) = self.quorum_risk(&command.body).await {
-            return Answer::QuorumAtRisk { why };
+            return Answer::QuorumAtRisk(why.into());
         }
         let writing = Writing::begin(&self.0.writing_bytes, encoded.len_bytes());
         let limit = COMMIT_TIMEOUT + time_for(writing.with_others, SLOWEST_BYTES_PER_S);
@@ -226,7 +245,7 @@ impl Store {
             // Raft says so only before it takes the command, or when the entry was overwritten.
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Answer::NotLeader,
             Ok(Err(error)) => {
-                tracing::warn!(%error, "a command has an open end");
+                tracing::warn!(%error, "outcome of the write is unknown");
                 Answer::Unknown
             }
             Err(_) => Answer::Unknown,
@@ -300,7 +319,7 @@ impl Store {
                 }
                 // It is the leader's store that has stopped.
                 ReadAnswer::Stopped | ReadAnswer::NotLeader => {}
-                ReadAnswer::NoQuorum { why: said } => why = Some(said),
+                ReadAnswer::NoQuorum(said) => why = Some(said.into()),
             }
             if self.has_waited_for_leader(started) {
                 let why = why.unwrap_or_else(|| self.why_no_quorum());
@@ -337,7 +356,7 @@ impl Store {
     /// The index up to which a linearizable read must have been applied, if this node leads; it has
     /// been applied here on return.
     pub(super) async fn read_index_here(&self) -> ReadAnswer {
-        let no_quorum = || ReadAnswer::NoQuorum { why: self.why_no_quorum() };
+        let no_quorum = || ReadAnswer::NoQuorum(self.why_no_quorum().into());
         match timeout(CONFIRM_TIMEOUT, self.0.raft.ensure_linearizable()).await {
             Ok(Ok(read)) => ReadAnswer::Index { index: read.map_or(0, |read| read.index) },
             Ok(Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(_)))) => {
@@ -374,6 +393,9 @@ impl Drop for Writing<'_> {
 /// Refuses a command that can't be read or judged.
 pub(super) fn unusable(error: &dyn Display) -> Rejection {
     let mut errors = FieldErrors::default();
-    errors.here("unusable", format!("can't be stored: {error}"));
+    errors.here("unusable", message!("store.unusable", "cannot be stored: {error}", error));
     Rejection::Invalid { errors: errors.into_vec() }
 }
+
+#[cfg(test)]
+mod tests;

@@ -94,14 +94,14 @@ impl Store {
     async fn undo(&self, change: u64, told: &mut BTreeSet<u64>) {
         let origin = Origin { actor: format!("node/{}", self.node_name()), ..Origin::default() };
         let body = CommandBody::Undo { change };
-        let note = Some(format!("nobody has confirmed change {change} in time"));
+        let note = Some(format!("change {change} was not confirmed in time"));
         let command = Command { origin, at_ms: now_ms(), idempotency: None, note, body };
         match self.propose(command).await {
             Ok(Outcome::Applied { index, .. }) => {
                 tracing::warn!(
                     change,
                     index,
-                    "nobody has confirmed a change in time: it is undone"
+                    "rolled back a change that was not confirmed in time"
                 );
             }
             // Somebody was quicker.
@@ -112,14 +112,10 @@ impl Store {
             Ok(Outcome::Rejected { rejection }) => {
                 if told.insert(change) {
                     let why = rejection.in_full();
-                    tracing::error!(
-                        change,
-                        why,
-                        "a change that nobody has confirmed can't be undone"
-                    );
+                    tracing::error!(change, why, "cannot roll back an unconfirmed change");
                 }
             }
-            Err(error) => tracing::debug!(change, %error, "can't undo a change yet"),
+            Err(error) => tracing::debug!(change, %error, "cannot roll back a change yet"),
         }
     }
 }

@@ -141,17 +141,17 @@ impl Store {
                 continue;
             }
             let Some(step) = self.next_step() else { continue };
-            tracing::info!(?step, "changing the membership");
+            tracing::info!(?step, "changing Raft membership");
             let taken = timeout(STEP_TIMEOUT, self.take(&step));
             match self.0.stop.run_until_cancelled(taken).await {
                 None => return,
                 Some(Ok(Ok(()))) => {}
                 Some(Ok(Err(why))) => {
-                    tracing::warn!(?step, why, "the membership did not change");
+                    tracing::warn!(?step, why, "Raft membership change failed");
                     self.pause().await;
                 }
                 Some(Err(_)) => {
-                    tracing::warn!(?step, "changing the membership takes too long");
+                    tracing::warn!(?step, "Raft membership change timed out");
                 }
             }
         }
@@ -176,7 +176,7 @@ impl Store {
             let body = CommandBody::AnnounceFormat { node_id, format: FORMAT };
             let command = Command { origin, at_ms: now_ms(), idempotency: None, note: None, body };
             if let Err(error) = self.propose(command).await {
-                tracing::debug!(%error, "can't tell yet what this node reads");
+                tracing::debug!(%error, "cannot announce this node's supported data format yet");
                 self.pause().await;
             }
         }
@@ -226,7 +226,7 @@ impl Store {
                 let membership = metrics.membership_config.membership();
                 let voters: BTreeSet<u64> = membership.voter_ids().collect();
                 if self.silent_without(&voters, *node_id).await.is_some() {
-                    return Err("too few of those that stay answer".to_owned());
+                    return Err("too few of the remaining nodes are responding".to_owned());
                 }
                 let voters = BTreeSet::from([*node_id]);
                 raft.change_membership(ChangeMembers::RemoveVoters(voters), false).await

@@ -46,7 +46,7 @@ impl Store {
             match self.identity().take_key_step(&keys, step) {
                 Ok(()) => return,
                 Err(error) => {
-                    tracing::error!(%error, ?step, "this node can't take its step to the new keys");
+                    tracing::error!(%error, ?step, "cannot perform this node's key rotation step");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -71,7 +71,11 @@ impl Store {
             }
             let Some(step) = self.untold_step(&self.snapshot()) else { continue };
             if let Err(why) = self.tell_key_step(step).await {
-                tracing::warn!(why, ?step, "the cluster can't be told of this node's new keys yet");
+                tracing::warn!(
+                    why,
+                    ?step,
+                    "cannot report this node's key rotation progress to the cluster yet"
+                );
                 self.0.stop.run_until_cancelled(tokio::time::sleep(PAUSE)).await;
             }
         }
@@ -129,7 +133,7 @@ impl Store {
                 Err(error) => Err(error.to_string()),
             };
             if let Err(why) = done {
-                tracing::warn!(why, "the change of the cluster's keys does not go on yet");
+                tracing::warn!(why, "cannot advance the cluster key rotation yet");
                 self.0.stop.run_until_cancelled(tokio::time::sleep(PAUSE)).await;
             }
         }
@@ -161,7 +165,9 @@ fn new_keys(state: &State, change: &KeyChange, key_id: u32) -> Result<NewKeys, I
     let members = change.public_keys.iter().filter(|(node_id, _)| is_member(**node_id));
     let sealed_for = |(node_id, public_key): (&u64, &String)| {
         let envelope = seal_for(*node_id, public_key, &bytes);
-        let why = format!("node {node_id} has announced no key that new ones can be sealed for");
+        let why = format!(
+            "node {node_id} has not announced a valid public key for encrypting the new keys"
+        );
         envelope.ok_or(IdentityError::Certificate(why))
     };
     Ok(NewKeys {

@@ -59,20 +59,20 @@ impl Store {
         let origin = Origin { actor: format!("node/{name}"), ..Origin::default() };
         let voters = self.status().voters;
         let token = if let Some(dropped) = dropped {
-            let note = Some("it rejoins after the cluster continued alone".to_owned());
+            let note = Some("rejoining after the cluster continued alone".to_owned());
             self.create_join_token(dropped.spec.role, origin, note).await
         } else if is_store_intact {
-            let why = format!("{name} was not dropped and needs no rejoin: start ballastd");
+            let why = format!("{name} was not dropped and does not need to rejoin; start ballastd");
             return RejoinAnswer::Refused { why };
         } else if voters.len() == 2 && voters.contains(&node_id) {
             let why = format!(
-                "the pair has no quorum without {name}: run `ballastctl cluster continue-alone` on {}, then \
-                 `ballastd rejoin` here",
+                "the two-node cluster has no quorum without {name}; run `ballastctl cluster \
+                 continue-alone` on {}, then `ballastd rejoin` on this machine",
                 self.node_name()
             );
             return RejoinAnswer::Refused { why };
         } else {
-            let note = Some("its store was damaged".to_owned());
+            let note = Some("rejoining after store corruption".to_owned());
             self.create_replacement_token(&name, origin, note).await
         };
         match token {

@@ -94,7 +94,11 @@ impl Store {
                         match store.standing(node_id, is_replication) {
                             Standing::Decided(admission) => admission,
                             Standing::Newer => {
-                                tracing::debug!(node_id, ?looked_up, "a node is not known");
+                                tracing::debug!(
+                                    node_id,
+                                    ?looked_up,
+                                    "rejecting a request from an unknown node"
+                                );
                                 Admission::Unknown
                             }
                         }
@@ -127,7 +131,7 @@ impl Store {
     fn pass_fence(&self, node_id: u64) -> Result<RwLockReadGuard<'_, ()>, Response> {
         let passed = self.0.fence.try_read().ok();
         passed.filter(|_| self.snapshot().state.dropped_node(node_id).is_none()).ok_or_else(|| {
-            (StatusCode::SERVICE_UNAVAILABLE, "this node continues alone").into_response()
+            (StatusCode::SERVICE_UNAVAILABLE, "this node is continuing alone").into_response()
         })
     }
 
@@ -232,7 +236,8 @@ async fn vote(
     }
     store.0.contact.heard(candidate);
     if !store.could_lead(candidate).await {
-        let why = "this node can't be reached by the others, who can do without it";
+        let why =
+            "the candidate is unreachable from the other nodes, which have a quorum without it";
         return (StatusCode::SERVICE_UNAVAILABLE, why).into_response();
     }
     let _passed = match store.pass_fence(candidate) {
@@ -248,7 +253,7 @@ async fn snapshot(
     body: Bytes,
 ) -> Response {
     let Some(rpc) = decode_chunk(&body) else {
-        return (StatusCode::BAD_REQUEST, "not a part of a snapshot").into_response();
+        return (StatusCode::BAD_REQUEST, "invalid snapshot chunk").into_response();
     };
     let leader = rpc.vote.leader_id.node_id;
     if let Err(refusal) = demand_caller(caller, leader) {
@@ -277,7 +282,7 @@ async fn propose_many(State(store): State<Store>, body: Bytes) -> Response {
         Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
     };
     if commands.len() > GROUP_MAX_COUNT {
-        return (StatusCode::BAD_REQUEST, "too many commands at once").into_response();
+        return (StatusCode::BAD_REQUEST, "too many commands in one request").into_response();
     }
     let answers = commands.iter().map(async |command| {
         match Proposal::receive(body.slice_ref(command.get().as_bytes())).await {
@@ -311,7 +316,7 @@ async fn rejoin(
 ) -> Json<RejoinAnswer> {
     Json(match caller.node_id() {
         Some(node_id) => store.let_back(node_id, body == DROPPED_ONLY).await,
-        None => RejoinAnswer::Refused { why: "only a node can come back".to_owned() },
+        None => RejoinAnswer::Refused { why: "only a cluster node can rejoin".to_owned() },
     })
 }
 
@@ -326,7 +331,7 @@ async fn moved(
 ) -> Json<MoveAnswer> {
     Json(match caller.node_id() {
         Some(node_id) => store.hear_move(node_id, &there).await,
-        None => MoveAnswer::NotYet { why: "only a node can move".to_owned() },
+        None => MoveAnswer::NotYet { why: "only a cluster node can change its address".to_owned() },
     })
 }
 
@@ -337,7 +342,7 @@ async fn start(
     headers: HeaderMap,
 ) -> Response {
     let Some(speaker) = caller.speaker(&headers) else {
-        return (StatusCode::FORBIDDEN, "only nodes of the cluster are told").into_response();
+        return (StatusCode::FORBIDDEN, "only cluster nodes may make this request").into_response();
     };
     store.hear_question(&speaker);
     Json(store.0.contact.starts.own()).into_response()
@@ -359,6 +364,6 @@ fn demand_caller(caller: Caller, node_id: u64) -> Result<(), Response> {
     if caller.node_id == Some(node_id) {
         return Ok(());
     }
-    let why = "this speaks for another node than the certificate's";
+    let why = "the node ID in the request does not match the client certificate";
     Err((StatusCode::FORBIDDEN, why).into_response())
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ballast_model::{CommandBody, State};
+use ballast_model::{CommandBody, Message, State, message};
 use tokio::time::Instant;
 
 use super::{HEARTBEAT_INTERVAL, Store};
@@ -18,7 +18,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Store {
     /// Why the cluster would lose its quorum by this, on the leader, which hears of all voters.
-    pub(super) async fn quorum_risk(&self, body: &CommandBody) -> Option<String> {
+    pub(super) async fn quorum_risk(&self, body: &CommandBody) -> Option<Message> {
         let snapshot = self.snapshot();
         let (name, leaving) = leaving(&snapshot.state, body)?;
         let metrics = self.metrics();
@@ -34,12 +34,14 @@ impl Store {
         let nodes = snapshot.state.config.nodes.iter();
         let silent = nodes.filter(|node| silent.contains(&node.spec.node_id));
         let silent: Vec<_> = silent.map(|node| node.name.as_str()).collect();
-        Some(format!(
-            "without {name}, {} of {} voting nodes must reach each other, but {} can't be \
-             reached, or its store has stopped; bring it back or remove it first",
-            (staying.len() - 1) / 2 + 1,
-            staying.len() - 1,
-            silent.join(", ")
+        Some(message!(
+            "store.quorum_needs_nodes",
+            "without {name}, a quorum requires {needed} of {total} voting nodes, but {nodes} \
+             cannot be reached or has a stopped store; restore or remove it first",
+            name,
+            needed = (staying.len() - 1) / 2 + 1,
+            total = staying.len() - 1,
+            nodes = silent.join(", ")
         ))
     }
 

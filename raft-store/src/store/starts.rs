@@ -29,9 +29,9 @@ use crate::transport::client::PeerError;
 use crate::transport::server::Admission;
 
 /// What to say of a process that is a copy of its node.
-const COPY: &str = "this process runs on a copy of a node's state directory, beside that node, and stops, so that no \
-                    address and no write has two owners. Remove the copy; to add a node, run `ballastd join` with an \
-                    empty state directory";
+const COPY: &str = "this process uses a copy of a running node's state directory, and is \
+     stopping to prevent duplicate addresses and conflicting writes. Remove the copy; to add a \
+     node, run `ballastd join` with an empty state directory";
 /// How long the process at a node's address may take to say who it is.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a node looks who answers at its own address.
@@ -161,7 +161,7 @@ impl Starts {
     pub(crate) fn note_copied(&self, what_shows_it: &str) {
         self.copied.send_if_modified(|copied| {
             let is_first = copied.is_none();
-            copied.get_or_insert_with(|| format!("{COPY}: {what_shows_it}"));
+            copied.get_or_insert_with(|| format!("{COPY} ({what_shows_it})"));
             is_first
         });
     }
@@ -208,7 +208,11 @@ impl Store {
         };
         if admission == Admission::Copy {
             let (node_id, address) = (speaker.node_id, speaker.address);
-            tracing::warn!(node_id, %address, "a copy of a node is refused: another process is at the node's address");
+            tracing::warn!(
+                node_id,
+                %address,
+                "rejecting a copy of a node: another process is running at the node's address"
+            );
         }
         starts.note(speaker, admission);
         admission
@@ -221,7 +225,7 @@ impl Store {
             // A version that has no such question.
             Err(PeerError::Refused { status: 404, .. }) => Some(Start::default()),
             Err(error) => {
-                tracing::debug!(node_id, %error, "nobody says who is at a node's address");
+                tracing::debug!(node_id, %error, "cannot identify the process at a node's address");
                 None
             }
         }
@@ -232,7 +236,7 @@ impl Store {
         let starts = &self.0.contact.starts;
         if speaker.node_id == self.node_id() && speaker.start != *starts.own() {
             let address = speaker.address;
-            tracing::warn!(%address, "a copy of this node runs: it is told to stop");
+            tracing::warn!(%address, "detected a running copy of this node; telling it to stop");
             starts.note(speaker, Admission::Copy);
         }
     }
@@ -247,7 +251,7 @@ impl Store {
             let mut nodes = snapshot.state.config.nodes.iter();
             let own = nodes.find(|node| node.spec.node_id == self.node_id());
             let address = own.map_or("its address", |node| node.spec.cluster_address.as_str());
-            starts.note_copied(&format!("the node itself answers at {address}"));
+            starts.note_copied(&format!("the original node responds at {address}"));
         }
     }
 

@@ -1,11 +1,10 @@
 //! What this node knows of the replication, honestly.
 
-use std::fmt::Write;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ballast_model::status::RaftStatus;
-use ballast_model::{NodeRole, Snapshot};
+use ballast_model::{Message, NodeRole, Snapshot, message};
 use openraft::ServerState;
 use tokio::time::Instant;
 
@@ -48,16 +47,27 @@ impl Store {
             return ProposeError::Stopped;
         };
         let mut why = match self.is_disk_full() {
-            true => format!(
-                "the disk of {} is full; free at least 16 MiB on the file system of its state directory",
-                self.node_name()
+            true => message!(
+                "store.disk_full",
+                "the disk of {node} is full; free at least 16 MiB on the file system of its \
+                 state directory",
+                node = self.node_name()
             ),
-            false => self.0.unwritable.clone().unwrap_or_else(|| fatal.to_string()),
+            false => self
+                .0
+                .unwritable
+                .as_ref()
+                .map_or_else(|| Message::verbatim(fatal), Message::verbatim),
         };
         let snapshot = self.snapshot();
         let (writable, mut nodes) = (self.peers_with_quorum(), snapshot.state.config.nodes.iter());
         if let Some(node) = nodes.find(|node| writable.contains(&node.spec.node_id)) {
-            why = format!("{why}. Until then, send the change to {}", node.name);
+            why = message!(
+                "store.use_other_node",
+                "{why}. Until then, send the change to {node}",
+                why,
+                node = node.name
+            );
         }
         ProposeError::StoreFailed { why }
     }
@@ -96,7 +106,7 @@ impl Store {
     }
 
     /// Why there is no quorum, in a sentence.
-    pub(super) fn why_no_quorum(&self) -> String {
+    pub(super) fn why_no_quorum(&self) -> Message {
         let metrics = self.metrics();
         let snapshot = self.snapshot();
         let name_of = |node_id: u64| {
@@ -109,47 +119,75 @@ impl Store {
         };
         let voters: Vec<u64> = metrics.membership_config.membership().voter_ids().collect();
         if voters.is_empty() {
-            return "this node has not heard from its cluster yet".to_owned();
+            return message!("store.not_contacted", "the cluster has not contacted this node yet");
         }
         let writable: Vec<_> = self.peers_with_quorum().into_iter().map(name_of).collect();
         if !writable.is_empty() {
-            return format!(
-                "this node does not hear the leader, but the cluster has a quorum: send the change to {}",
-                writable.join(" or ")
+            return message!(
+                "store.leader_unreachable",
+                "this node has lost contact with the leader, but the cluster has a quorum; send \
+                 the change to one of these nodes: {nodes}",
+                nodes = writable.join(", ")
             );
         }
-        let mut why = format!(
-            "{} of the {} voting nodes must reach each other",
-            voters.len() / 2 + 1,
-            voters.len()
+        let size = message!(
+            "store.quorum_size",
+            "a quorum requires {needed} of the {total} voting nodes",
+            needed = voters.len() / 2 + 1,
+            total = voters.len()
         );
         let others = voters.iter().filter(|voter| **voter != self.node_id());
         let silent: Vec<_> = others
             .filter_map(|voter| {
                 let silence = self.0.contact.silence(*voter)?;
                 Some(match silence {
-                    Some(silence) => format!("{} for {} s", name_of(*voter), silence.as_secs()),
-                    None => format!("{} since this node started", name_of(*voter)),
+                    Some(silence) => message!(
+                        "store.silent_for",
+                        "{node} for {seconds} s",
+                        node = name_of(*voter),
+                        seconds = silence.as_secs()
+                    ),
+                    None => message!(
+                        "store.silent_since_start",
+                        "{node} since this node started",
+                        node = name_of(*voter)
+                    ),
                 })
             })
             .collect();
         let full: Vec<_> = self.peers_with_full_disk().into_iter().map(name_of).collect();
-        // Writing to a string can't fail.
-        let _ = match (silent.is_empty(), full.is_empty()) {
-            (true, true) => write!(why, "; they do, but have not elected a leader yet"),
-            (true, false) => Ok(()),
-            (false, _) => write!(why, "; not reached from here: {}", silent.join(", ")),
-        };
-        for node in &full {
-            let _ = write!(why, "; {node} can't vote because its disk is full");
+        let is_cut_off = full.is_empty() && !silent.is_empty() && silent.len() + 1 == voters.len();
+        let mut clauses = vec![size];
+        if !silent.is_empty() {
+            clauses.push(message!(
+                "store.unreachable_nodes",
+                "unreachable from this node: {nodes}",
+                nodes = Message::list(silent)
+            ));
+        } else if full.is_empty() {
+            clauses.push(message!(
+                "store.no_leader_yet",
+                "all are reachable, but no leader has been elected yet"
+            ));
         }
-        if full.is_empty() && !silent.is_empty() && silent.len() + 1 == voters.len() {
-            why.push_str(
-                ". Members can still be drained, disabled and enabled on a traffic node. If this is the only node \
-                 that is left, `ballastctl cluster continue-alone` makes the configuration writable",
-            );
+        for node in full {
+            clauses.push(message!(
+                "store.voter_disk_full",
+                "{node} cannot vote because its disk is full",
+                node
+            ));
         }
-        why
+        let why = Message::clauses(clauses);
+        if !is_cut_off {
+            return why;
+        }
+        message!(
+            "store.cut_off_advice",
+            "{why}. Members can still be drained, disabled and enabled on a traffic node. If \
+             this is the only remaining node, `ballastctl cluster continue-alone` makes the \
+             configuration writable",
+            why
+        )
     }
 
     /// Resolves when this node can't go on.
@@ -216,7 +254,7 @@ impl Store {
         }
         let peers = KnownPeer::all_but(&self.snapshot().state, self.node_id());
         if let Err(error) = self.identity().note_dropped(&peers) {
-            tracing::warn!(%error, "can't record that this node was dropped");
+            tracing::warn!(%error, "cannot record that this node was dropped");
         }
         StoreFailure::Dropped
     }
@@ -238,7 +276,7 @@ impl Store {
         };
         let Some((role, since)) = found else { return std::future::pending().await };
         if let Err(error) = self.identity().note_role(role, since) {
-            tracing::error!(%error, "this node's new role can't be written down");
+            tracing::error!(%error, "cannot record this node's new role");
         }
         role
     }
@@ -262,24 +300,24 @@ pub enum StoreFailure {
     Broken(String),
     /// The node was removed from the cluster.
     #[error(
-        "this node was removed from the cluster; it can come back only by joining anew, with an empty \
-         state directory"
+        "this node was removed from the cluster; to add it back, join again with an empty state \
+         directory"
     )]
     Removed,
     /// The cluster continued alone without this node.
     #[error(
-        "the cluster continued alone while this node was away, so this node takes no addresses. Run `ballastd \
-         rejoin` on this machine to get its place back"
+        "the cluster continued alone while this node was down, so this node will not take any \
+         addresses. Run `ballastd rejoin` on this machine to restore it"
     )]
     Dropped,
     /// Another process is this node.
     #[error("{0}")]
     Copy(String),
     /// The cluster has given the node another role.
-    #[error("this node is a {} node from now on: start ballastd again", .0.as_str())]
+    #[error("this node's role changed to {}; restart ballastd", .0.as_str())]
     Reassigned(NodeRole),
     /// The cluster changes its keys, and it is this node's turn.
-    #[error("this node has new keys: start ballastd again")]
+    #[error("this node's keys were rotated; restart ballastd")]
     Rekeyed,
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use ballast_model::{Message, message};
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full, Limited};
@@ -41,12 +42,11 @@ const REFUSAL_MAX_CHARS: usize = 500;
 /// Why a call to another node failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
+#[error("{}", self.to_message())]
 pub enum PeerError {
     /// There is no such node.
-    #[error("there is no node {0} in the cluster")]
     UnknownNode(u64),
     /// It can't be connected to, so it has not got the request.
-    #[error("node {node_id} can't be reached: {why}")]
     Unreachable {
         /// The node.
         node_id: u64,
@@ -54,7 +54,6 @@ pub enum PeerError {
         why: String,
     },
     /// It did not answer in time; it may have got the request.
-    #[error("node {node_id} did not answer within {} ms", timeout.as_millis())]
     Timeout {
         /// The node.
         node_id: u64,
@@ -62,7 +61,6 @@ pub enum PeerError {
         timeout: Duration,
     },
     /// The connection broke before the answer; it may have got the request.
-    #[error("the connection to node {node_id} broke: {why}")]
     Broken {
         /// The node.
         node_id: u64,
@@ -70,13 +68,11 @@ pub enum PeerError {
         why: String,
     },
     /// Its kernel closed the connection in the middle of an answer: the process has ended.
-    #[error("the process of node {node_id} has ended")]
     Gone {
         /// The node.
         node_id: u64,
     },
     /// It answered with another status than 200.
-    #[error("node {node_id} refuses with status {status}: {why}")]
     Refused {
         /// The node.
         node_id: u64,
@@ -86,13 +82,57 @@ pub enum PeerError {
         why: String,
     },
     /// What it answered, or what it was to be sent, can't be converted.
-    #[error("the exchange with node {node_id} can't be understood: {why}")]
     Format {
         /// The node.
         node_id: u64,
         /// Why.
         why: String,
     },
+}
+
+impl PeerError {
+    /// The error as a message with a key.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::UnknownNode(node_id) => {
+                message!("store.peer_unknown", "node {node_id} is not in the cluster", node_id)
+            }
+            Self::Unreachable { node_id, why } => message!(
+                "store.peer_unreachable",
+                "cannot connect to node {node_id}: {why}",
+                node_id,
+                why
+            ),
+            Self::Timeout { node_id, timeout } => message!(
+                "store.peer_timeout",
+                "the request to node {node_id} timed out after {ms} ms",
+                node_id,
+                ms = timeout.as_millis()
+            ),
+            Self::Broken { node_id, why } => message!(
+                "store.peer_connection_lost",
+                "lost the connection to node {node_id}: {why}",
+                node_id,
+                why
+            ),
+            Self::Gone { node_id } => {
+                message!("store.peer_exited", "ballastd on node {node_id} has exited", node_id)
+            }
+            Self::Refused { node_id, status, why } => message!(
+                "store.peer_rejected",
+                "node {node_id} rejected the request with status {status}: {why}",
+                node_id,
+                status,
+                why
+            ),
+            Self::Format { node_id, why } => message!(
+                "store.peer_bad_message",
+                "invalid message to or from node {node_id}: {why}",
+                node_id,
+                why
+            ),
+        }
+    }
 }
 
 impl PeerError {
@@ -322,7 +362,7 @@ impl Peers {
         let (sender, connection) = match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await {
             Ok(Ok(connected)) => connected,
             Ok(Err(why)) => return Err(unreachable(why)),
-            Err(_) => return Err(unreachable("no answer".to_owned())),
+            Err(_) => return Err(unreachable("connection timed out".to_owned())),
         };
         let stop = self.0.stop.clone();
         self.0.connections.spawn(async move {
@@ -378,7 +418,7 @@ impl Peers {
                 self.0.contact.note_removed(head.headers.contains_key(DROPPED_HEADER));
             }
             Some(code) if code == REFUSAL_COPY.as_bytes() => {
-                self.0.contact.starts.note_copied(&format!("node {node_id} says: {why}"));
+                self.0.contact.starts.note_copied(&format!("node {node_id} reported: {why}"));
             }
             _ => {}
         }

@@ -117,7 +117,10 @@ impl Server {
                     Ok((stream, peer)) => {
                         let share = shares.take(peer.ip(), HANDSHAKE_PER_SOURCE_MAX_COUNT);
                         let Some(share) = share else {
-                            tracing::debug!(%peer, "too many handshakes of one source");
+                            tracing::debug!(
+                                %peer,
+                                "too many concurrent handshakes from one source address"
+                            );
                             continue;
                         };
                         let (connection, stop) = (Arc::clone(&connection), self.stop.clone());
@@ -127,7 +130,7 @@ impl Server {
                         });
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "can't accept a connection of another node");
+                        tracing::warn!(%error, "cannot accept a cluster connection");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 }
@@ -154,7 +157,7 @@ impl Connection {
         let stream = match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.tls.accept(stream)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
-                tracing::debug!(%error, "a connection to the cluster address fails its handshake");
+                tracing::debug!(%error, "TLS handshake failed on the cluster address");
                 return;
             }
             Err(_) => return,
@@ -197,7 +200,7 @@ async fn serve_requests(
         .serve_connection(TokioIo::new(stream), service)
         .await;
     if let Err(error) = served {
-        tracing::debug!(%error, "a connection of another node ended");
+        tracing::debug!(%error, "cluster connection closed with an error");
     }
 }
 
@@ -209,25 +212,25 @@ pub(crate) async fn demand_node(
 ) -> Response {
     let caller: Option<Caller> = request.extensions().get().copied();
     let Some(speaker) = caller.and_then(|caller| caller.speaker(request.headers())) else {
-        return refuse("this needs the certificate of a node of the cluster");
+        return refuse("a client certificate of a cluster node is required");
     };
     match guard(speaker).await {
         Admission::Admitted => next.run(request).await,
-        Admission::Unknown => refuse("this node is not of the cluster"),
+        Admission::Unknown => refuse("this node does not belong to the cluster"),
         Admission::Removed => {
             refuse_for_good("this node was removed from the cluster", REFUSAL_REMOVED)
         }
         Admission::Dropped => {
-            let why = "the cluster continued alone without this node: run `ballastd rejoin` on it";
+            let why = "the cluster continued alone without this node; run `ballastd rejoin` on it";
             let mut response = refuse_for_good(why, REFUSAL_REMOVED);
             response.headers_mut().insert(DROPPED_HEADER, HeaderValue::from_static("1"));
             response
         }
         Admission::Copy => {
-            refuse_for_good("another process answers at this node's address", REFUSAL_COPY)
+            refuse_for_good("another process is running at this node's address", REFUSAL_COPY)
         }
         Admission::Unsure => {
-            let why = "it is not known yet whether this process is the node that it speaks for";
+            let why = "the identity of the calling process has not been verified yet";
             (StatusCode::SERVICE_UNAVAILABLE, why).into_response()
         }
     }

@@ -96,7 +96,7 @@ fn certificate(
 }
 
 fn pem_error(error: &rustls_pki_types::pem::Error) -> IdentityError {
-    IdentityError::Certificate(format!("a file of the identity is not PEM: {error}"))
+    IdentityError::Certificate(format!("an identity file is not valid PEM: {error}"))
 }
 
 impl From<rustls::Error> for IdentityError {

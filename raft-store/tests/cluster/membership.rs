@@ -24,7 +24,7 @@ async fn node_that_is_needed_is_not_removed_right_after_another_has_died() {
     nodes[dying].stop().await;
     match removal(&nodes, name(needed)).await {
         Err(ProposeError::QuorumAtRisk { why }) => {
-            assert!(why.contains(&format!("but {} can't be reached", name(dying))), "{why}");
+            assert!(why.text.contains(&format!("but {} cannot be reached", name(dying))), "{why}");
         }
         other => panic!("{other:?}"),
     }

@@ -6,6 +6,7 @@ use std::fs;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use ballast_clock::since_epoch;
+use ballast_model::message;
 use ballast_raft_store::connect;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -45,9 +46,19 @@ pub(super) async fn update(
     let code = session.exchange(request).await?.response_code;
     ensure!(
         code == ResponseCode::NoError,
-        "the server rejected the update of zone {zone} ({code}); allow the key to update TXT records there"
+        message!(
+            "acme.dns_update_rejected",
+            "the server rejected the update of zone {zone} ({code}); allow the key to update TXT records there",
+            zone,
+            code
+        )
     );
     Ok(())
+}
+
+/// An error of [`update`] as a message. Errors of the DNS library have no key.
+pub(super) fn to_message(error: anyhow::Error) -> ballast_model::Message {
+    error.downcast().unwrap_or_else(|error| format!("{error:#}").into())
 }
 
 /// Reads the secret each time, so a replaced file needs no reload.
@@ -55,9 +66,17 @@ async fn signer(server: &Rfc2136Server) -> Result<TSigner> {
     let path = server.key_secret_file.clone();
     let text = tokio::task::spawn_blocking(move || fs::read_to_string(path)).await?;
     let path = server.key_secret_file.display();
-    let text = text.with_context(|| format!("reading {path}"))?;
+    let text = text.map_err(|error| {
+        message!("acme.tsig_secret_unreadable", "cannot read {path}: {error}", path, error)
+    })?;
     let secret = STANDARD.decode(text.trim()).ok().filter(|secret| !secret.is_empty());
-    let secret = secret.with_context(|| format!("{path} must hold only the base64 TSIG secret"))?;
+    let secret = secret.with_context(|| {
+        message!(
+            "acme.tsig_secret_invalid",
+            "{path} must contain only the base64 TSIG secret",
+            path
+        )
+    })?;
     let name = Name::from_ascii(&server.key_name)?.to_lowercase();
     Ok(TSigner::new(secret, server.key_algorithm.into(), name, FUDGE_S)?)
 }
@@ -90,44 +109,81 @@ impl Session<'_> {
                 None => Err(not_authoritative(&name, response.response_code)),
             };
         }
-        bail!("the CNAME chain is longer than {CNAME_MAX_COUNT} names")
+        bail!(message!(
+            "acme.cname_chain_too_long",
+            "the CNAME chain is longer than {max} names",
+            max = CNAME_MAX_COUNT
+        ))
     }
 
     /// Sends a signed request and returns the verified response.
     async fn exchange(&self, mut request: Message) -> Result<Message> {
         let verifier = request.finalize(&self.signer, since_epoch().as_secs())?;
         let bytes = request.to_vec()?;
-        let mut stream = connect(self.address).await.context("connecting failed")?;
+        let mut stream = connect(self.address).await.map_err(|error| {
+            message!("acme.dns_connect_failed", "cannot connect: {error}", error)
+        })?;
         // RFC 1035 §4.2.2: each message follows its length.
         let length = u16::try_from(bytes.len())?.to_be_bytes();
         stream.write_all(&[&length[..], &bytes].concat()).await?;
-        let mut bytes = vec![0; stream.read_u16().await.context("no response")?.into()];
-        stream.read_exact(&mut bytes).await.context("the response is truncated")?;
-        let response = Message::from_vec(&bytes).context("the response is malformed")?;
+        let length = stream
+            .read_u16()
+            .await
+            .map_err(|error| message!("acme.dns_no_response", "no response: {error}", error))?;
+        let mut bytes = vec![0; length.into()];
+        stream.read_exact(&mut bytes).await.map_err(|error| {
+            message!("acme.dns_truncated", "the response is truncated: {error}", error)
+        })?;
+        let response = Message::from_vec(&bytes).map_err(|error| {
+            message!("acme.dns_malformed", "the response is malformed: {error}", error)
+        })?;
         let (key, code) = (self.signer.signer_name(), response.response_code);
         match response.signature().map(|signature| signature.data.error) {
             Some(None) => {}
             Some(Some(TsigError::BadTime)) => {
-                bail!(
-                    "the server's clock differs from this node's by more than {FUDGE_S} s (BADTIME)"
-                )
+                bail!(message!(
+                    "acme.tsig_bad_time",
+                    "the server's clock differs from this node's by more than {seconds} s \
+                     (BADTIME)",
+                    seconds = FUDGE_S
+                ))
             }
             Some(Some(error)) => {
-                bail!(
-                    "the server rejected TSIG key {key} ({error:?}); check its name, algorithm and secret"
-                )
+                bail!(message!(
+                    "acme.tsig_key_rejected",
+                    "the server rejected TSIG key {key} ({error}); check its name, algorithm \
+                     and secret",
+                    key,
+                    error = format!("{error:?}")
+                ))
             }
-            None => bail!(
-                "the server sent an unsigned response ({code}); check that it is the zone's primary and knows \
-                 TSIG key {key}"
-            ),
+            None => bail!(message!(
+                "acme.dns_unsigned_response",
+                "the server sent an unsigned response ({code}); check that it is the zone's \
+                 primary and knows TSIG key {key}",
+                code,
+                key
+            )),
         }
-        let verified = verifier.context("the request was not signed")?.verify(&bytes);
-        verified.context("the response's TSIG signature is invalid")?;
+        let verified = verifier
+            .context(message!("acme.dns_unsigned_request", "the request was not signed"))?
+            .verify(&bytes);
+        verified.map_err(|error| {
+            message!(
+                "acme.tsig_bad_signature",
+                "the response's TSIG signature is invalid: {error}",
+                error
+            )
+        })?;
         Ok(response)
     }
 }
 
 fn not_authoritative(name: &Name, code: ResponseCode) -> anyhow::Error {
-    anyhow!("the server is not authoritative for {name} ({code}); name the zone's primary server")
+    anyhow!(message!(
+        "acme.dns_not_authoritative",
+        "the server is not authoritative for {name} ({code}); specify the zone's primary server",
+        name,
+        code
+    ))
 }

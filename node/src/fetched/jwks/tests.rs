@@ -58,7 +58,7 @@ async fn keys_are_fetched_and_a_failure_is_told_and_tried_again() {
     let stop = CancellationToken::new();
     let task = tokio::spawn(follow(receiver, stop.clone()));
     until(|| slot.facts().error.is_some()).await;
-    assert_eq!(slot.facts().error.unwrap(), "the answer has status 500, not 200");
+    assert_eq!(slot.facts().error.unwrap(), "the response has status 500, expected 200");
     assert!(slot.verifier().is_none());
     until(|| slot.verifier().is_some()).await;
     let facts = slot.facts();
@@ -73,12 +73,15 @@ async fn keys_are_fetched_and_a_failure_is_told_and_tried_again() {
 #[tokio::test]
 async fn what_is_no_key_set_or_too_long_is_refused_and_old_keys_stay() {
     for (answer, says) in [
-        (ok("{}"), "the keys are no JSON Web Key Set"),
-        (ok(&" ".repeat(256 * 1024 + 1)), "the answer is longer than 262144 bytes"),
-        ("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf".to_owned(), "the answer broke off"),
+        (ok("{}"), "not a valid JSON Web Key Set (JWKS)"),
+        (ok(&" ".repeat(256 * 1024 + 1)), "the response is larger than 262144 bytes"),
+        (
+            "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf".to_owned(),
+            "the response is truncated",
+        ),
         (
             "HTTP/1.1 302 Found\r\nLocation: http://other/\r\nContent-Length: 0\r\n\r\n".to_owned(),
-            "the answer has status 302, not 200",
+            "the response has status 302, expected 200",
         ),
     ] {
         let (url, _) = issuer(move |_| answer.clone()).await;

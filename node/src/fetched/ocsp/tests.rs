@@ -187,7 +187,10 @@ async fn what_the_responder_says_is_stapled_to_handshakes() {
     let after = s_client(&responder, address).await;
     assert!(after.contains("OCSP response: no response sent"), "{after}");
     let problems = certificate.status(now_s()).problems;
-    assert_eq!(problems[0], "says that it must be stapled, and there is no staple");
+    assert_eq!(
+        problems[0],
+        "requires OCSP stapling (Must-Staple), but has no OCSP response to staple"
+    );
     plane.shutdown().await;
 }
 
@@ -199,7 +202,7 @@ async fn a_revoked_certificate_gets_no_staple_and_says_so() {
     let _end = stop.clone().drop_guard();
     let certificate = kept(&plane, &stop).await;
     let says = |text: &str| certificate.status(now_s()).problems.iter().any(|p| p.contains(text));
-    until(|| says("the certificate was revoked")).await;
+    until(|| says("the certificate has been revoked")).await;
     assert!(certificate.key().ocsp.is_none());
     plane.shutdown().await;
 }

@@ -41,7 +41,7 @@ async fn a_program_gets_the_event_and_the_end_of_its_error_output_is_reported() 
     assert!(error.starts_with("exit status: 3: ") && error.len() < 300, "{error}");
     assert!(error.ends_with("lb1 silence gained blue 192.0.2.10 2001:db8::10"), "{error}");
     let missing = Program { path: dir.path().join("none"), node: String::new() };
-    assert!(missing.call(&call()).await.unwrap_err().starts_with("can't run"));
+    assert!(missing.call(&call()).await.unwrap_err().starts_with("cannot run"));
 }
 
 #[tokio::test]

@@ -62,7 +62,7 @@ pub(in crate::store) fn read(
         change.voided = Some(PendingVerdict::RolledBack);
     }
     if let Err(error) = pending_file::write(state_dir, &changes) {
-        tracing::warn!(%error, "can't mark pending member changes as discarded");
+        tracing::warn!(%error, "cannot mark pending member changes as discarded");
     }
     changes
 }

@@ -73,7 +73,7 @@ struct Verifier {
 
 /// Replaces rustls's error for an expired CRL, whose alert would tell the client that its CA is unknown.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the CRL of its CA (crl_pem) is out of date, so its revocation status is unknown")]
+#[error("the CRL of the issuing CA (crl_pem) has expired, so the revocation status is unknown")]
 struct CrlExpired;
 
 impl ClientCertVerifier for Verifier {

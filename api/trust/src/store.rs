@@ -20,10 +20,10 @@ pub struct TrustStore {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TrustError {
     /// No certificate was given.
-    #[error("holds no certificate")]
+    #[error("contains no certificate")]
     Empty,
     /// A certificate can't be parsed.
-    #[error("its certificate {number} can't be used: {reason}")]
+    #[error("contains an invalid certificate at position {number}: {reason}")]
     Invalid {
         /// Its position, from 1.
         number: usize,
@@ -31,7 +31,7 @@ pub enum TrustError {
         reason: String,
     },
     /// The operating system has no CA certificates.
-    #[error("the node's system trusts no authority{}", .0.as_ref().map(|it| format!(": {it}")).unwrap_or_default())]
+    #[error("the node's system trust store contains no CA certificates{}", .0.as_ref().map(|it| format!(": {it}")).unwrap_or_default())]
     NoSystemCertificates(Option<String>),
 }
 

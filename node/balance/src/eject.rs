@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use ballast_model::OutlierEjection;
+use ballast_model::{Message, OutlierEjection, message};
 
 use crate::age::age_ms;
 use crate::member::{Member, Outcomes};
@@ -106,10 +106,14 @@ impl Pool {
             return None;
         }
         let why = match is_on_trial && failed {
-            true => "it failed on trial".to_owned(),
+            true => message!("status.ejected_again", "failed again after re-admission"),
             false if in_a_row < limit => return None,
-            false if in_a_row == 1 => "it failed".to_owned(),
-            false => format!("{in_a_row} failures in a row"),
+            false if in_a_row == 1 => message!("status.one_failure", "1 failure"),
+            false => message!(
+                "status.consecutive_failures",
+                "{count} consecutive failures",
+                count = in_a_row
+            ),
         };
         self.eject(member, settings, now_ms, (EjectionCause::ConsecutiveFailures, &why))
     }
@@ -174,7 +178,7 @@ impl Pool {
         member: &Member,
         settings: &OutlierEjection,
         now_ms: u64,
-        (cause, why): (EjectionCause, &str),
+        (cause, why): (EjectionCause, &Message),
     ) -> Option<String> {
         // One decision at a time, as each counts those before it.
         let _deciding =
@@ -208,7 +212,7 @@ struct Busy<'a> {
 }
 
 /// Members whose time to first byte lies too far above the others'.
-fn by_latency(settings: &OutlierEjection, busy: &[Busy<'_>]) -> Vec<(Arc<Member>, String)> {
+fn by_latency(settings: &OutlierEjection, busy: &[Busy<'_>]) -> Vec<(Arc<Member>, Message)> {
     let Some(percent) = settings.latency_percent else { return Vec::new() };
     // Failures have no first byte; success rates account for them.
     let mut times: Vec<_> =
@@ -222,8 +226,13 @@ fn by_latency(settings: &OutlierEjection, busy: &[Busy<'_>]) -> Vec<(Arc<Member>
         |time_us: u64| time_us.saturating_mul(100) > median_us.saturating_mul(percent.into());
     let outliers = times.into_iter().filter(|(_, time_us)| is_outlier(*time_us));
     let text = |time_us: u64| {
-        let ms = |us: u64| us as f64 / 1_000.0;
-        format!("{:.1} ms to first byte, {:.1} ms in the middle", ms(time_us), ms(median_us))
+        let ms = |us: u64| format!("{:.1}", us as f64 / 1_000.0);
+        message!(
+            "status.slow_member",
+            "time to first byte is {time} ms; the pool's median is {median} ms",
+            time = ms(time_us),
+            median = ms(median_us)
+        )
     };
     outliers.map(|(member, time_us)| (Arc::clone(member), text(time_us))).collect()
 }
@@ -232,7 +241,7 @@ fn by_latency(settings: &OutlierEjection, busy: &[Busy<'_>]) -> Vec<(Arc<Member>
 ///
 /// Each is compared with the others alone. A member that fails everything would otherwise pull the mean down and
 /// widen the deviation, and among few members never stand out.
-fn by_success(settings: &OutlierEjection, busy: &[Busy<'_>]) -> Vec<(Arc<Member>, String)> {
+fn by_success(settings: &OutlierEjection, busy: &[Busy<'_>]) -> Vec<(Arc<Member>, Message)> {
     let deviations = f64::from(settings.success_rate_deviations_percent) / 100.0;
     if deviations == 0.0 || busy.len() < 2 {
         return Vec::new();
@@ -249,11 +258,12 @@ fn by_success(settings: &OutlierEjection, busy: &[Busy<'_>]) -> Vec<(Arc<Member>
         let gap = mean - success_rate;
         let is_outlier = gap > deviations * deviation && gap >= SUCCESS_GAP_MIN;
         let text = || {
-            let percent = |rate: f64| rate * 100.0;
-            format!(
-                "{:.1} % of requests succeeded, {:.1} % at the others",
-                percent(success_rate),
-                percent(mean)
+            let percent = |rate: f64| format!("{:.1}", rate * 100.0);
+            message!(
+                "status.low_success_rate",
+                "success rate is {rate}%; other members have {others}%",
+                rate = percent(success_rate),
+                others = percent(mean)
             )
         };
         is_outlier.then(|| (Arc::clone(busy[index].member), text()))

@@ -154,10 +154,13 @@ impl HealthMachine {
     /// A sentence on what does not.
     pub fn check_invariants(&self) -> Result<(), String> {
         if self.against_count() >= self.needed() {
-            return Err(format!("{} results should have changed sides", self.against_count()));
+            return Err(format!(
+                "{} consecutive results should have changed the health state",
+                self.against_count()
+            ));
         }
         if self.last.is_some() && self.health == Health::Checking && !self.is_recheck {
-            return Err("a probe was made and decided nothing".to_owned());
+            return Err("the state is still checking after a completed health check".to_owned());
         }
         Ok(())
     }
@@ -251,11 +254,17 @@ pub fn combine(
     } else {
         (Health::Up, monitors.last())
     };
-    let (name, report) =
+    let (name, mut report) =
         decisive.map(|(name, machine)| (*name, machine.report())).unwrap_or_default();
+    if let Some(failure) = &mut report.failure {
+        failure.set_monitor(name);
+    }
+    if several || report.failure.is_some() {
+        report.reason = format!("monitor {name}: {}", report.reason);
+    }
     HealthReport {
         health,
-        reason: if several { format!("{name}: {}", report.reason) } else { report.reason },
+        reason: report.reason,
         failure: report.failure,
         since_ms: if health == previous.health { previous.since_ms } else { now_ms },
         last_probe_us: report.last_probe_us,

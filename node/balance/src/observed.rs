@@ -111,18 +111,18 @@ impl Advice {
 
 impl fmt::Display for Advice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the agent says")?;
+        f.write_str("agent reports")?;
         let mut separator = " ";
         if self.weight_percent != 100 {
-            write!(f, "{separator}{} % of the weight", self.weight_percent)?;
+            write!(f, "{separator}weight {}%", self.weight_percent)?;
             separator = ", ";
         }
         if let Some(limit) = self.connection_limit {
-            write!(f, "{separator}at most {limit} in flight")?;
+            write!(f, "{separator}connection limit {limit}")?;
             separator = ", ";
         }
         if self.drain {
-            write!(f, "{separator}no new sessions")?;
+            write!(f, "{separator}drain (no new sessions)")?;
         }
         Ok(())
     }

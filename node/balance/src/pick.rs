@@ -117,16 +117,16 @@ impl NoMember {
     /// The same in words.
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::NoMembers => "no members",
-            Self::AllDisabled => "all disabled",
-            Self::AllDown => "all down",
-            Self::AllTried => "every available member was tried",
-            Self::AllBusy => "all at their connection limit",
-            Self::PersistentBusy => "the client's member is at its connection limit",
-            Self::Unresolved => "the host names of members are being resolved",
+            Self::NoMembers => "the pool has no members",
+            Self::AllDisabled => "all members are disabled",
+            Self::AllDown => "all members are down",
+            Self::AllTried => "all available members have been tried",
+            Self::AllBusy => "all members are at their connection limit",
+            Self::PersistentBusy => "the client's persistent member is at its connection limit",
+            Self::Unresolved => "member host names are still being resolved",
             Self::Rechecking => "re-enabled members are waiting for their health checks",
             Self::CircuitOpen => "the circuit breaker is open",
-            Self::ConcurrencyLimit => "the adaptive limit is reached",
+            Self::ConcurrencyLimit => "the adaptive concurrency limit has been reached",
         }
     }
 }

@@ -51,9 +51,10 @@ pub fn by_name_server() -> LookupFn {
         Box::pin(async move {
             match tokio::time::timeout(LOOKUP_TIMEOUT, look_up(&spec)).await {
                 Ok(answer) => answer,
-                Err(_elapsed) => {
-                    Err(format!("no whole answer within {} s", LOOKUP_TIMEOUT.as_secs()))
-                }
+                Err(_elapsed) => Err(format!(
+                    "DNS lookup did not complete within {} s",
+                    LOOKUP_TIMEOUT.as_secs()
+                )),
             }
         })
     })
@@ -65,7 +66,7 @@ async fn look_up(spec: &DnsMember) -> Result<Answer, String> {
     let servers = Arc::new(NameServers::new(&spec.resolvers)?);
     let mut answer = match spec.record {
         DnsRecord::Address => {
-            let Some(port) = spec.port else { return Err("no port is declared".to_owned()) };
+            let Some(port) = spec.port else { return Err("no port is configured".to_owned()) };
             let shape = Shape { weight: spec.weight, priority: spec.priority, target: None };
             addresses(&servers, &spec.host, spec.family, port, shape).await.known()?
         }
@@ -94,8 +95,9 @@ impl NameServers {
             });
             (declared.collect(), ResolverOpts::default())
         } else {
-            let (config, options) = read_system_conf()
-                .map_err(|error| format!("the system's name servers can't be had: {error}"))?;
+            let (config, options) = read_system_conf().map_err(|error| {
+                format!("cannot read the system resolver configuration: {error}")
+            })?;
             (config.name_servers().to_vec(), options)
         };
         if is_declared {
@@ -144,11 +146,11 @@ impl Known {
         let Self { mut answer, nothing } = self;
         if answer.found.is_empty() {
             let unanswered = answer.unanswered.into_iter().next().map(|question| question.why);
-            return Err(unanswered.or(nothing).unwrap_or_else(|| "it has no address".to_owned()));
+            return Err(unanswered.or(nothing).unwrap_or_else(|| "no addresses found".to_owned()));
         }
         for Unanswered { is_ipv6, why, .. } in &mut answer.unanswered {
             let of = if *is_ipv6 { "AAAA" } else { "A" };
-            *why = format!("its {of} records: {why}");
+            *why = format!("{of} query: {why}");
         }
         Ok(answer)
     }
@@ -222,7 +224,7 @@ async fn of_type(
         Ok(Err(error)) => return Err(NoRecords::Unanswered(told(&error))),
         Err(_elapsed) => {
             let limit_s = FAMILY_TIMEOUT.as_secs();
-            return Err(NoRecords::Unanswered(format!("no answer within {limit_s} s")));
+            return Err(NoRecords::Unanswered(format!("no DNS response within {limit_s} s")));
         }
     };
     for record in lookup.answers() {
@@ -253,7 +255,7 @@ async fn services(servers: &Arc<NameServers>, spec: &DnsMember) -> Result<Answer
         }
     }
     if targets.iter().all(|(.., target)| target == ".") {
-        return Err("the service is said not to be had (SRV with the target \".\")".to_owned());
+        return Err("the service is marked as unavailable (SRV target \".\")".to_owned());
     }
     targets.sort_unstable();
     targets.truncate(SRV_TARGET_MAX_COUNT);
@@ -278,7 +280,7 @@ async fn services(servers: &Arc<NameServers>, spec: &DnsMember) -> Result<Answer
     // Where two hosts have the same address, the better record counts, whichever answer came first.
     asked.sort_unstable_by_key(|(place, ..)| *place);
     for (_, target, known) in asked {
-        let of_target = |why: String| format!("{target} {why}");
+        let of_target = |why: String| format!("SRV target {target}: {why}");
         let Known { answer: of, nothing: why } = known;
         answer.ttl_s = answer.ttl_s.min(of.ttl_s);
         let unanswered = of.unanswered.into_iter();
@@ -314,11 +316,11 @@ fn is_usable(address: &SocketAddr) -> bool {
 
 fn told(error: &NetError) -> String {
     let text = if error.is_nx_domain() {
-        "there is no such name (NXDOMAIN)".to_owned()
+        "name does not exist (NXDOMAIN)".to_owned()
     } else if error.is_no_records_found() {
-        "it has no such records".to_owned()
+        "no records of the requested type".to_owned()
     } else {
-        format!("it can't be resolved: {error}")
+        format!("DNS lookup failed: {error}")
     };
     text.chars().filter(|c| !c.is_control()).take(TEXT_MAX_CHARS).collect()
 }

@@ -233,7 +233,7 @@ impl Keeper {
 
     /// A lookup that panicked has no answer; the name is asked for again.
     fn finish_panicked(&mut self, error: &JoinError) {
-        tracing::error!(%error, "a lookup failed");
+        tracing::error!(%error, "DNS lookup task failed");
         let is_it = |named: &Named| named.lookup.as_ref().is_some_and(|it| it.id() == error.id());
         let found = self.sources.iter().find(|(_, named)| is_it(named));
         if let Some(key) = found.map(|(key, _)| key.clone()) {
@@ -252,14 +252,19 @@ impl Keeper {
         let had_error = named.source.status(pool).error.is_some();
         match &answer {
             Err(error) if !had_error => {
-                tracing::warn!(pool, host, error, "a name is not resolved: the last answer stays");
+                tracing::warn!(
+                    pool,
+                    host,
+                    error,
+                    "DNS resolution failed; keeping the previous addresses"
+                );
             }
-            Ok(_) if had_error => tracing::info!(pool, host, "a name is resolved again"),
+            Ok(_) if had_error => tracing::info!(pool, host, "DNS resolution recovered"),
             _ => {}
         }
         if named.source.answered(answer, now_ms) {
             let members = named.source.members().len();
-            tracing::info!(pool, host, members, "a name stands for other addresses");
+            tracing::info!(pool, host, members, "DNS records changed; members updated");
         }
         self.publish();
     }

@@ -171,7 +171,7 @@ impl Source {
         match answer {
             Ok(answer) if !answer.found.is_empty() => self.take(answer, now_ms),
             Ok(_) => {
-                self.fail("it has no address".to_owned(), now_ms);
+                self.fail("no addresses found".to_owned(), now_ms);
                 false
             }
             Err(error) => {

@@ -61,7 +61,9 @@ impl Judgements {
         match ready() {
             Ok(()) => self.has_ended = index > 0,
             Err(_) if began.elapsed() > HOLD_DOWN_LIMIT => {
-                tracing::warn!("not held down any longer, though not everything is ready");
+                tracing::warn!(
+                    "hold-down timed out; ending it although the node is not fully ready"
+                );
                 self.has_ended = true;
             }
             Err(why) => self.held_down = Some(why),
@@ -94,7 +96,7 @@ pub(crate) async fn run(inner: Arc<Inner>, mut reports: mpsc::Receiver<Report>) 
         }
     });
     if last.await.is_err() {
-        tracing::debug!("the VRRP thread ends later than its reports are waited for");
+        tracing::debug!("timed out waiting for the VRRP thread's final reports");
     }
     inner.reports_taken.cancel();
 }
@@ -139,7 +141,7 @@ pub(crate) async fn write_timeline(inner: Arc<Inner>) {
             let write = tokio::task::spawn_blocking(move || image.write());
             let limit = if is_last { LAST_WRITE_LIMIT } else { Duration::MAX };
             if let Ok(Ok(Err(error))) = tokio::time::timeout(limit, write).await {
-                tracing::warn!(%error, "the timeline of traffic groups can't be written");
+                tracing::warn!(%error, "cannot write the traffic group timeline");
             }
         }
         if is_last {
@@ -235,7 +237,7 @@ impl<'a> Eyes<'a> {
         if *self.inner.applied.borrow() == 0
             || targets(config, self.published).iter().any(is_awaited)
         {
-            return Err("the gateways are asked for the first time".to_owned());
+            return Err("waiting for the first gateway checks".to_owned());
         }
         Ok(())
     }
@@ -336,7 +338,7 @@ fn told(
         heartbeat: facts
             .reported_by
             .and_then(|id| inner.node_called(id))
-            .map(|node| format!("the report of node {node} decided")),
+            .map(|node| format!("decided by the heartbeat from node {node}")),
         late_us: facts.late_us,
         steps: steps
             .iter()
@@ -377,7 +379,7 @@ impl Inner {
 
     /// The name of the node with that number, or the number where it is not declared any more.
     pub(crate) fn named(&self, id: u64) -> String {
-        self.node_called(id).unwrap_or_else(|| format!("number {id}"))
+        self.node_called(id).unwrap_or_else(|| format!("ID {id}"))
     }
 
     /// The name of the node with that number.

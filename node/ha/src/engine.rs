@@ -193,7 +193,7 @@ impl Shell {
 
     fn send_frame(&self, device: u32, frame: &[u8]) -> io::Result<()> {
         let socket = self.frames.get(&device);
-        socket.ok_or_else(|| io::Error::other("there is no packet socket"))?.send(frame)
+        socket.ok_or_else(|| io::Error::other("the packet socket is not open"))?.send(frame)
     }
 }
 
@@ -482,7 +482,7 @@ impl Engine {
             // Only who rests departs, see `rest`.
             Command::Stop | Command::Rest { .. } | Command::Depart => {}
             #[cfg(test)]
-            Command::Panic => panic!("as asked for"),
+            Command::Panic => panic!("panic requested"),
             #[cfg(test)]
             Command::Hang(until) => drop(until.recv()),
         }

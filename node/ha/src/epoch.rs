@@ -22,7 +22,7 @@ pub(crate) fn next(state_dir: &Path, current: u32) -> u32 {
     let now = since_epoch();
     let epoch = choose(&path, current, now.as_secs());
     if let Err(error) = replace(&path, epoch).or_else(|_| overwrite(&path, epoch)) {
-        tracing::warn!(%error, path = %path.display(), "can't store the VRRP epoch; using the clock");
+        tracing::warn!(%error, path = %path.display(), "cannot store the VRRP epoch; using the clock");
         let rest_of_second = Duration::from_secs(now.as_secs() + 1) - now;
         #[expect(clippy::disallowed_methods, reason = "the clock is the condition")]
         std::thread::sleep(rest_of_second);
@@ -35,7 +35,7 @@ fn choose(path: &Path, current: u32, now_s: u64) -> u32 {
         Ok(last) => last.saturating_add(1),
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
         Err(error) => {
-            tracing::warn!(%error, path = %path.display(), "can't read the VRRP epoch; using the clock");
+            tracing::warn!(%error, path = %path.display(), "cannot read the VRRP epoch; using the clock");
             // The file's time still counts if the clock was set back.
             let written = fs::metadata(path).and_then(|file| file.modified()).ok();
             let written = written.and_then(|time| time.duration_since(UNIX_EPOCH).ok());

@@ -81,7 +81,8 @@ impl Ha {
             ..MoveReport::default()
         };
         let Some(_moving) = Moving::begin(inner, group) else {
-            report.error = Some("it is being moved already".to_owned());
+            report.error =
+                Some("a planned failover of this traffic group is already in progress".to_owned());
             return report;
         };
         let moved = if to == inner.node_name {
@@ -92,7 +93,7 @@ impl Ha {
         } else if owns {
             inner.hand_over(group, to, &mut report).await
         } else {
-            Err(format!("node {} does not own it", inner.node_name))
+            Err(format!("node {} is not the owner of the traffic group", inner.node_name))
         };
         report.error = moved.err();
         report
@@ -108,7 +109,7 @@ impl Inner {
     ) -> Result<(), String> {
         let snapshot = self.snapshot.load_full();
         let target = snapshot.state.config.nodes.get(to);
-        let target_id = target.ok_or_else(|| format!("there is no node {to}"))?.spec.node_id;
+        let target_id = target.ok_or_else(|| format!("node {to} does not exist"))?.spec.node_id;
         let attached = self.attached.load_full().ok_or("this node is starting")?;
         let store = &attached.store;
         let started = Instant::now();
@@ -128,9 +129,11 @@ impl Inner {
         let asked = store.peers().call::<_, TookOver>(target_id, TAKE_OVER, &ask, TAKE_OVER_LIMIT);
         let answer = asked.await;
         let refused = match &answer {
-            Ok(TookOver { error: Some(error) }) => Some(format!("node {to} can't own it: {error}")),
+            Ok(TookOver { error: Some(error) }) => {
+                Some(format!("node {to} cannot take over: {error}"))
+            }
             Err(error) if error.is_certainly_not_sent() => {
-                Some(format!("node {to} can't be asked: {error}"))
+                Some(format!("cannot reach node {to}: {error}"))
             }
             _ => None,
         };
@@ -146,17 +149,19 @@ impl Inner {
         match answer {
             _ if is_gone => Ok(()),
             // It may have got the question: then it is heard sooner or later, or nobody took over.
-            Err(error) => Err(format!("node {to} does not say whether it owns it: {error}")),
+            Err(error) => Err(format!("node {to} did not confirm the takeover: {error}")),
             Ok(_) => {
                 tracing::warn!(
                     group,
                     to,
-                    "the new owner is not heard here: is the segment between them broken?"
+                    "no VRRP advertisements received from the new owner; check the network between the nodes"
                 );
                 self.command(Command::StepDown { group: group.to_owned() });
                 let is_gone = self.is_let_go(group).await;
                 is_gone.then_some(()).ok_or_else(|| {
-                    format!("node {to} owns it too, and this node does not let go of it")
+                    format!(
+                        "node {to} has taken over, but this node has not released the traffic group"
+                    )
                 })
             }
         }
@@ -175,7 +180,7 @@ impl Inner {
         let unable = {
             let judgements = self.judgements.load();
             let judgement =
-                judgements.groups.get(group).ok_or("it has no part in that traffic group")?;
+                judgements.groups.get(group).ok_or("the node is not part of this traffic group")?;
             judgement.unable.clone()
         };
         let published = self.published.load_full();
@@ -193,10 +198,10 @@ impl Inner {
         let published = self.published.load();
         let running = published.groups.iter().find(|running| running.name == group);
         Err(match running {
-            None => "the group does not run there".to_owned(),
+            None => "the traffic group is not running on that node".to_owned(),
             Some(running) => {
                 let why = running.missing.clone();
-                why.unwrap_or_else(|| format!("it stays {}", running.view.state))
+                why.unwrap_or_else(|| format!("the node remains in state {}", running.view.state))
             }
         })
     }

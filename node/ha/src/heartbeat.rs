@@ -148,7 +148,7 @@ async fn follow(inner: &Inner, store: &Store, id: u64) {
             Err(error) => Err(error),
         };
         if let Err(error) = ended {
-            tracing::debug!(id, %error, "a node does not report of its traffic groups");
+            tracing::debug!(id, %error, "heartbeat request to a peer failed");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
@@ -271,12 +271,12 @@ impl Inner {
         let ahead_ms = clock_ms.saturating_sub(i64::try_from(now_ms()).unwrap_or(i64::MAX));
         let mut clocks = self.clocks.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(news) = clocks.note(id, ahead_ms, Instant::now()) else { return };
-        let node = self.node_called(id).unwrap_or_else(|| format!("number {id}"));
+        let node = self.node_called(id).unwrap_or_else(|| format!("ID {id}"));
         match news {
             News::Apart { ahead_ms } => {
-                tracing::warn!(node, ahead_ms, "another node's clock differs from this one's");
+                tracing::warn!(node, ahead_ms, "clock skew detected between this node and a peer");
             }
-            News::Together => tracing::info!(node, "another node's clock is as this one's again"),
+            News::Together => tracing::info!(node, "clock skew with a peer resolved"),
         }
     }
 
@@ -331,7 +331,7 @@ impl Inner {
     pub(crate) fn heartbeat_statuses(&self) -> Vec<HeartbeatStatus> {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         let status = |id: u64| {
-            let node = self.node_called(id).unwrap_or_else(|| format!("number {id}"));
+            let node = self.node_called(id).unwrap_or_else(|| format!("ID {id}"));
             let Some(report) = heard.0.get(&id) else {
                 return HeartbeatStatus { node, ..HeartbeatStatus::default() };
             };

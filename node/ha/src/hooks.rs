@@ -234,7 +234,10 @@ async fn supervise(inner: Arc<Inner>, hook: Arc<dyn Hook>, timing: HookTiming) {
     states.into_values().for_each(|state| set_lost(&state, Reason::Shutdown.as_str()));
     let finished = async { while workers.join_next().await.is_some() {} };
     if timeout(STOP_LIMIT, finished).await.is_err() {
-        tracing::warn!(hook = hook.name(), "ending a failover hook because the node stops");
+        tracing::warn!(
+            hook = hook.name(),
+            "terminating a failover hook because the node is shutting down"
+        );
     }
     workers.shutdown().await;
 }

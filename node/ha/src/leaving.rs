@@ -37,7 +37,7 @@ impl Ha {
         self.0.command(Command::Release { done });
         let waited = tokio::task::spawn_blocking(move || released.recv_timeout(RELEASE_LIMIT));
         if !matches!(waited.await, Ok(Ok(()))) {
-            tracing::warn!("the VRRP thread did not say in time that it let go");
+            tracing::warn!("timed out waiting for the VRRP thread to release the traffic groups");
         }
     }
 

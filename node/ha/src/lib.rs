@@ -135,7 +135,7 @@ pub type Quiet = Box<dyn Any + Send + Sync>;
 #[derive(Debug, thiserror::Error)]
 pub enum HaError {
     /// The thread can't be started.
-    #[error("the VRRP thread can't be started")]
+    #[error("cannot start the VRRP thread")]
     Thread(#[source] io::Error),
 }
 
@@ -329,7 +329,7 @@ impl Ha {
         // The node stays degraded until it has caught up, but the cause ends when the store opens again.
         let is_open = self.0.attached.load().as_ref().is_some_and(|it| !it.store.has_failed());
         let stale = stale.as_ref().filter(|_| !is_open);
-        let stale = stale.map(|why| format!("no changes can be stored: {why}"));
+        let stale = stale.map(|why| format!("cannot store configuration changes: {why}"));
         let thread = scheduling.problem().map(|problem| problem.to_string());
         let problems = thread.into_iter().chain(silent).chain(stale);
         let problems: Vec<_> = problems.chain(published.problems.iter().cloned()).collect();
@@ -364,7 +364,7 @@ impl Ha {
             }
             if !thread.is_finished() {
                 // The process ends all the same: its addresses go by their lease.
-                tracing::error!("the VRRP thread hangs and is left behind");
+                tracing::error!("the VRRP thread is unresponsive; shutting down without it");
             }
         }
         self.0.tasks.close();
@@ -394,13 +394,13 @@ impl Inner {
             self.is_out_of_step.store(true, Ordering::Release);
             let is_first = self.refused_count.fetch_add(1, Ordering::Relaxed) == 0;
             if is_first && !self.stop.is_cancelled() {
-                tracing::error!("the VRRP thread takes no commands");
+                tracing::error!("the VRRP thread is not accepting commands");
             }
             return;
         }
         let refused_count = self.refused_count.swap(0, Ordering::Relaxed);
         if refused_count > 0 {
-            tracing::warn!(refused_count, "the VRRP thread takes commands again");
+            tracing::warn!(refused_count, "the VRRP thread is accepting commands again");
         }
         // It can't overflow: the thread resets it each time it wakes.
         let _written = rustix::io::write(&self.wake, &1_u64.to_ne_bytes());

@@ -98,7 +98,7 @@ impl Management {
     pub(crate) fn problem(&self, node: &str, published: &Published) -> Option<Diagnostic> {
         let listeners = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(error) = &listeners.error {
-            let error = format!("can't close the management ports on floating addresses: {error}");
+            let error = format!("cannot block the management ports on floating addresses: {error}");
             return Some(HaFault::KernelRefused { error }.into());
         }
         let is_exposed = listeners.is_open_by_default && !published.groups.is_empty();

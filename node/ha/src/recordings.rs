@@ -51,7 +51,7 @@ pub(crate) async fn write(
             let folder = folder.clone();
             let write = tokio::task::spawn_blocking(move || write_one(&folder, &recording));
             if let Ok(Err(error)) = write.await {
-                tracing::warn!(%error, "a recording of a traffic group can't be written");
+                tracing::warn!(%error, "cannot write a traffic group recording");
             }
         }
     };

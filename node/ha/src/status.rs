@@ -169,12 +169,14 @@ fn wait_status(
             hindered(WaitKind::Brake, Hindrance::TakeoverPaused { takeover_count })
         }
         Wait::Failback { left } => {
-            let message = "it is preferred, and waits for the failback delay";
+            let message = "the node is preferred and is waiting for the failback delay";
             passing(WaitKind::Failback, message, Some(left))
         }
-        Wait::Listening => {
-            passing(WaitKind::Listening, "it listens whether somebody owns the group", None)
-        }
+        Wait::Listening => passing(
+            WaitKind::Listening,
+            "the node is listening for advertisements from an existing owner",
+            None,
+        ),
         Wait::Vetoed { by } => {
             hindered(WaitKind::Veto, Hindrance::OwnerNotHeard { owner: node_called(by) })
         }

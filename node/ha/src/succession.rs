@@ -37,13 +37,13 @@ impl Ha {
         let state_dir = self.0.state_dir.clone();
         let current = self.0.epoch.load(Relaxed);
         let reserved = tokio::task::spawn_blocking(move || epoch::next(&state_dir, current)).await;
-        let epoch = reserved.map_err(|error| format!("no epoch can be reserved: {error}"))?;
+        let epoch = reserved.map_err(|error| format!("cannot reserve a VRRP epoch: {error}"))?;
         self.0.epoch_after_rest.store(epoch, Relaxed);
         let (done, resting) = std::sync::mpsc::sync_channel(1);
         self.0.command(Command::Rest { done });
         let rested = tokio::task::spawn_blocking(move || resting.recv_timeout(REST_LIMIT)).await;
         if !matches!(rested, Ok(Ok(()))) {
-            return Err("the VRRP thread does not rest".to_owned());
+            return Err("timed out waiting for the VRRP thread to pause".to_owned());
         }
         let published = self.0.published.load();
         let active = published.groups.iter().filter(|group| group.view.state == State::Active);

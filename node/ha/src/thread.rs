@@ -96,14 +96,14 @@ fn run_once(options: EngineOptions) -> (EngineOptions, Result<(), String>) {
     let opened = upkeep.and_then(|upkeep| Ok((Netlink::open()?, upkeep)));
     let (netlink, upkeep) = match opened {
         Ok(opened) => opened,
-        Err(error) => return (options, Err(format!("no netlink socket: {error}"))),
+        Err(error) => return (options, Err(format!("cannot open a netlink socket: {error}"))),
     };
     let mut engine = Engine::new(options, netlink, upkeep);
     // Of an engine that panicked only what outlives it is looked at: counters that only go up.
     let ended = catch_unwind(AssertUnwindSafe(|| engine.run()));
     let ended = match ended {
         Ok(ended) => ended.map_err(|error| error.to_string()),
-        Err(panic) => Err(format!("it panicked: {}", message(panic.as_ref()))),
+        Err(panic) => Err(format!("panic: {}", message(panic.as_ref()))),
     };
     if ended.is_err() {
         engine.hand_out_recordings();
@@ -133,7 +133,7 @@ fn is_stopped_within(pause: Duration, options: &mut EngineOptions) -> bool {
 fn message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "without a message".to_owned())
+        .unwrap_or_else(|| "no message".to_owned())
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ impl Timeline {
             Err(error) => {
                 let aside = path.with_extension("damaged");
                 let moved = fs::rename(&path, &aside);
-                tracing::warn!(%error, ?moved, aside = %aside.display(), "the timeline of traffic groups can't be read and was set aside");
+                tracing::warn!(%error, ?moved, aside = %aside.display(), "cannot read the traffic group timeline; moved the file aside");
                 VecDeque::new()
             }
         };
@@ -85,7 +85,7 @@ impl Image {
 fn read(path: &Path) -> io::Result<VecDeque<HaTransition>> {
     let stored: Stored = serde_json::from_slice(&fs::read(path)?)?;
     if stored.version != VERSION {
-        return Err(io::Error::other(format!("version {} is unknown", stored.version)));
+        return Err(io::Error::other(format!("unsupported version {}", stored.version)));
     }
     let mut transitions = stored.transitions;
     transitions.drain(..transitions.len().saturating_sub(TIMELINE_MAX_COUNT));

@@ -284,7 +284,10 @@ async fn ask(
     let is_current = |line: &Line| line.device == device.index && line.mac == device.mac;
     if !line.as_ref().is_some_and(is_current) {
         let refused = |error: io::Error| {
-            format!("no packet socket on {}: {error}; the process needs CAP_NET_RAW", device.name)
+            format!(
+                "cannot open a packet socket on {}: {error}; the process needs CAP_NET_RAW",
+                device.name
+            )
         };
         let socket = NeighbourSocket::open(device, gateway).map_err(refused)?;
         *line = Some(Line { device: device.index, mac: device.mac, socket });

@@ -188,7 +188,7 @@ fn plan(
         let source = configured
             .or_else(|| own_addresses(device, floating).map(|a| a.address).find(IpAddr::is_ipv4));
         let source = source.ok_or_else(|| {
-            format!("{} has no IPv4 address of its own; floating ones do not count", device.name)
+            format!("{} has no IPv4 address other than floating addresses", device.name)
         })?;
         instances.push(instance(spec, Family::V4, source, Vec::new()));
     }
@@ -288,11 +288,11 @@ fn peers(
     if spec.transport != AdvertTransport::Unicast {
         return Ok(None);
     }
-    let network = spec.network.as_ref().ok_or("unicast advertisements need a `network`")?;
+    let network = spec.network.as_ref().ok_or("unicast advertisements require a `network`")?;
     if !spec.has_unicast_addresses(own) {
         return Err(format!(
-            "node {node} names no address on network {network} in its `interfaces`; unicast \
-             advertisements need one for each address family"
+            "node {node} has no address for network {network} in its `interfaces`; unicast advertisements require \
+             one for each address family"
         ));
     }
     let others = config.nodes.iter().filter(|other| {

@@ -42,7 +42,7 @@ fn lengths(world: &World, address: &str) -> Vec<u8> {
 
 fn is_refused(ha: &Ha) -> bool {
     let why = ha.status().groups.into_iter().find_map(|group| group.unable);
-    why.is_some_and(|why| why.contains("the kernel refused its addresses on eth0"))
+    why.is_some_and(|why| why.contains("add the floating addresses to eth0 failed"))
 }
 
 #[test]
@@ -107,7 +107,10 @@ fn an_owner_that_can_no_longer_renew_lets_go_until_it_can() {
     world.until_active(&ha);
     let there = world.device(0, "eth0").unwrap().addresses;
     assert!(there.iter().any(|it| it.address.to_string() == VIRTUAL_V6), "{there:?}");
-    assert_eq!(ha.status().problems.iter().find(|it| it.contains("refused")), None);
+    assert_eq!(
+        ha.status().problems.iter().find(|it| it.contains("add the floating addresses")),
+        None
+    );
     world.stop(&ha);
 }
 

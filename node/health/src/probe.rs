@@ -131,7 +131,7 @@ pub async fn probe(address: SocketAddr, link: &Link, monitor: &MonitorSpec) -> O
         Err(Fault::Tls(error)) => found(begin, Err(tls_failure(address, &error))),
         Err(Fault::Exchange(error)) => found(begin, Err(exchange_failure(address, &error, begin))),
         Err(Fault::Connect(error)) if is_shortage(&error, address) => {
-            Outcome::NotTried { why: format!("{address} could not be probed: {error}") }
+            Outcome::NotTried { why: format!("cannot run the health check for {address}: {error}") }
         }
         Err(Fault::Connect(error)) => found(begin, Err(connect_failure(address, &error))),
     }
@@ -272,7 +272,7 @@ async fn handshake(
     };
     let stream = shake_hands(stream, tls, tls.server_name(address.ip()), alpn).await?;
     if alpn == Alpn::Http2 && stream.get_ref().1.alpn_protocol() != Some(b"h2") {
-        let error = "the member does not offer HTTP/2 (ALPN)".to_owned();
+        let error = "the member did not negotiate HTTP/2 (ALPN)".to_owned();
         return Err(Fault::Answer(CheckFailure::TlsFailed { address: address.to_string(), error }));
     }
     Ok(stream)
@@ -317,7 +317,7 @@ fn connect_failure(address: SocketAddr, error: &io::Error) -> CheckFailure {
             CheckFailure::Unreachable { address, error: text("no route to host") }
         }
         io::ErrorKind::NetworkUnreachable => {
-            CheckFailure::Unreachable { address, error: text("no such network") }
+            CheckFailure::Unreachable { address, error: text("network is unreachable") }
         }
         _ => CheckFailure::ConnectionFailed { address, error: error.to_string() },
     }

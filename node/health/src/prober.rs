@@ -193,7 +193,7 @@ impl Prober {
     pub fn adopt(&self, node: &str, members: &[MemberStatus]) {
         let adoption = Adoption { node: node.to_owned(), members: members.to_vec() };
         if self.adoptions.try_send(adoption).is_err() {
-            tracing::debug!(node, "what a node found of members is not adopted");
+            tracing::debug!(node, "cannot queue a peer's health check results; ignoring them");
         }
     }
 
@@ -221,7 +221,7 @@ impl Prober {
         if let Some(task) = task
             && let Err(error) = task.await
         {
-            tracing::error!(%error, "the prober failed");
+            tracing::error!(%error, "the health check scheduler failed");
         }
     }
 }

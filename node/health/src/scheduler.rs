@@ -193,7 +193,7 @@ impl Scheduler {
             if member.targets.is_empty() || !is_unknown {
                 continue;
             }
-            let reason = format!("{}, as node {node} sees it", status.reason);
+            let reason = format!("{} (reported by node {node})", status.reason);
             let report = HealthReport {
                 health: status.health,
                 reason,
@@ -413,7 +413,7 @@ impl Scheduler {
                 Ok(done) => return Some(done),
                 Err(error) if error.is_cancelled() => {}
                 Err(error) => {
-                    tracing::error!(%error, "a probe panicked");
+                    tracing::error!(%error, "a health check panicked");
                     if let Some(done) = self.panicked(&error) {
                         return Some(done);
                     }
@@ -502,7 +502,7 @@ impl Scheduler {
         let code = diagnostic.as_ref().map(|diagnostic| diagnostic.code.as_str());
         match health {
             Health::Down => tracing::warn!(pool, member, code, reason, "member is down"),
-            _ => tracing::info!(pool, member, ?health, code, reason, "member's health changed"),
+            _ => tracing::info!(pool, member, ?health, code, reason, "member health changed"),
         }
         let (pool, member) = (pool.to_owned(), member.to_owned());
         let event = EventBody::Health { pool, member, health, reason, diagnostic };
@@ -514,7 +514,7 @@ impl Scheduler {
         let now = Instant::now();
         if self.warned_at.is_none_or(|at| now.duration_since(at) >= WARNING_INTERVAL) {
             self.warned_at = Some(now);
-            tracing::warn!(why, "health probes can't be made");
+            tracing::warn!(why, "cannot run health checks");
         }
     }
 
@@ -523,7 +523,7 @@ impl Scheduler {
         let left_out_count: usize = self.pools.values().map(|pool| pool.left_out_count).sum();
         (left_out_count > 0).then(|| {
             let targets = counted(left_out_count, "target", "targets");
-            format!("{targets} too many: a node probes at most {TARGET_MAX_COUNT}")
+            format!("cannot check {targets}: the limit is {TARGET_MAX_COUNT} per node")
         })
     }
 }

@@ -10,6 +10,7 @@ use std::os::fd::BorrowedFd;
 use std::time::{Duration, Instant};
 
 use ballast_model::status::{KernelDriver, KernelInterface};
+use ballast_model::{Message, message};
 use ballast_netlink::Link;
 
 use crate::link;
@@ -22,25 +23,38 @@ mod places;
 pub(crate) mod turn;
 pub(crate) mod xdp_features;
 
-pub(crate) use places::{NO_ETHERNET, Network, Places, Spare, below, frames};
+pub(crate) use places::{Network, Places, Spare, below, frames, no_ethernet};
 
 /// How long a reason must last before a device that serves changes between driver and network stack. That resets many
 /// cards, and routes lead elsewhere for some seconds while a card is reset.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 /// Why a device does not have the XDP program yet.
-pub(crate) const QUEUED: &str = "attaching the XDP program can reset the NIC, so this node waits until the other nodes have attached theirs";
+pub(crate) fn queued() -> Message {
+    message!(
+        "kernel.attach_queued",
+        "attaching the XDP program can reset the NIC, so this node waits until the other nodes have \
+                 attached theirs"
+    )
+}
+
+/// An interface that needs the XDP program but does not have it.
+#[derive(Debug)]
+pub(crate) struct Missing {
+    pub(crate) name: String,
+    pub(crate) why: Message,
+}
 
 /// The interfaces that have the program, or should.
 #[derive(Debug, Default)]
 pub(crate) struct Attachments {
     attached: BTreeMap<u32, Attached>,
     /// Those that should and have not, with the reason.
-    missing: Vec<KernelInterface>,
+    missing: Vec<Missing>,
     /// Since when some should change between driver and network stack.
     unsettled_since: Option<Instant>,
     /// Devices with a native program whose driver cannot exchange packets with the others, and why.
-    limited: BTreeMap<u32, String>,
+    limited: BTreeMap<u32, Message>,
     /// Devices that have refused the XDP program. They are retried without a turn, which would block the other nodes.
     refused: BTreeSet<u32>,
     /// Whether a device that is needed waits for this node's turn.
@@ -53,14 +67,14 @@ struct Attached {
     link: link::Link,
     hook: Hook,
     /// Why its driver does not run the program.
-    refusal: Option<String>,
+    refusal: Option<Message>,
 }
 
 impl Attached {
     /// Takes the program away.
     fn end(self, interface: u32, pins: Option<&Pins>) {
         if let Err(error) = self.link.detach() {
-            tracing::debug!(device = self.name, %error, "the program leaves with its link");
+            tracing::debug!(device = self.name, %error, "cannot detach the XDP program; it will be detached when its link is closed");
         }
         pins.into_iter().for_each(|pins| remove(&pins.link(interface, self.hook)));
     }
@@ -114,7 +128,8 @@ impl Attachments {
         });
         gone.for_each(|(interface, attached)| attached.end(interface, means.pins));
         self.refused.retain(|interface| is_there(*interface));
-        self.missing = places.refused.iter().map(|(name, why)| missing(name, why)).collect();
+        self.missing =
+            places.refused.iter().map(|(name, why)| missing(name, why.clone())).collect();
         let wanted = links.iter().filter(|link| places.interfaces.contains(&link.index));
         let new: Vec<_> = wanted.filter(|link| !self.attached.contains_key(&link.index)).collect();
         let redirects = places.interfaces.len() > 1;
@@ -127,7 +142,7 @@ impl Attachments {
             let will_refuse = link.xdp_program.is_some() || self.refused.contains(&link.index);
             if is_native && !will_refuse && !may_reset() {
                 self.is_queued = true;
-                self.missing.push(missing(&link.name, QUEUED));
+                self.missing.push(missing(&link.name, queued()));
                 continue;
             }
             let is_asked = is_auto && !follows && redirects;
@@ -232,16 +247,24 @@ impl Attachments {
     }
 
     /// The devices that lose packets to or from other NICs, with the reason.
-    pub(crate) fn redirect_faults(&self) -> HashMap<u32, String> {
+    pub(crate) fn redirect_faults(&self) -> HashMap<u32, Message> {
         let faults = self.limited.iter().filter_map(|(interface, limit)| {
             let name = &self.attached.get(interface)?.name;
-            Some((*interface, format!("{name} needs generic XDP (kernel.driver): {limit}")))
+            Some((
+                *interface,
+                message!(
+                    "kernel.needs_generic_xdp",
+                    "{name} needs generic XDP (kernel.driver): {limit}",
+                    name,
+                    limit
+                ),
+            ))
         });
         faults.collect()
     }
 
     /// Attaches the XDP program as generic XDP because of a limit of the driver.
-    fn put_generic(&mut self, link: &Link, means: Means<'_>, limit: String) {
+    fn put_generic(&mut self, link: &Link, means: Means<'_>, limit: Message) {
         self.put(link, Means { driver: Driver::Generic, ..means }, false);
         if let Some(attached) = self.attached.get_mut(&link.index) {
             attached.refusal = Some(limit);
@@ -264,7 +287,7 @@ impl Attachments {
             Ok(attached) => attached,
             Err(error) => {
                 self.refused.insert(link.index);
-                return self.missing.push(missing(&name, &error));
+                return self.missing.push(missing(&name, error));
             }
         };
         self.refused.remove(&link.index);
@@ -274,10 +297,10 @@ impl Attachments {
         if let Some(Err(error)) =
             pins.map(|it| attached.link.pin(&it.link(link.index, attached.hook)))
         {
-            tracing::warn!(device = name, %error, "the program does not outlive the process there");
+            tracing::warn!(device = name, %error, "cannot pin the XDP link; forwarding on this interface stops when the process exits");
         }
         let native = attached.hook == Hook::Native;
-        tracing::info!(device = name, native, "forwarding packets in the kernel");
+        tracing::info!(device = name, native, "XDP program attached");
         self.attached.insert(link.index, attached);
     }
 
@@ -289,7 +312,7 @@ impl Attachments {
     }
 
     /// Where it is missing.
-    pub(crate) fn missing(&self) -> &[KernelInterface] {
+    pub(crate) fn missing(&self) -> &[Missing] {
         &self.missing
     }
 
@@ -302,7 +325,7 @@ impl Attachments {
     pub(crate) fn status(&self) -> Vec<KernelInterface> {
         let slow = self.attached.values().find(|attached| attached.hook == Hook::Generic);
         let follows = slow.map(|Attached { name, .. }| {
-            format!("so it does at {name}, and drivers can't send packets by such a device")
+            message!("kernel.follows_generic_xdp", "{name} uses generic XDP, and native drivers cannot redirect packets to such an interface", name)
         });
         let attached = self.attached.values().map(|attached| {
             let (driver, why) = match attached.hook {
@@ -310,21 +333,25 @@ impl Attachments {
                 Hook::Generic => (KernelDriver::Generic, &attached.refusal),
                 Hook::Following => (KernelDriver::Generic, &follows),
             };
-            let error = why
-                .as_ref()
-                .map(|why| format!("it runs in the network stack, which is slower: {why}"));
+            let error =
+                why.as_ref().map(|why| format!("using generic XDP, which is slower: {why}"));
             KernelInterface { name: attached.name.clone(), driver, error }
         });
-        attached.chain(self.missing.iter().cloned()).collect()
+        let missing = self.missing.iter().map(|Missing { name, why }| KernelInterface {
+            name: name.clone(),
+            error: Some(why.to_string()),
+            ..Default::default()
+        });
+        attached.chain(missing).collect()
     }
 }
 
-fn missing(name: &str, why: &str) -> KernelInterface {
-    KernelInterface { name: name.to_owned(), error: Some(why.to_owned()), ..Default::default() }
+fn missing(name: &str, why: Message) -> Missing {
+    Missing { name: name.to_owned(), why }
 }
 
 /// Attaches the program to a device as well as that can.
-fn attach(link: &Link, program: BorrowedFd<'_>, driver: Driver) -> Result<Attached, String> {
+fn attach(link: &Link, program: BorrowedFd<'_>, driver: Driver) -> Result<Attached, Message> {
     let attached =
         |made, hook, refusal| Attached { name: link.name.clone(), link: made, hook, refusal };
     let native = match driver {
@@ -348,39 +375,51 @@ fn is_taken(error: &io::Error) -> bool {
 }
 
 /// Why a device does not take the program, and what to do.
-fn why(link: &Link, error: &io::Error) -> String {
+fn why(link: &Link, error: &io::Error) -> Message {
     let Link { name, mtu, .. } = link;
     match error.raw_os_error() {
-        Some(libc::EBUSY | libc::EEXIST) => {
-            let number = link.xdp_program.map(|id| format!(" (number {id})")).unwrap_or_default();
-            format!(
-                "another XDP program{number} runs there and is left alone: take it away (ip link set dev {name} xdp off), \
-                 or name other devices in kernel.interfaces"
-            )
-        }
+        Some(libc::EBUSY | libc::EEXIST) => match link.xdp_program {
+            Some(id) => message!(
+                "kernel.other_program_with_id",
+                "another XDP program (ID {id}) is attached and was not replaced; detach it (ip link set dev \
+                 {name} xdp off), or list other interfaces in kernel.interfaces",
+                id,
+                name
+            ),
+            None => message!(
+                "kernel.other_program",
+                "another XDP program is attached and was not replaced; detach it (ip link set dev {name} xdp \
+                 off), or list other interfaces in kernel.interfaces",
+                name
+            ),
+        },
         Some(libc::EPERM | libc::EACCES) => {
-            "the process needs CAP_NET_ADMIN and CAP_BPF".to_owned()
+            message!("kernel.attach_denied", "the process needs CAP_NET_ADMIN and CAP_BPF")
         }
-        Some(libc::EOPNOTSUPP) => {
-            "its driver has no XDP, or not with its present settings".to_owned()
-        }
-        Some(libc::EINVAL | libc::ERANGE) => format!(
-            "its driver refuses XDP with its present settings, often because of the MTU ({mtu}), of large receive \
-             offload (ethtool -K {name} lro off), or because more than half of its channels are in use \
-             (ethtool -L {name} combined N)"
+        Some(libc::EOPNOTSUPP) => message!(
+            "kernel.driver_unsupported",
+            "the driver does not support XDP, at least with its current settings"
         ),
-        Some(libc::ENOMEM | libc::ENOSPC) => {
-            format!(
-                "its driver has too few queues or too little memory for XDP (ethtool -L {name})"
-            )
-        }
-        _ => error.to_string(),
+        Some(libc::EINVAL | libc::ERANGE) => message!(
+            "kernel.driver_rejected",
+            "the driver rejects XDP with its current settings; common causes are the MTU ({mtu}), large \
+                 receive offload (ethtool -K {name} lro off), and more than half of the channels being in use \
+                 (ethtool -L {name} combined N)",
+            mtu,
+            name
+        ),
+        Some(libc::ENOMEM | libc::ENOSPC) => message!(
+            "kernel.driver_out_of_resources",
+            "the driver does not have enough queues or memory for XDP (ethtool -L {name})",
+            name
+        ),
+        _ => Message::verbatim(error),
     }
 }
 
 fn remove(path: &std::path::Path) {
     if let Err(error) = std::fs::remove_file(path) {
-        tracing::debug!(path = %path.display(), %error, "a link is gone already");
+        tracing::debug!(path = %path.display(), %error, "cannot remove a pinned XDP link");
     }
 }
 

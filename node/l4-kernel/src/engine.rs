@@ -15,9 +15,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use ballast_balance::PoolMap;
-use ballast_model::Snapshot;
 use ballast_model::packets::{FiveTuple, PacketSample};
 use ballast_model::status::KernelStatus;
+use ballast_model::{Message, Snapshot, message};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
@@ -82,7 +82,7 @@ enum State {
     Idle,
     Working(Box<Forwarding>),
     /// The program could not be loaded: why, and when that is tried again.
-    Failed(String, Instant),
+    Failed(Message, Instant),
     /// Another process may have it; what is not pinned stays here.
     Resting(Option<Box<Forwarding>>),
 }
@@ -207,7 +207,10 @@ impl Engine {
 
     fn load(&mut self, snapshot: &Snapshot, pools: &PoolMap) {
         if self.options.interfaces == Interfaces::Off {
-            let why = "the node's file turns it off (kernel.interfaces)".to_owned();
+            let why = message!(
+                "kernel.disabled",
+                "kernel modes are disabled in node.toml (kernel.interfaces)"
+            );
             self.state = State::Failed(why, Instant::now() + RETRY_INTERVAL);
             return;
         }
@@ -235,7 +238,7 @@ impl Engine {
     fn fail(&mut self, Refusal { why, is_passing }: Refusal) {
         let is_known = matches!(&self.state, State::Failed(known, _) if *known == why);
         if !is_known {
-            tracing::warn!("the kernel forwards no packets: {why}");
+            tracing::warn!("kernel forwarding is unavailable: {why}");
         }
         let wait = if is_passing { TAKEOVER_INTERVAL } else { RETRY_INTERVAL };
         self.state = State::Failed(why, Instant::now() + wait);
@@ -278,7 +281,7 @@ impl Engine {
             && forwarding.image.is_empty()
             && !stays_attached
         {
-            tracing::info!("no virtual server needs the kernel to forward packets any more");
+            tracing::info!("no virtual server uses a kernel mode; unloading the XDP program");
             self.store.set_maps(None);
             if let State::Working(forwarding) = std::mem::replace(&mut self.state, State::Idle) {
                 forwarding.end(false);
@@ -318,7 +321,7 @@ impl Engine {
             Question::Explain(tuple, reply) => {
                 let answer = match &mut self.state {
                     State::Working(forwarding) => forwarding.explain(&tuple),
-                    _ => Err(self.why_not()),
+                    _ => Err(self.why_not().text),
                 };
                 let _given_up = reply.try_send(answer);
             }
@@ -329,7 +332,7 @@ impl Engine {
                 let listing = match &self.state {
                     State::Working(forwarding) => Ok(Some(forwarding.listing())),
                     State::Idle | State::Failed(..) => Ok(None),
-                    State::Resting(_) => Err(self.why_not()),
+                    State::Resting(_) => Err(self.why_not().text),
                 };
                 let _given_up = reply.try_send(listing);
             }
@@ -403,30 +406,36 @@ impl Engine {
             return forwarding.status(&snapshot);
         }
         let why = match self.state {
-            State::Idle => "the XDP program is not loaded yet".to_owned(),
+            State::Idle => message!("kernel.not_loaded", "the XDP program is not loaded yet"),
             _ => self.why_not(),
         };
         KernelStatus {
             virtual_servers: unserved(&snapshot, &why),
-            problem: is_wanted(&snapshot).then_some(why),
+            problem: is_wanted(&snapshot).then_some(why.text),
             ..KernelStatus::default()
         }
     }
 
-    fn why_not(&self) -> String {
+    fn why_not(&self) -> Message {
         match &self.state {
             State::Failed(why, _) => why.clone(),
-            State::Resting(_) => "another process of this node is taking over".to_owned(),
-            State::Idle | State::Working(_) => "no virtual server needs it".to_owned(),
+            State::Resting(_) => {
+                message!("kernel.handing_over", "another process on this node is taking over")
+            }
+            State::Idle | State::Working(_) => {
+                message!("kernel.not_needed", "no virtual server uses a kernel mode")
+            }
         }
     }
 
     fn sample(&mut self, uid: &str, of: u32) -> Sampled {
-        let why_not = self.why_not();
+        let why_not = self.why_not().text;
         let State::Working(forwarding) = &mut self.state else { return Err(why_not) };
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.as_ref().is_some_and(|samples| !samples.is_closed()) {
-            return Err("packets are being copied for somebody else: one at a time".to_owned());
+            return Err(
+                "another packet capture is in progress; only one can run at a time".to_owned()
+            );
         }
         forwarding.sample(Some(uid), of)?;
         let (sender, receiver) = mpsc::channel(SAMPLE_MAX_COUNT);
@@ -442,7 +451,7 @@ impl Engine {
         if is_over && forwarding.is_sampling() {
             *samples = None;
             if let Err(error) = forwarding.sample(None, 1) {
-                tracing::debug!(error, "packets are copied though nobody looks at them");
+                tracing::debug!(error, "cannot stop packet sampling after the capture ended");
             }
         }
     }

@@ -49,7 +49,7 @@ pub(crate) fn packet(tuple: &FiveTuple) -> Result<Vec<u8>, String> {
             packet.extend(source.octets());
             packet.extend(destination.octets());
         }
-        _ => return Err("the two addresses are of different families".to_owned()),
+        _ => return Err("the source and destination are in different address families".to_owned()),
     }
     packet.extend(transport);
     Ok(packet)

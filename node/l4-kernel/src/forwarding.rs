@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use ballast_balance::PoolMap;
 use ballast_l4_packet::layout::{Flow, FlowKey, SAMPLE_MAX_BYTES, Settings, flow_flags};
 use ballast_model::packets::FiveTuple;
-use ballast_model::{Mode, Snapshot, Transport};
+use ballast_model::{Message, Mode, Snapshot, Transport};
 use tokio::task::JoinHandle;
 
 use crate::ageing::{self, Round, Step};
@@ -75,7 +75,7 @@ pub(crate) struct Forwarding {
     /// Set while this node's links come back from a reset.
     recovery: Option<Recovery>,
     /// Why devices that have the XDP program lose packets.
-    device_errors: Vec<String>,
+    device_errors: Vec<Message>,
     sysctls: Sysctls,
     needed_sysctls: Needs,
     handshakes: Handshakes,
@@ -137,7 +137,7 @@ impl Forwarding {
     pub(crate) fn follow(&mut self, order: Order<'_>, local: &[FiveTuple]) {
         let members = members(order);
         if let Err(error) = self.network.meet(&members) {
-            tracing::warn!(%error, "the ways to members are not known");
+            tracing::warn!(%error, "route lookup for members failed");
         }
         let was_any_doomed = self.image.is_any_doomed();
         let (changes, mut problems) = {
@@ -150,7 +150,7 @@ impl Forwarding {
         if !stale.is_empty()
             && let Err(error) = self.maps.remove_lists(&stale)
         {
-            tracing::warn!(%error, "networks that nobody goes by stay in the kernel's tables");
+            tracing::warn!(%error, "cannot remove unused networks from the eBPF maps");
         }
         let is_new = |problem: &&String| !self.problems.contains(problem);
         problems.iter().filter(is_new).for_each(|problem| tracing::warn!("{problem}"));
@@ -258,10 +258,10 @@ impl Forwarding {
         match self.network.is_stale() {
             Ok(false) => return false,
             Ok(true) => {}
-            Err(error) => tracing::debug!(%error, "changes of the network are not told"),
+            Err(error) => tracing::debug!(%error, "cannot read network change notifications"),
         }
         let has_other_ways = self.network.renew(&members(order)).unwrap_or_else(|error| {
-            tracing::debug!(%error, "the network is not known");
+            tracing::debug!(%error, "cannot read interfaces and routes");
             false
         });
         self.renew_ownership(order);
@@ -274,7 +274,7 @@ impl Forwarding {
         }
         let frames = attach::frames(&self.network.links);
         if let Err(error) = self.maps.set_links(&frames) {
-            let note = format!("VLANs are not known to the program: {error}");
+            let note = format!("cannot write the VLAN configuration for the XDP program: {error}");
             if !self.notes.contains(&note) {
                 self.notes.push(note);
             }
@@ -329,7 +329,7 @@ impl Forwarding {
                         round
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "flows can't be read");
+                        tracing::warn!(%error, "cannot read the flow table");
                         return failed;
                     }
                 }
@@ -339,7 +339,7 @@ impl Forwarding {
         let step = match round.step(&self.maps, &self.image, &self.ownership, monotonic_s(), tell) {
             Ok(step) => step,
             Err(error) => {
-                tracing::warn!(%error, "flows can't be read");
+                tracing::warn!(%error, "cannot read the flow table");
                 return failed;
             }
         };
@@ -399,7 +399,10 @@ impl Forwarding {
         let count =
             flows.filter(|(key, flow)| !self.maps.flows.enter(udp, key, flow, false)).count();
         if count > 0 {
-            tracing::warn!(count, "sessions of workers move to other members");
+            tracing::warn!(
+                count,
+                "cannot add some user-space UDP sessions to the flow table; they may move to other members"
+            );
         }
     }
 
@@ -415,7 +418,7 @@ impl Forwarding {
                 let mut served = self.image.served();
                 let served =
                     served.find(|served| served.resource.uid == uid && served.left.is_none());
-                served.ok_or("the kernel does not serve it")?.place
+                served.ok_or("the virtual server is not served by the kernel")?.place
             }
             None => 0,
         };
@@ -438,7 +441,7 @@ impl Forwarding {
         if self.settings.clock_offset_s.abs_diff(offset_s) > 1 {
             self.settings.clock_offset_s = offset_s;
             if let Err(error) = self.maps.set_settings(&self.settings) {
-                tracing::warn!(%error, "the program does not know the time of day");
+                tracing::warn!(%error, "cannot update the XDP program's clock offset");
             }
         }
     }
@@ -469,7 +472,7 @@ impl Forwarding {
             problems.extend(
                 written
                     .err()
-                    .map(|error| format!("the program's settings can't be written: {error}")),
+                    .map(|error| format!("cannot write the XDP program's settings: {error}")),
             );
         }
         problems

@@ -356,9 +356,7 @@ impl Image {
     ) -> Option<&'static str> {
         let name = hash_bytes(format!("{}\0{}", key.0, key.1).as_bytes());
         let Some(taken) = self.places.take(name) else {
-            return Some(
-                "the kernel's tables have no room for it: the most is 16383 virtual servers",
-            );
+            return Some("the eBPF maps are full; the limit is 16383 virtual servers");
         };
         if taken.is_reused {
             changes.new_services.push(taken.place);
@@ -419,9 +417,11 @@ impl Image {
         let lacks_sources =
             places.sources.is_none() && !part.sources(resource.spec.packet_settings()).is_empty();
         if refused_count > 0 {
-            return Some("some of its ports have no room in the kernel's tables; ranges take less");
+            return Some(
+                "some ports do not fit in the eBPF maps; use port ranges, which take less space",
+            );
         }
-        lacks_sources.then_some("its source_addresses have no room, so that members see clients")
+        lacks_sources.then_some("source_addresses do not fit in the eBPF maps, so SNAT is not applied and members see client addresses")
     }
 
     /// Takes new clients from virtual servers that are not to serve any more; the flows of those that were deleted end.

@@ -114,7 +114,7 @@ impl KernelPlane {
         let engine = Engine::new(options, Arc::clone(&inbox), ways_out, runtime.clone());
         let thread = std::thread::Builder::new().name("l4-kernel".to_owned());
         if let Err(error) = thread.spawn(move || engine.run()) {
-            tracing::error!(%error, "the kernel forwards no packets: its thread can't be started");
+            tracing::error!(%error, "kernel forwarding is unavailable: cannot start its thread");
         }
         Self(Arc::new(Inner {
             inbox,
@@ -246,4 +246,4 @@ impl KernelPlane {
     }
 }
 
-const BUSY: &str = "the plane for packets in the kernel is busy; try again in a few seconds";
+const BUSY: &str = "the kernel data plane is busy; try again in a few seconds";

@@ -105,7 +105,7 @@ impl Maps {
     pub(crate) fn open(parts: &mut Ebpf) -> io::Result<Self> {
         let flows = Flows::of(parts)?;
         let mut take = |name: &str| {
-            let missing = || io::Error::other(format!("the program has no map {name}"));
+            let missing = || io::Error::other(format!("the XDP program has no map {name}"));
             parts.take_map(name).ok_or_else(missing)
         };
         Ok(Self {
@@ -203,9 +203,9 @@ impl Maps {
         note("networks", self.networks.set_all(&keyed(&changes.networks)));
         note("virtual servers", self.services.set_all(&changes.services));
         note("ports", self.listeners.set_all(&changes.listeners));
-        note("ranges of ports", self.ranges.set_all(&keyed(&changes.ranges)));
+        note("port ranges", self.ranges.set_all(&keyed(&changes.ranges)));
         note("ports", self.listeners.remove_all(&changes.gone_listeners));
-        note("ranges of ports", self.ranges.remove_all(&keys(&changes.gone_ranges)));
+        note("port ranges", self.ranges.remove_all(&keys(&changes.gone_ranges)));
         note("networks", self.networks.remove_all(&keys(&changes.gone_networks)));
         note("pools", self.selections.remove_all(&changes.gone_selections));
         if let Some(names) = &self.names {
@@ -372,8 +372,8 @@ fn refused(name: &str, error: &io::Error) -> String {
     match error.raw_os_error() {
         // Hash maps say the one, tries the other.
         Some(libc::E2BIG | libc::ENOSPC) => {
-            format!("the kernel's table of {name} is full, so that some are missing there")
+            format!("the eBPF map for {name} is full, so some entries are missing")
         }
-        _ => format!("the kernel's table of {name} can't be written: {error}"),
+        _ => format!("cannot write the eBPF map for {name}: {error}"),
     }
 }

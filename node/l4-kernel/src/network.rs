@@ -147,7 +147,7 @@ impl Network {
         if let Err(error) =
             self.netlink.seek_neighbour(interface, address, self.kept.contains(&hop))
         {
-            tracing::debug!(%address, %error, "the kernel does not seek a neighbour's hardware address");
+            tracing::debug!(%address, %error, "cannot start neighbor resolution (ARP or NDP)");
         }
     }
 }

@@ -5,16 +5,15 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use ballast_model::status::KernelInterface;
-use ballast_model::{Mode, VirtualServerSpec};
+use ballast_model::{Message, Mode, VirtualServerSpec, message};
 
-use crate::attach::{Network, below};
+use crate::attach::{Missing, Network, below};
 use crate::ways::{Reached, Ways};
 
 /// Why the kernel does not serve a virtual server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Obstacle {
-    pub(crate) why: String,
+    pub(crate) why: Message,
     /// Whether workers serve it; else nobody does.
     pub(crate) is_left_to_workers: bool,
 }
@@ -22,7 +21,7 @@ pub(crate) struct Obstacle {
 /// What is wrong with a device.
 struct Fault<'a> {
     device: &'a str,
-    why: &'a str,
+    why: &'a Message,
     /// Whether the program can send by it all the same. That is enough for members that answer clients themselves.
     sends: bool,
     /// Whether the program gets packets of clients there, and would answer them into another VLAN.
@@ -44,11 +43,11 @@ impl<'a> Obstacles<'a> {
     }
 
     /// Notes devices that should have the program and have not. `is_native`: it runs in drivers at the others.
-    pub(crate) fn note_missing(&mut self, missing: &'a [KernelInterface], is_native: bool) {
+    pub(crate) fn note_missing(&mut self, missing: &'a [Missing], is_native: bool) {
         let links = self.network.links;
         let faults = links.iter().filter(|_| !missing.is_empty()).filter_map(|link| {
             let below = below(link.index, links)?;
-            let why = missing.iter().find(|it| it.name == below.name)?.error.as_deref()?;
+            let why = &missing.iter().find(|it| it.name == below.name)?.why;
             let sends = !below.lacks_ethernet && (!is_native || below.xdp_program.is_some());
             Some((link.index, Fault { device: &below.name, why, sends, misleads: false }))
         });
@@ -56,7 +55,7 @@ impl<'a> Obstacles<'a> {
     }
 
     /// Notes VLANs whose tags the program does not see, with the reasons.
-    pub(crate) fn note_hidden(&mut self, vlans: &'a HashMap<u32, String>) {
+    pub(crate) fn note_hidden(&mut self, vlans: &'a HashMap<u32, Message>) {
         let faults = self.network.links.iter().filter_map(|link| {
             let why = vlans.get(&link.index)?;
             Some((link.index, Fault { device: &link.name, why, sends: true, misleads: true }))
@@ -76,14 +75,30 @@ impl<'a> Obstacles<'a> {
         }
         let is_nat = spec.mode == Mode::Nat;
         let of_address = |address: &IpAddr| {
-            let fault = self.faults.get(&self.network.device_for(*address)?)?;
-            (is_nat && fault.misleads)
-                .then(|| format!("{address} is on {}: {}", fault.device, fault.why))
+            let &Fault { device, why, misleads, .. } =
+                self.faults.get(&self.network.device_for(*address)?)?;
+            (is_nat && misleads).then(|| {
+                message!(
+                    "kernel.address_interface",
+                    "{address} is on {device}: {why}",
+                    address,
+                    device,
+                    why
+                )
+            })
         };
         let of_member = |member: IpAddr| {
             let Reached::By(way) = self.ways.to(member) else { return None };
-            let Fault { device, why, sends, .. } = self.faults.get(&way.interface)?;
-            (is_nat || !sends).then(|| format!("member {member} is behind {device}: {why}"))
+            let &Fault { device, why, sends, .. } = self.faults.get(&way.interface)?;
+            (is_nat || !sends).then(|| {
+                message!(
+                    "kernel.member_interface",
+                    "member {member} is reached through {device}: {why}",
+                    member,
+                    device,
+                    why
+                )
+            })
         };
         // The network stack gives workers no packets for an address that is only routed here.
         let is_near = |address: &IpAddr| self.network.near(*address).next().is_some();

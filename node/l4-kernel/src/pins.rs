@@ -73,27 +73,25 @@ impl Pins {
         let impossible = |what: &str, error: &io::Error| {
             NoPins::Impossible(format!("{}: {what}: {error}", directory.display()))
         };
-        fs::create_dir_all(directory).map_err(|error| impossible("it can't be made", &error))?;
+        fs::create_dir_all(directory)
+            .map_err(|error| impossible("cannot create the directory", &error))?;
         if !is_there(directory) {
             mount("bpf", directory, "bpf", MountFlags::NOSUID | MountFlags::NODEV, None).map_err(
                 |error| {
-                    impossible(
-                        "it is on no BPF file system, and none can be mounted",
-                        &error.into(),
-                    )
+                    impossible("not on a BPF file system, and mounting one failed", &error.into())
                 },
             )?;
         }
-        let lock =
-            File::open(directory).map_err(|error| impossible("it can't be opened", &error))?;
+        let lock = File::open(directory)
+            .map_err(|error| impossible("cannot open the directory", &error))?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
             Err(rustix::io::Errno::WOULDBLOCK) => return Err(NoPins::Taken),
-            Err(error) => return Err(impossible("it can't be locked", &error.into())),
+            Err(error) => return Err(impossible("cannot lock the directory", &error.into())),
         }
         let pins = Self { directory: directory.to_owned(), _lock: lock };
         fs::create_dir_all(pins.maps())
-            .map_err(|error| impossible("it can't be written", &error))?;
+            .map_err(|error| impossible("cannot write to the directory", &error))?;
         Ok(pins)
     }
 
@@ -125,7 +123,7 @@ impl Pins {
         let is_stale = |path: &PathBuf| path.is_dir() && (of_this_version || *path != self.maps());
         for path in entries.map(|entry| entry.path()).filter(is_stale) {
             if let Err(error) = fs::remove_dir_all(&path) {
-                tracing::warn!(path = %path.display(), %error, "maps of the kernel stay behind");
+                tracing::warn!(path = %path.display(), %error, "cannot remove stale pinned eBPF maps");
             }
         }
     }

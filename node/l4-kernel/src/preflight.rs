@@ -9,7 +9,7 @@ use ballast_netlink::{Link, Netlink};
 use rustix::fs::statfs;
 use rustix::thread::{CapabilitySet, capabilities};
 
-use crate::attach::{NO_ETHERNET, xdp_features};
+use crate::attach::{no_ethernet, xdp_features};
 use crate::forwarding::sysctls::{self, Family, Sysctls};
 use crate::options::{Driver, Interfaces};
 use crate::pins::BPF_FS_MAGIC;
@@ -127,7 +127,7 @@ pub fn forwarding(gateways: &[IpAddr]) -> Vec<Finding> {
             Err(error) => {
                 let grade = if is_on { Grade::Limited } else { Grade::Impossible };
                 let found = format!(
-                    "the XDP program needs 1, it is {}, and it cannot be written: {error}",
+                    "must be 1 for the XDP program, but is {} and cannot be written: {error}",
                     u8::from(is_on)
                 );
                 let remedy =
@@ -137,10 +137,9 @@ pub fn forwarding(gateways: &[IpAddr]) -> Vec<Finding> {
         });
         if gateways.iter().any(|address| Family::of(address.is_ipv4()) == family) {
             let what = sysctls::name(family.global());
-            let remedy = Some("set it to 1, also in /etc/sysctl.d");
+            let remedy = Some("set it to 1, and persist the setting in /etc/sysctl.d");
             if sysctls.is_on(family.global()) != Some(true) {
-                let found =
-                    "it is 0, so members in mode nat cannot reach other networks through this node";
+                let found = "set to 0, so members in mode nat cannot reach other networks through this node";
                 findings.push(finding(what, Grade::Limited, found, remedy));
                 continue;
             }
@@ -149,11 +148,12 @@ pub fn forwarding(gateways: &[IpAddr]) -> Vec<Finding> {
                 findings.push(finding(
                     what,
                     Grade::Fine,
-                    "the node routes for members in mode nat",
+                    "the node routes traffic for members in mode nat",
                     None,
                 ));
             }
-            let found = "it is 0, so the node does not route what arrives on this interface, which members in mode nat may need";
+            let found = "set to 0, so the node does not route packets that arrive on this interface, which members in \
+                 mode nat may need";
             findings.extend(
                 exceptions.into_iter().map(|it| finding(it, Grade::Limited, found, remedy)),
             );
@@ -189,19 +189,19 @@ fn finding(
 fn program() -> Finding {
     let what = "eBPF program";
     if let Some(missing) = rights::missing() {
-        let remedy =
-            "virtual servers in mode nat are served by workers, those in dr and tunnel not at all";
-        return finding(what, Grade::Impossible, missing, Some(remedy));
+        let remedy = "until this is fixed, virtual servers in mode nat are served in user space, and those in modes dr and \
+             tunnel are not served";
+        return finding(what, Grade::Impossible, missing.text, Some(remedy));
     }
     let loaded = Program::load(FLOW_COUNT, None);
     match loaded.and_then(|(mut program, _maps, _events)| program.finish()) {
-        Ok(()) => finding(what, Grade::Fine, "the kernel takes it", None),
+        Ok(()) => finding(what, Grade::Fine, "the kernel loads the program", None),
         Err(why) => {
-            let remedy = "a newer kernel may take it; until then workers serve mode nat";
+            let remedy = "upgrade the kernel; until then, virtual servers in mode nat are served in user space";
             finding(
                 what,
                 Grade::Impossible,
-                format!("the kernel does not take it: {why}"),
+                format!("the kernel rejected the program: {why}"),
                 Some(remedy),
             )
         }
@@ -209,26 +209,32 @@ fn program() -> Finding {
 }
 
 fn missing(name: &str) -> Finding {
-    let remedy = "name devices that are there in kernel.interfaces, or \"auto\"";
-    finding(format!("device {name}"), Grade::Impossible, "there is no such device", Some(remedy))
+    let remedy = "set kernel.interfaces to existing interfaces or to \"auto\"";
+    finding(
+        format!("interface {name}"),
+        Grade::Impossible,
+        "the interface does not exist",
+        Some(remedy),
+    )
 }
 
 fn device(link: &Link, driver: Driver, links: &[Link]) -> Finding {
-    let what = format!("device {}", link.name);
+    let what = format!("interface {}", link.name);
     if link.lacks_ethernet {
-        return finding(what, Grade::Impossible, NO_ETHERNET, None);
+        return finding(what, Grade::Impossible, no_ethernet().text, None);
     }
     if let Some(id) = link.xdp_program {
-        let found = format!("an XDP program runs there already (number {id})");
-        let remedy = "where it is not this node's own, take it away or name other devices in kernel.interfaces";
+        let found = format!("an XDP program (ID {id}) is already attached");
+        let remedy = "if it does not belong to this node, detach it or list other interfaces in kernel.interfaces";
         return finding(what, Grade::Limited, found, Some(remedy));
     }
     if link.kind == "veth" {
-        let found = "packets that are sent there arrive only if the device at its other end has an XDP program";
+        let found =
+            "packets sent on a veth interface arrive only if its peer also has an XDP program";
         return finding(what, Grade::Limited, found, None);
     }
     if driver == Driver::Generic {
-        let found = "the program runs in the network stack, as kernel.driver says";
+        let found = "uses generic XDP, as set by kernel.driver";
         return finding(what, Grade::Fine, found, None);
     }
     let name = std::fs::read_link(format!("/sys/class/net/{}/device/driver", link.name)).ok();
@@ -238,35 +244,35 @@ fn device(link: &Link, driver: Driver, links: &[Link]) -> Finding {
     let without = if driver == Driver::Native { Grade::Impossible } else { Grade::Limited };
     if !is_native {
         let found = format!(
-            "its driver ({name}) is not known to run XDP, so that the slower network stack does"
+            "the driver ({name}) is not known to support native XDP; only the slower generic XDP is available"
         );
         return finding(what, without, found, None);
     }
     if link.mtu > MTU_MAX {
-        let found =
-            format!("its MTU of {} may be too large for XDP in the driver {name}", link.mtu);
-        return finding(what, without, found, Some("an MTU of 3498 or less fits"));
+        let found = format!("MTU {} may be too large for native XDP with driver {name}", link.mtu);
+        return finding(what, without, found, Some("set the MTU to 3498 or less"));
     }
     if let Some(limit) = xdp_features::redirect_limit(link, links, false) {
         let remedy =
             "with clients and members on different NICs, the node needs the slower generic XDP";
-        return finding(what, Grade::Limited, limit, Some(remedy));
+        return finding(what, Grade::Limited, limit.text, Some(remedy));
     }
-    finding(what, Grade::Fine, format!("its driver {name} runs XDP"), None)
+    finding(what, Grade::Fine, format!("driver {name} supports native XDP"), None)
 }
 
 fn pins(directory: &Path) -> Finding {
     let what = "kernel.pin_dir";
     let existing = directory.ancestors().find(|path| path.exists()).unwrap_or(directory);
     if statfs(existing).is_ok_and(|found| found.f_type as u64 == BPF_FS_MAGIC) {
-        return finding(what, Grade::Fine, "connections outlive the process there", None);
+        return finding(what, Grade::Fine, "connections survive a process restart", None);
     }
     let may_mount =
         capabilities(None).is_ok_and(|it| it.effective.contains(CapabilitySet::SYS_ADMIN));
     if may_mount {
         return finding(what, Grade::Fine, "a BPF file system will be mounted there", None);
     }
-    let found = "it is on no BPF file system, so that connections end where the process is killed";
-    let remedy = "mount one above it (mount -t bpf bpf DIRECTORY), as the service's unit does";
+    let found = "not on a BPF file system, so connections are lost if the process is killed";
+    let remedy =
+        "mount one on a parent directory (mount -t bpf bpf DIRECTORY), as the systemd unit does";
     finding(what, Grade::Limited, found, Some(remedy))
 }

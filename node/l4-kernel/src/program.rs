@@ -76,7 +76,7 @@ impl Program {
         let mut parts = loader.load(OBJECT).map_err(|error| why(&error))?;
         let entry = loaded(&mut parts, ENTRY)?.fd().and_then(|fd| Ok(fd.try_clone()?));
         let entry = entry.map_err(|error| why(&error))?;
-        let tails = parts.take_map(TAILS).ok_or("the program has no array of its parts")?;
+        let tails = parts.take_map(TAILS).ok_or("the XDP program has no tail call map")?;
         // The kernel empties one that nobody holds. That of the program before is held until this one is in its place.
         let tails_name = format!("{TAILS_PREFIX}{}", ballast_clock::since_epoch().as_nanos());
         if let Some(pins) = pins {
@@ -84,7 +84,8 @@ impl Program {
         }
         let mut tails = ProgramArray::try_from(tails).map_err(|error| why(&error))?;
         enter(&mut parts, &mut tails, tail::RECEIVE, RECEIVE)?;
-        let events = parts.take_map(EVENTS).ok_or("the program tells no events")?;
+        let events =
+            parts.take_map(EVENTS).ok_or("the XDP program has no ring buffer for events")?;
         let events = RingBuf::try_from(events).map_err(|error| why(&error))?;
         let frames =
             parts.take_map(FRAMES).ok_or("the XDP program has no ring buffer for frames")?;
@@ -117,8 +118,8 @@ impl Program {
     /// Waits until all parts are there.
     pub(crate) fn finish(&mut self) -> Result<(), String> {
         let ended = self.loading.take().map_or(Ok(()), JoinHandle::join);
-        ended.map_err(|_| "loading it panicked".to_owned())?;
-        self.state().unwrap_or_else(|| Err("it was not loaded whole".to_owned()))
+        ended.map_err(|_| "the loader thread panicked".to_owned())?;
+        self.state().unwrap_or_else(|| Err("the XDP program was not fully loaded".to_owned()))
     }
 
     /// Gives up the parts of programs that were pinned there before this one, and are attached nowhere any more.
@@ -127,7 +128,7 @@ impl Program {
         let is_other = |name: &str| name.starts_with(TAILS_PREFIX) && name != self.tails_name;
         for entry in entries.filter(|entry| entry.file_name().to_str().is_some_and(is_other)) {
             if let Err(error) = fs::remove_file(entry.path()) {
-                tracing::warn!(%error, "parts of an earlier program stay in the kernel");
+                tracing::warn!(%error, "cannot remove the tail calls of a previous XDP program");
             }
         }
     }
@@ -186,7 +187,7 @@ impl Parts {
     /// What is loaded, unless nobody needs it any more.
     fn lock(&self) -> Result<MutexGuard<'_, (Ebpf, ProgramArray<MapData>)>, String> {
         if self.is_stopped.load(Ordering::Relaxed) {
-            return Err("nobody needs it any more".to_owned());
+            return Err("loading was canceled".to_owned());
         }
         Ok(self.loaded.lock().unwrap_or_else(PoisonError::into_inner))
     }
@@ -205,9 +206,11 @@ fn enter(
 
 /// A part, which is loaded unless it is.
 fn loaded<'a>(parts: &'a mut Ebpf, name: &str) -> Result<&'a mut Xdp, String> {
-    let part = parts.program_mut(name).ok_or_else(|| format!("the program has no part {name}"))?;
-    let part: &mut Xdp =
-        part.try_into().map_err(|_| format!("the program's part {name} is of another kind"))?;
+    let part =
+        parts.program_mut(name).ok_or_else(|| format!("the XDP object has no program {name}"))?;
+    let part: &mut Xdp = part
+        .try_into()
+        .map_err(|_| format!("program {name} in the XDP object has an unexpected type"))?;
     if part.fd().is_err() {
         load(part)?;
     }

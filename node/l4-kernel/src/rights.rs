@@ -1,5 +1,6 @@
 //! What the process and the machine must have.
 
+use ballast_model::{Message, message};
 use rustix::system::uname;
 use rustix::thread::{CapabilitySet, capabilities};
 
@@ -7,12 +8,16 @@ use rustix::thread::{CapabilitySet, capabilities};
 const OLDEST: (u32, u32) = (6, 1);
 
 /// What is missing, and what to do, in a sentence.
-pub(crate) fn missing() -> Option<String> {
+pub(crate) fn missing() -> Option<Message> {
     let release = uname().release().to_string_lossy().into_owned();
     if version(&release).is_some_and(|version| version < OLDEST) {
         let (major, minor) = OLDEST;
-        return Some(format!(
-            "the machine runs Linux {release}, and forwarding packets in the kernel needs {major}.{minor} or later"
+        return Some(message!(
+            "kernel.too_old",
+            "kernel modes require Linux {major}.{minor} or later, but this node runs {release}",
+            major,
+            minor,
+            release
         ));
     }
     // Root of a container may lack them as well.
@@ -30,7 +35,7 @@ pub(crate) fn missing() -> Option<String> {
     let names: Vec<_> = lacks.map(|(_, name)| name).collect();
     (!names.is_empty()).then(|| {
         let names = names.join(", ");
-        format!("the process lacks {names}: add it to AmbientCapabilities and CapabilityBoundingSet of its service")
+        message!("kernel.missing_capabilities", "the process lacks {names}; update AmbientCapabilities and CapabilityBoundingSet in its systemd unit", names)
     })
 }
 

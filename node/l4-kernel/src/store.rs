@@ -248,7 +248,7 @@ impl FlowTable for FlowStore {
                 .map(|it| it.iter().for_each(|it| maps.loads.count(it, -1)))
         };
         if let Err(error) = removed {
-            tracing::debug!(%error, "a flow that ended elsewhere stays until it is silent for long");
+            tracing::debug!(%error, "cannot remove a flow that closed on another node; it remains until its idle timeout");
         }
     }
 

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::io;
 
+use ballast_model::{Message, message};
 use ballast_netlink::Link;
 
 use crate::attach::{Network, Places};
@@ -17,7 +18,7 @@ const SET_FLAGS: u32 = 0x26;
 const TAKES_TAGS_OFF: u32 = 1 << 8;
 
 /// Has the program see the tags of the VLANs that virtual servers use. Returns those of which it can't, with the reason.
-pub(crate) fn show_all(network: Network<'_>, places: &Places) -> HashMap<u32, String> {
+pub(crate) fn show_all(network: Network<'_>, places: &Places) -> HashMap<u32, Message> {
     let mut shown = HashMap::new();
     let vlans = network.vlans().into_iter().filter(|(_, below)| places.interfaces.contains(below));
     let hidden = vlans.filter_map(|(vlan, below)| {
@@ -29,19 +30,22 @@ pub(crate) fn show_all(network: Network<'_>, places: &Places) -> HashMap<u32, St
 }
 
 /// Has a program at this device see tags; or says why it can't, and what to do.
-fn show_tags(device: &Link, links: &[Link]) -> Result<(), String> {
+fn show_tags(device: &Link, links: &[Link]) -> Result<(), Message> {
     let cards = match device.kind.as_str() {
         "bridge" => {
-            return Err("a bridge hides the tags of its VLANs from the program: put the VLAN on the network card, and \
-                        the bridge on the VLAN"
-                .to_owned());
+            return Err(message!(
+                "kernel.bridge_hides_vlans",
+                "a bridge hides VLAN tags from the XDP program; create the VLAN on the NIC, and the bridge on top \
+                 of the VLAN"
+            ));
         }
         "bond" | "team" => links.iter().filter(|link| link.master == Some(device.index)).collect(),
         _ => vec![device],
     };
     cards.into_iter().try_for_each(|Link { name, .. }| {
         leave_tags(name).map_err(|error| {
-            format!("{name} hides VLAN tags from the program, and refuses `ethtool -K {name} rxvlan off`: {error}")
+            message!("kernel.vlan_stripping_stuck", "{name} strips VLAN tags before the XDP program sees them, and `ethtool -K {name} rxvlan off` \
+                 failed: {error}", name, error)
         })
     })
 }
@@ -56,7 +60,7 @@ fn leave_tags(card: &str) -> io::Result<()> {
     if ethtool(card, GET_FLAGS, 0)? & TAKES_TAGS_OFF != 0 {
         return Err(io::ErrorKind::Unsupported.into());
     }
-    tracing::info!(device = card, "the card now leaves VLAN tags in frames (rxvlan off)");
+    tracing::info!(device = card, "disabled VLAN tag stripping (rxvlan off)");
     Ok(())
 }
 

@@ -227,7 +227,7 @@ fn no_driver_runs_the_program_while_one_device_can_not() {
     let start = |is_successor| {
         let plane = site.start_at(&["v0", "bridge0"], Some(site.pins()), is_successor);
         site.apply(&plane);
-        expect(&plane, KernelDriver::Generic, "at bridge0", " xdpgeneric ");
+        expect(&plane, KernelDriver::Generic, "bridge0 uses generic XDP", " xdpgeneric ");
         plane
     };
     let old = start(false);
@@ -252,7 +252,7 @@ fn members_behind_a_device_without_ethernet_are_left_to_workers_or_get_nobody() 
         let status = plane.status();
         let why = status.virtual_servers[0].reason.as_deref();
         assert_eq!(
-            why.is_some_and(|it| it.contains("behind vpn")),
+            why.is_some_and(|it| it.contains("reached through vpn")),
             by != ServedBy::Kernel,
             "{why:?}"
         );

@@ -42,10 +42,10 @@ pub enum Parsed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HelloError {
     /// It does not begin like TLS.
-    #[error("this is no TLS handshake")]
+    #[error("not a TLS handshake")]
     NotTls,
     /// It is longer than we read.
-    #[error("the ClientHello is longer than {HELLO_MAX_BYTES} bytes")]
+    #[error("the ClientHello exceeds {HELLO_MAX_BYTES} bytes")]
     TooLong,
     /// Lengths within it don't fit together, or what may stand once stands twice.
     #[error("the ClientHello is malformed")]

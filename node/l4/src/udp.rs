@@ -201,7 +201,7 @@ impl Sessions {
                 }
                 // It stays to its end, as far as that goes without its client's datagrams.
                 Err(error) => {
-                    tracing::warn!(%error, "a session can't be handed over");
+                    tracing::warn!(%error, "cannot hand over a UDP session");
                     true
                 }
             }

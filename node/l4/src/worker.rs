@@ -121,7 +121,7 @@ impl TcpWorker {
         let (worker, now_ms) = (self.context.index, self.context.clock.coarse_unix_ms());
         if let Some(reason) = pool.observe(member, Attempt { worker, took_us, failed, now_ms }) {
             let (pool, member) = (pool.name(), &*member.name);
-            tracing::warn!(pool, member, reason, "member is ejected");
+            tracing::warn!(pool, member, reason, "member ejected");
         }
     }
 
@@ -199,7 +199,7 @@ impl TcpWorker {
             place.configs.fit(&pool);
             for (member, reason) in pool.compare(now_ms) {
                 let (pool, member) = (pool.name(), &*member.name);
-                tracing::warn!(pool, member, reason, "member is ejected");
+                tracing::warn!(pool, member, reason, "member ejected");
             }
             true
         });

@@ -77,8 +77,8 @@ pub(crate) fn explain(
     onlooker: Onlooker<'_>,
 ) -> ExplainReport {
     let mut report = ExplainReport {
-        verdict: "the virtual server's own pool: it has no policies".to_owned(),
-        why: "no member is asked".to_owned(),
+        verdict: "default pool (the virtual server has no policies)".to_owned(),
+        why: "the request is not forwarded to a member".to_owned(),
         ..ExplainReport::default()
     };
     let (mut input, mut fields) = (Buffer::default(), Vec::new());
@@ -182,14 +182,13 @@ fn pass(
     };
     let ruled = stages::rule(inbound, onlooker, &RefCell::default(), |ruling, _| match ruling {
         Ruling::ToAuthority(answer) => {
-            report.verdict =
-                format!("{} for the authority that issues a certificate", answer.status);
+            report.verdict = format!("respond with {} to an ACME challenge", answer.status);
             Ok(Some(answer.status))
         }
         Ruling::ToHttps(force) => {
             let (status, port) = (force.status, force.port);
             report.verdict =
-                format!("redirect {status} to port {port} with TLS (http.force_https)");
+                format!("redirect {status} to HTTPS on port {port} (http.force_https)");
             Ok(Some(status))
         }
         Ruling::ByPolicies(ruling) => route.rule(&ruling, report),
@@ -198,7 +197,7 @@ fn pass(
         return Ok(Some(status));
     }
     if let Some(answer) = stages::last_hop(inbound.head) {
-        "the request may go no further (Max-Forwards)".clone_into(&mut report.verdict);
+        "Max-Forwards is 0, so the request is not forwarded".clone_into(&mut report.verdict);
         return answer.failure().map_or(Ok(Some(answer.status())), Err);
     }
     route.choose(inbound, onlooker.now_ms, report).map(|()| None)
@@ -270,26 +269,26 @@ impl<'a> Route<'a> {
             Err(why) => return self.find_none(&pool, why, report),
         };
         if let Security::Unusable(error) = Security::of(pool.attachment()) {
-            report.why = format!("the pool's TLS can't be used: {error}");
+            report.why = format!("the pool's TLS settings are unusable: {error}");
             return Err(FailureReason::PoolTlsUnusable.into());
         }
         report.member = Some(picked.member.name.to_string());
         report.why = match (picked.persistent, persistent) {
-            (true, _) => format!("{} names it", remembered_by(self.persistence, tag)),
+            (true, _) => format!("selected by {}", remembered_by(self.persistence, tag)),
             (false, None) => why_chosen(&pool, now_ms),
             (false, Some(_)) => {
                 let by = match self.persistence {
-                    Persistence::Cookie { .. } => "of its cookie",
-                    _ => "that is remembered for it",
+                    Persistence::Cookie { .. } => "named by the persistence cookie",
+                    _ => "in the persistence table",
                 };
-                format!("{}; the member {by} takes no requests", why_chosen(&pool, now_ms))
+                format!("{}; the member {by} is unavailable", why_chosen(&pool, now_ms))
             }
         };
         let state = &picked.member.state;
         if state.traffic.failures_in_row() > 0
             && let Some(error) = state.notes.last_error()
         {
-            report.why += &format!("; it failed lately: {}", error.text);
+            report.why += &format!("; recent failure: {}", error.text);
         }
         Ok(())
     }
@@ -303,17 +302,13 @@ impl<'a> Route<'a> {
     ) -> Result<(), Failure> {
         let cause = match why {
             NoMember::CircuitOpen => {
-                "as many requests are in flight to the pool as its circuit breaker lets through"
+                "the pool has reached its circuit breaker's limit on in-flight requests"
             }
-            NoMember::ConcurrencyLimit => {
-                "as many requests are in flight to the pool as its adaptive limit lets through"
-            }
-            NoMember::Unresolved => "the host names of members are being resolved",
+            NoMember::ConcurrencyLimit => "the pool has reached its adaptive concurrency limit",
+            NoMember::Unresolved => "member host names are still being resolved",
             NoMember::Rechecking => why.as_str(),
-            why if why.is_passing() => {
-                "every member that could serve it is at its connection limit"
-            }
-            _ => "no member takes requests",
+            why if why.is_passing() => "all eligible members are at their connection limit",
+            _ => "no member is available",
         };
         if !why.is_passing() {
             cause.clone_into(&mut report.why);
@@ -321,20 +316,20 @@ impl<'a> Route<'a> {
         }
         let line = pool.spec().queue.clone().unwrap_or_default();
         if !pool.queue().has_place(self.priority, line.max_count) {
-            report.why = format!("{cause}, and as many wait as may");
+            report.why = format!("{cause}, and the queue is full");
             return Err(FailureReason::QueueFull.into());
         }
-        report.why = format!("{cause}: it would wait");
+        report.why = format!("{cause}; the request would be queued");
         Ok(())
     }
 }
 
 fn why_chosen(pool: &Pool, now_ms: u64) -> String {
     let algorithm = pool.spec().algorithm;
-    let why = format!("chosen by {}", algorithm.as_str());
+    let why = format!("selected by {}", algorithm.as_str());
     match pool.choice_count(now_ms) {
         count if algorithm.spreads() && count > 1 => {
-            format!("{why}, one of {count} that it could be")
+            format!("{why} from {count} eligible members")
         }
         _ => why,
     }
@@ -344,11 +339,13 @@ fn why_chosen(pool: &Pool, now_ms: u64) -> String {
 fn remembered_by(persistence: &Persistence, tag: Option<CookieTag>) -> String {
     match persistence {
         Persistence::None => String::new(),
-        Persistence::Cookie { name, .. } => format!("the cookie {}", CookieName { name, tag }),
-        Persistence::Source { .. } => "the pool's table, by the source address,".to_owned(),
-        Persistence::Header { name, .. } => format!("the pool's table, by the header {name},"),
+        Persistence::Cookie { name, .. } => {
+            format!("persistence cookie {}", CookieName { name, tag })
+        }
+        Persistence::Source { .. } => "source address persistence".to_owned(),
+        Persistence::Header { name, .. } => format!("persistence on header {name}"),
         Persistence::ApplicationCookie { name, .. } => {
-            format!("the pool's table, by the cookie {name},")
+            format!("persistence on application cookie {name}")
         }
     }
 }
@@ -373,12 +370,12 @@ fn tell(policies: &PolicySet, explanation: Explanation, report: &mut ExplainRepo
 
 fn why_denied(denied: &Denied<'_>) -> String {
     match denied {
-        Denied::Region { region, .. } => format!("in region {region}"),
+        Denied::Region { region, .. } => format!("client is in region {region}"),
         Denied::RateLimited { retry_after_s, .. } => {
-            format!("too many; one may come in {retry_after_s} s")
+            format!("rate limit exceeded; retry after {retry_after_s} s")
         }
         Denied::KeysMissing { required, .. } => {
-            format!("there are no keys of {} yet", required.provider)
+            format!("the keys of JWT provider {} are not available yet", required.provider)
         }
         Denied::Token { error, .. } => error.to_string(),
     }
@@ -388,7 +385,10 @@ fn why_denied(denied: &Denied<'_>) -> String {
 fn refused(failure: Failure, server: &VirtualServer) -> String {
     let why = match (failure.reason, failure.rule) {
         (FailureReason::Shed, _) => {
-            format!("the node runs short, and the priority is {}", server.priority.as_str())
+            format!(
+                "the node is overloaded and is shedding requests with priority {}",
+                server.priority.as_str()
+            )
         }
         (FailureReason::AmbiguousPath, _) => {
             "the path is ambiguous (http.allow_ambiguous_paths)".to_owned()
@@ -396,7 +396,7 @@ fn refused(failure: Failure, server: &VirtualServer) -> String {
         (_, Some(rule)) => rule.to_string(),
         (reason, None) => reason.code().to_owned(),
     };
-    format!("refused: {why}")
+    format!("rejected: {why}")
 }
 
 /// Notes that the node answers with that failure.

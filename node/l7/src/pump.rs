@@ -46,10 +46,10 @@ pub(crate) enum Frames {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PumpError {
     /// The source failed.
-    #[error("reading failed")]
+    #[error("read failed")]
     Read(#[source] io::Error),
     /// The source ended before the body did.
-    #[error("the connection ended within the body")]
+    #[error("the connection closed before the end of the body")]
     Truncated,
     /// The source's framing is broken.
     #[error(transparent)]
@@ -58,7 +58,7 @@ pub(crate) enum PumpError {
     #[error("the body is too large")]
     TooLarge,
     /// The receiver failed.
-    #[error("writing failed")]
+    #[error("write failed")]
     Write(#[source] io::Error),
 }
 

@@ -139,7 +139,9 @@ pub(crate) fn admit(inbound: &Inbound<'_, '_>, runner: &impl Runner) -> Result<(
 fn check_for_rules(inbound: &Inbound<'_, '_>, policies: &PolicySet) -> Result<(), Failure> {
     let Inbound { server, raw, head, .. } = inbound;
     if !head.has_one_content_type {
-        let rule = Rule(&"more than one Content-Type, where policies may look at it");
+        let rule = Rule(
+            &"multiple Content-Type headers are not allowed on a virtual server with policies",
+        );
         return Err(Failure::of_rule(FailureReason::BadRequest, rule));
     }
     if server.http.allow_ambiguous_paths || !policies.policy().looks_at_paths() {

@@ -450,7 +450,7 @@ fn fit_members(
 }
 
 fn tell_ejected(pool: &Pool, member: &Member, reason: &str) {
-    tracing::warn!(pool = pool.name(), member = &*member.name, reason, "member is ejected");
+    tracing::warn!(pool = pool.name(), member = &*member.name, reason, "member ejected");
 }
 
 /// Whether a connection to a member of one pool may be used for the other.

@@ -225,7 +225,7 @@ impl Netlink {
                 return Ok(answers.list);
             }
         }
-        let why = "devices change faster than they can be read";
+        let why = "network interfaces kept changing while they were being listed";
         Err(io::Error::new(io::ErrorKind::Interrupted, why))
     }
 

@@ -45,7 +45,7 @@ pub struct PoolIndex(pub u32);
 #[derive(Debug, thiserror::Error)]
 pub enum CompileError {
     /// A regular expression that is none, or is too large.
-    #[error("the regular expression {pattern:?} can't be compiled")]
+    #[error("cannot compile regular expression {pattern:?}")]
     Regex {
         /// The expression.
         pattern: String,
@@ -55,14 +55,14 @@ pub enum CompileError {
     },
     /// A secret without a value.
     #[error(
-        "the secret {name:?} is missing or can't be decrypted: set it again in the policy's secrets"
+        "secret {name:?} is missing or cannot be decrypted; set it again in the policy's secrets"
     )]
     Secret {
         /// Its name.
         name: String,
     },
     /// A template with a `$` that has no meaning.
-    #[error("the template {text:?} {why}")]
+    #[error("template {text:?} {why}")]
     Template {
         /// The template.
         text: String,
@@ -70,7 +70,7 @@ pub enum CompileError {
         why: String,
     },
     /// A region that does not exist.
-    #[error("there is no region {name:?}")]
+    #[error("region {name:?} does not exist")]
     UnknownRegion {
         /// Its name.
         name: String,

@@ -123,30 +123,30 @@ impl CompiledPolicy {
         let mut does = Vec::new();
         if let Some(extras) = &rule.extras {
             if let Some(region) = extras.denied_region(subject) {
-                return vec![format!("denies clients in region {region}: 403")];
+                return vec![format!("denies clients in region {region} with 403")];
             }
             self.tell_extras(extras, &mut does);
         }
         does.push(match &rule.action {
-            RuleAction::Continue => "goes on to the next rule".to_owned(),
-            RuleAction::Pool(pool) => format!("sends it to pool {}", self.pool(*pool)),
+            RuleAction::Continue => "continues with the next rule".to_owned(),
+            RuleAction::Pool(pool) => format!("forwards to pool {}", self.pool(*pool)),
             RuleAction::Split(split) => {
                 let shares =
-                    split.shares().map(|(p, percent)| format!("{percent} % {}", self.pool(p)));
-                format!("splits it: {}", shares.collect::<Vec<_>>().join(", "))
+                    split.shares().map(|(p, percent)| format!("{percent}% {}", self.pool(p)));
+                format!("splits traffic: {}", shares.collect::<Vec<_>>().join(", "))
             }
-            RuleAction::Redirect(redirect) => format!("redirects it with {}", redirect.status),
-            RuleAction::Respond(respond) => format!("answers {}", respond.status),
+            RuleAction::Redirect(redirect) => format!("redirects with {}", redirect.status),
+            RuleAction::Respond(respond) => format!("responds with {}", respond.status),
         });
         does
     }
 
     fn tell_extras(&self, extras: &Extras, does: &mut Vec<String>) {
         if let Some(jwt) = &extras.require_jwt {
-            does.push(format!("requires a token of {}", jwt.provider));
+            does.push(format!("requires a JWT from provider {}", jwt.provider));
         }
         for limit in &extras.limits {
-            does.push(format!("limits the rate by {}", limit.parts_text()));
+            does.push(format!("applies a rate limit by {}", limit.parts_text()));
         }
         for (whose, edits) in
             [("request", &extras.request_edits), ("response", &extras.response_edits)]
@@ -161,19 +161,19 @@ impl CompiledPolicy {
             }));
         }
         if extras.rewrite.is_some() {
-            does.push("rewrites what the member is asked for".to_owned());
+            does.push("rewrites the request".to_owned());
         }
         if let Some((pool, percent)) = extras.mirror {
-            does.push(format!("mirrors {percent} % to pool {}", self.pool(pool)));
+            does.push(format!("mirrors {percent}% to pool {}", self.pool(pool)));
         }
         if extras.persistence.is_some() {
-            does.push("sets the persistence".to_owned());
+            does.push("overrides persistence".to_owned());
         }
         if !extras.timeouts.is_empty() {
-            does.push("sets timeouts".to_owned());
+            does.push("overrides timeouts".to_owned());
         }
         if let Some(priority) = extras.queue_priority {
-            does.push(format!("waits for members with priority {priority}"));
+            does.push(format!("sets queue priority {priority}"));
         }
     }
 
@@ -182,15 +182,15 @@ impl CompiledPolicy {
         let mut scratch = Scratch::default();
         let decision = self.evaluate(request, &mut scratch);
         match decision.verdict() {
-            Verdict::Default => "the virtual server's own pool".to_owned(),
+            Verdict::Default => "default pool".to_owned(),
             Verdict::Pool(pool) => format!("pool {}", self.pool(pool)),
             Verdict::Split(split) if split.is_stable() => {
                 let pool = decision.pool(0).map_or("", |pool| self.pool(pool));
-                format!("pool {pool}, always for this client")
+                format!("pool {pool} (sticky for this client)")
             }
             Verdict::Split(split) => {
                 let shares =
-                    split.shares().map(|(p, percent)| format!("{percent} % {}", self.pool(p)));
+                    split.shares().map(|(p, percent)| format!("{percent}% {}", self.pool(p)));
                 format!("one of {}", shares.collect::<Vec<_>>().join(", "))
             }
             Verdict::Redirect(_) => {
@@ -198,8 +198,10 @@ impl CompiledPolicy {
                 let status = decision.location(&mut location).unwrap_or_default();
                 format!("{status} to {}", text(&location))
             }
-            Verdict::Respond(respond) => format!("answer {}", respond.status),
-            Verdict::Denied { rule, region } => format!("403 by {rule}: in region {region}"),
+            Verdict::Respond(respond) => format!("respond with {}", respond.status),
+            Verdict::Denied { rule, region } => {
+                format!("403 by {rule}: client is in region {region}")
+            }
         }
     }
 }
@@ -232,10 +234,15 @@ fn why_not<R: RequestView>(
         Condition::Any(list) => {
             let why = list.iter().filter_map(|inner| why_not(inner, "", subject, decoded));
             let why: Vec<_> = why.take(4).map(|(_, why)| why).collect();
-            let more = if list.len() > why.len() { "; and so on" } else { "" };
-            Some((format!("{place}/any"), format!("none of them holds: {}{more}", why.join("; "))))
+            let more = if list.len() > why.len() { "; and more" } else { "" };
+            Some((
+                format!("{place}/any"),
+                format!("no alternative matches: {}{more}", why.join("; ")),
+            ))
         }
-        Condition::Not(_) => Some((format!("{place}/not"), "what must not hold does".to_owned())),
+        Condition::Not(_) => {
+            Some((format!("{place}/not"), "the negated condition matches".to_owned()))
+        }
         leaf => Some((place.to_owned(), leaf_text(leaf, subject))),
     }
 }
@@ -243,17 +250,19 @@ fn why_not<R: RequestView>(
 fn leaf_text<R: RequestView>(leaf: &Condition, subject: &Subject<'_, R>) -> String {
     let request = subject.request;
     match leaf {
-        Condition::Host(_) if subject.host.is_empty() => "there is no host".to_owned(),
-        Condition::Host(_) => format!("host {:?} is none of those", text(subject.host)),
+        Condition::Host(_) if subject.host.is_empty() => "the request has no host".to_owned(),
+        Condition::Host(_) => format!("host {:?} is not in the list", text(subject.host)),
         Condition::Path(wanted) => {
             let wanted = match wanted {
                 Path::Exact(path) => format!("is not {:?}", text(path)),
-                Path::Prefix(prefix) => format!("is not below {:?}", text(prefix) + "/"),
+                Path::Prefix(prefix) => {
+                    format!("does not have the path prefix {:?}", text(prefix) + "/")
+                }
                 Path::Regex(regex) => format!("does not match {:?}", regex.as_str()),
             };
             format!("path {:?} {wanted}", text(subject.path))
         }
-        Condition::Method(_) => format!("method {:?} is none of those", text(request.method())),
+        Condition::Method(_) => format!("method {:?} is not in the list", text(request.method())),
         Condition::Header { name, value } => {
             value_text("header", name, value, subject.header(name.as_bytes()).next())
         }
@@ -262,10 +271,12 @@ fn leaf_text<R: RequestView>(leaf: &Condition, subject: &Subject<'_, R>) -> Stri
         }
         Condition::Query { name, value } => value_text("query parameter", name, value, None),
         Condition::ContentType(_) => match subject.header(b"content-type").next() {
-            Some(found) => format!("content type {:?} is none of those", text(found)),
-            None => "there is no content type".to_owned(),
+            Some(found) => format!("content type {:?} is not in the list", text(found)),
+            None => "the request has no content type".to_owned(),
         },
-        Condition::Source(_) => format!("client {} is in none of the networks", request.source()),
+        Condition::Source(_) => {
+            format!("client {} is not in any of the listed networks", request.source())
+        }
         Condition::Region(regions) => {
             let names: Vec<_> = regions.iter().map(|(name, _)| &**name).collect();
             format!("client {} is not in {}", request.source(), names.join(", "))

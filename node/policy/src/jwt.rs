@@ -60,46 +60,46 @@ impl Default for VerifierSettings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JwtError {
     /// No token came.
-    #[error("there is no bearer token")]
+    #[error("the bearer token is missing")]
     Missing,
     /// It is longer than [`TOKEN_MAX_BYTES`].
-    #[error("the token is longer than {TOKEN_MAX_BYTES} bytes")]
+    #[error("the token exceeds {TOKEN_MAX_BYTES} bytes")]
     TooLong,
     /// It is not three parts of base64url with JSON inside.
-    #[error("the token can't be read")]
+    #[error("the token is malformed")]
     Malformed,
     /// It needs extensions to be understood (`crit`), of which we have none.
-    #[error("the token demands an extension that is not known")]
+    #[error("the token requires an unsupported critical extension (crit)")]
     CriticalExtension,
     /// Its algorithm is unknown, not accepted, or one that is never safe here.
-    #[error("the token's algorithm is not accepted")]
+    #[error("the token's algorithm is not allowed")]
     AlgorithmNotAllowed,
     /// No key may have its `kid`, or none is for its algorithm.
-    #[error("there is no key for the token")]
+    #[error("no key matches the token")]
     UnknownKey,
     /// No key made its signature.
-    #[error("the token's signature is wrong")]
+    #[error("the token's signature is invalid")]
     BadSignature,
     /// It has expired.
     #[error("the token has expired")]
     Expired,
     /// It has no expiry, though one is required.
-    #[error("the token has no expiry")]
+    #[error("the token has no expiration time (exp)")]
     NoExpiry,
     /// It is not valid yet, or from the future.
     #[error("the token is not valid yet")]
     NotYetValid,
     /// Another issuer made it.
-    #[error("the token is of another issuer")]
+    #[error("the token's issuer does not match")]
     WrongIssuer,
     /// It is meant for somebody else.
-    #[error("the token is for another audience")]
+    #[error("the token's audience does not match")]
     WrongAudience,
     /// A claim is missing or has another value.
-    #[error("a claim of the token does not suffice")]
+    #[error("a required claim is missing or does not match")]
     ClaimMismatch,
     /// It lacks a scope.
-    #[error("the token lacks a scope")]
+    #[error("the token is missing a required scope")]
     InsufficientScope,
 }
 

@@ -3,11 +3,11 @@
 use crate::normalize::push_escape;
 
 /// What is told of a `Host` that is none.
-pub const NO_HOST: &str = "Host is no host";
+pub const NO_HOST: &str = "invalid Host header";
 /// What is told of a target that has none of the forms of RFC 9112 §3.2, or holds what none can.
-pub const NO_TARGET: &str = "the target is none that a request may have";
+pub const NO_TARGET: &str = "invalid request target";
 /// What is told of a target that would be one, were it not for bytes from 0x80 on.
-pub const NOT_ASCII: &str = "the target has bytes beyond ASCII, which must come escaped";
+pub const NOT_ASCII: &str = "request target contains non-ASCII bytes that are not percent-encoded";
 
 /// Whether a target holds nothing but what it may. Signs that should have come escaped too (`"`, `<`, `{`, `|`, …) are
 /// taken by everybody.

@@ -77,7 +77,7 @@ pub(crate) async fn run(inner: &Inner, store: &Store, stop: &CancellationToken) 
             Some(told) = messages.join_next() => {
                 match told {
                     Ok(told) => exchange.take_answer(told, &mut messages),
-                    Err(error) => tracing::error!(%error, "telling another node panicked"),
+                    Err(error) => tracing::error!(%error, "a state sync task panicked"),
                 }
                 continue;
             }
@@ -188,7 +188,7 @@ impl<'a> Exchange<'a> {
         let Told { node_id, had_flows, answer } = told;
         let tick_ms = since_ms(self.start);
         if let Err(Failure { why, .. }) = &answer {
-            tracing::debug!(node_id, why, "what is shared does not reach a node");
+            tracing::debug!(node_id, why, "state sync to a peer failed");
         }
         let is_refusal = answer.as_ref().is_err_and(|failure| failure.is_refusal);
         let answer = answer.ok();

@@ -38,17 +38,17 @@ pub trait Flows: Send + Sync + 'static {
 /// Takes up what is new; none where there can't be any.
 pub(crate) async fn gather(flows: Option<&Arc<dyn Flows>>, node_ids: Vec<u64>) -> Option<u64> {
     let flows = Arc::clone(flows.filter(|flows| flows.are_used())?);
-    run("gathering flows", move || flows.gather(&node_ids.into_iter().collect())).await
+    run("collecting flows for sync", move || flows.gather(&node_ids.into_iter().collect())).await
 }
 
 /// What the process `boot` of a node is to be told now.
 pub(crate) async fn next(flows: Arc<dyn Flows>, node_id: u64, boot: u64) -> Bytes {
-    run("telling of flows", move || flows.next(node_id, boot)).await.unwrap_or_default()
+    run("sending flows to a peer", move || flows.next(node_id, boot)).await.unwrap_or_default()
 }
 
 /// Takes in what another node tells.
 pub(crate) async fn take_in(flows: Arc<dyn Flows>, node_id: u64, boot: u64, told: Bytes) {
-    run("hearing of flows", move || flows.take_in(node_id, boot, &told)).await;
+    run("importing flows from a peer", move || flows.take_in(node_id, boot, &told)).await;
 }
 
 async fn run<T: Send + 'static>(

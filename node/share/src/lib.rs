@@ -222,7 +222,7 @@ impl Share {
         }
         self.0.is_settling.notify_one();
         if tokio::time::timeout(limit, settled).await.is_err() {
-            tracing::debug!("not every node has heard the last of clients and flows in time");
+            tracing::debug!("timed out sending the final persistence and flow updates to peers");
         }
     }
 
@@ -255,7 +255,7 @@ async fn receive(
         inner.received.refused.fetch_add(1, Relaxed);
         (StatusCode::BAD_REQUEST, why.to_string())
     };
-    let node_id = caller.node_id().ok_or_else(|| refused(&"no node sent this"))?;
+    let node_id = caller.node_id().ok_or_else(|| refused(&"the sender is not a cluster node"))?;
     let (message, told) = Message::decode_with(&body).map_err(|error| refused(&error))?;
     let mut answer = inner.take_in(node_id, &message, now_ms());
     if let Some(flows) = &inner.flows {

@@ -28,13 +28,13 @@ const VERSION: u8 = 1;
 #[non_exhaustive]
 pub enum ParcelError {
     /// It is of a version that this process does not know.
-    #[error("a parcel of version {0}, which is not known here")]
+    #[error("unsupported state sync batch version {0}")]
     UnknownVersion(u8),
     /// It ends too early.
-    #[error("the parcel ends too early")]
+    #[error("the state sync batch is truncated")]
     Short,
     /// A message in it.
-    #[error("a message of the parcel")]
+    #[error("invalid message in the state sync batch")]
     Message(#[source] WireError),
 }
 

@@ -42,22 +42,22 @@ const STAMP_MAX: u64 = 1 << 62;
 #[non_exhaustive]
 pub enum WireError {
     /// It is of a version that this node does not know.
-    #[error("version {0} is not known here")]
+    #[error("unsupported state sync version {0}")]
     UnknownVersion(u8),
     /// It ends too early.
-    #[error("it ends too early")]
+    #[error("the state sync message is truncated")]
     Short,
     /// There are bytes behind it.
-    #[error("there is more than a message")]
+    #[error("the state sync message has trailing data")]
     Long,
     /// It says that there is more of something than may be.
-    #[error("it has too many {0}")]
+    #[error("the state sync message has too many {0}")]
     TooMany(&'static str),
     /// A pool's uid is no text.
-    #[error("the uid of a pool is no text")]
+    #[error("a pool UID is not valid UTF-8")]
     NoText,
     /// A stamp is no time.
-    #[error("a stamp is too high")]
+    #[error("a timestamp is out of range")]
     NoStamp,
 }
 

@@ -191,9 +191,9 @@ impl AccessLog {
             counts.is_given_up.store(true, Relaxed);
             let dropped_count = counts.waiting_records.swap(0, Relaxed);
             counts.dropped_records.fetch_add(dropped_count, Relaxed);
-            tracing::warn!(dropped_count, "the access log can't be written to its end in time");
+            tracing::warn!(dropped_count, "timed out flushing the access log");
         } else if handle.join().is_err() {
-            tracing::error!("the access log's thread panicked");
+            tracing::error!("the access log thread panicked");
         }
     }
 }
@@ -295,7 +295,7 @@ impl Writer {
             // The first of all is logged, the others are counted.
             && self.counts.write_errors.fetch_add(1, Relaxed) == 0
         {
-            tracing::error!(%error, "the access log can't be written");
+            tracing::error!(%error, "cannot write the access log");
         }
         text.clear();
         // With no room for spare buffers, this one is freed.

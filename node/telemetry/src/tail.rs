@@ -50,7 +50,7 @@ const COUNT_BITS: u32 = 16;
 
 /// All places are taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{READER_MAX_COUNT} readers watch this node already")]
+#[error("this node has reached its limit of {READER_MAX_COUNT} concurrent tail sessions")]
 pub struct TooManyReaders;
 
 impl Tail {

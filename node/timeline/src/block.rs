@@ -353,7 +353,8 @@ impl<W: Write + Seek> BlockWriter<W> {
         self.out.write_all(&chunk)?;
         let end =
             u32::try_from(chunk.len()).ok().and_then(|more| self.chunks_bytes.checked_add(more));
-        self.chunks_bytes = end.ok_or_else(|| io::Error::other("a block would be too large"))?;
+        self.chunks_bytes =
+            end.ok_or_else(|| io::Error::other("the block exceeds the maximum size"))?;
         self.entries.extend(series.0.to_le_bytes());
         self.entries.extend(self.chunks_bytes.to_le_bytes());
         self.series_count += 1;

@@ -95,7 +95,7 @@ impl Files {
         let mut file = open_to_append(&self.path(start_s))?;
         let bytes = file.metadata()?.len().saturating_add(block.len() as u64);
         if bytes > self.max_bytes {
-            return Err(io::Error::other("they would take more room than they may"));
+            return Err(io::Error::other("the metrics history file would exceed its size limit"));
         }
         check_room(&self.folder)?;
         // In one call, so that blocks of two processes stay apart.
@@ -157,7 +157,7 @@ pub(crate) fn check_room(folder: &Path) -> io::Result<()> {
     let room = rustix::fs::statvfs(folder)?;
     if room.f_bavail.saturating_mul(room.f_frsize) < FREE_MIN_BYTES {
         let mib = FREE_MIN_BYTES / 1024 / 1024;
-        return Err(io::Error::other(format!("less than {mib} MiB of the disk are free")));
+        return Err(io::Error::other(format!("less than {mib} MiB of disk space is free")));
     }
     Ok(())
 }

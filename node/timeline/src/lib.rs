@@ -194,7 +194,7 @@ impl Timeline {
     pub fn read(&self, ask: &Ask) -> io::Result<Measured> {
         let grid = ask.grid;
         if !grid.is_sound() {
-            let why = format!("there can be {STEP_MAX_COUNT} steps at most");
+            let why = format!("the query exceeds the limit of {STEP_MAX_COUNT} steps");
             return Err(io::Error::new(ErrorKind::InvalidInput, why));
         }
         let pools = ask.health_of.iter().take(HEALTH_MAX_COUNT);

@@ -52,10 +52,10 @@ impl TlsFault {
 pub fn describe(error: &io::Error) -> String {
     match rustls_error(error) {
         // As OpenSSL and rustls name them; it helps to find them in the member's log.
-        Some(Error::AlertReceived(alert)) => format!("the member refused: alert {alert:?}"),
+        Some(Error::AlertReceived(alert)) => format!("the member rejected the handshake with alert {alert:?}"),
         Some(Error::InvalidCertificate(certificate)) if is_authority(certificate) => {
-            "the member shows the certificate of an authority (CA:TRUE), which is trusted only where it stands \
-             in ca_pem itself"
+            "the member presented a CA certificate (CA:TRUE), which is trusted only if ca_pem contains that exact \
+             certificate"
                 .to_owned()
         }
         Some(error) => error.to_string(),
@@ -73,49 +73,47 @@ pub fn describe_client(error: &io::Error) -> String {
     let text = match rustls_error(error) {
         // Whatever the network says: it is gone.
         None => "the client closed the connection during the handshake",
-        Some(Error::NoCertificatesPresented) => "the client showed no certificate",
+        Some(Error::NoCertificatesPresented) => "the client did not present a certificate",
         Some(Error::InvalidCertificate(certificate)) => match certificate {
-            C::Expired | C::ExpiredContext { .. } => "the client's certificate has expired",
+            C::Expired | C::ExpiredContext { .. } => "the client certificate has expired",
             C::NotValidYet | C::NotValidYetContext { .. } => {
-                "the client's certificate is not valid yet"
+                "the client certificate is not valid yet"
             }
-            C::UnknownIssuer => {
-                "the client's certificate is from an authority that is not trusted here"
-            }
-            C::Revoked => "the client's certificate was revoked",
+            C::UnknownIssuer => "the client certificate was issued by an untrusted CA",
+            C::Revoked => "the client certificate has been revoked",
             other if is_authority(other) => {
-                "the client shows the certificate of an authority (CA:TRUE), which is trusted only where it \
-                 stands in ca_pem itself"
+                "the client presented a CA certificate (CA:TRUE), which is trusted only if ca_pem contains that \
+                 exact certificate"
             }
             // Its own text is that of programmers.
             C::Other(reason) => {
-                return format!("the client's certificate can't be used: {reason}");
+                return format!("the client certificate is invalid: {reason}");
             }
-            other => return format!("the client's certificate can't be used: {other}"),
+            other => return format!("the client certificate is invalid: {other}"),
         },
         Some(Error::AlertReceived(alert)) => {
-            return format!("the client refused: alert {alert:?}");
+            return format!("the client rejected the handshake with alert {alert:?}");
         }
         Some(Error::PeerIncompatible(
             P::Tls12NotOffered
             | P::Tls12NotOfferedOrEnabled
             | P::SupportedVersionsExtensionRequired,
-        )) => "the client speaks no version of TLS that is allowed here",
+        )) => "the client supports none of the allowed TLS versions",
         Some(Error::PeerIncompatible(P::NoCipherSuitesInCommon)) => {
-            "the client knows no cipher suite that can be used here"
+            "the client supports none of the usable cipher suites"
         }
         Some(Error::PeerIncompatible(P::NoKxGroupsInCommon)) => {
-            "the client knows no key exchange group that is allowed here"
+            "the client supports none of the allowed key exchange groups"
         }
         Some(Error::NoApplicationProtocol) => {
-            "the client speaks no protocol that is offered here (ALPN)"
+            "the client supports none of the offered protocols (ALPN)"
         }
         Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-            "the client does not speak TLS"
+            "the client did not send a TLS handshake"
         }
         // There is no other way to tell.
         Some(Error::General(text)) if text == NO_CERTIFICATE => {
-            "there is no certificate for the name that the client asks for"
+            "no certificate matches the requested server name (SNI)"
         }
         Some(other) => return other.to_string(),
     };

@@ -5,6 +5,7 @@
 
 use ballast_model::diagnostic::CertificateFault;
 use ballast_model::status::CertificateState;
+use ballast_model::{Message, message};
 use rustls_pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
@@ -39,9 +40,9 @@ pub struct LeafFacts {
 
 /// A certificate that can't be read, or does not stand where it should.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum ChainError {
     /// It is no certificate. The number counts from 1.
-    #[error("its certificate {number} can't be read: {why}")]
     Unreadable {
         /// Which.
         number: usize,
@@ -49,16 +50,33 @@ pub enum ChainError {
         why: String,
     },
     /// It has issued none of those before it.
-    #[error(
-        "its certificate {number} ({subject}) has issued none of those before it: the leaf comes \
-         first, then who issued it, and so on"
-    )]
     Order {
         /// Which, from 1.
         number: usize,
         /// Whose it is.
         subject: String,
     },
+}
+
+impl ChainError {
+    /// The error as a field error of the chain.
+    pub fn message(&self) -> Message {
+        match self {
+            Self::Unreadable { number, why } => message!(
+                "tls.chain_unreadable",
+                "contains a certificate at position {number} that cannot be parsed: {why}",
+                number,
+                why
+            ),
+            Self::Order { number, subject } => message!(
+                "tls.chain_order",
+                "is out of order: certificate {number} ({subject}) did not issue any certificate before it; put \
+                 the leaf first, followed by each issuer in turn",
+                number,
+                subject
+            ),
+        }
+    }
 }
 
 /// Reads the facts of a chain.

@@ -93,13 +93,13 @@ pub enum MemberTlsError {
     #[error("tls.ca_pem {0}")]
     Authorities(RootsError),
     /// Those of the system.
-    #[error("tls.ca_pem is absent, and {0}")]
+    #[error("tls.ca_pem is not set, and {0}")]
     SystemAuthorities(RootsError),
     /// The server's name.
-    #[error("tls.server_name is no name that a certificate may hold")]
+    #[error("tls.server_name is not a valid DNS name or IP address")]
     ServerName,
     /// The cryptographic provider refused.
-    #[error("TLS to the members can't be set up: {0}")]
+    #[error("cannot set up TLS to members: {0}")]
     Provider(String),
 }
 

@@ -6,6 +6,7 @@
 
 use aws_lc_rs::digest;
 use ballast_model::pem::{self, Content};
+use ballast_model::{Message, message};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls::crypto::aws_lc_rs as provider;
@@ -45,40 +46,74 @@ pub struct Staple {
 
 /// Why an answer is of no use.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum StapleError {
     /// It is no OCSP response.
-    #[error("it is no OCSP response")]
     Malformed,
     /// The text is no base64.
-    #[error("it is neither PEM nor base64")]
     Text,
     /// The chain holds one certificate only.
-    #[error("the chain lacks who issued the certificate, without whom nobody can be asked")]
     NoIssuer,
     /// A certificate of the chain can't be read.
-    #[error("the chain can't be read")]
     Chain,
     /// The responder would not answer.
-    #[error("the responder says {0}")]
     Refused(&'static str),
     /// It is about others.
-    #[error("it is about another certificate")]
     OtherCertificate,
     /// It was revoked.
-    #[error("the certificate was revoked")]
     Revoked,
     /// The responder does not know it.
-    #[error("the responder does not know the certificate")]
     Unknown,
     /// The signature is not good.
-    #[error("it was not signed by who issued the certificate, nor by whom they appointed")]
     Signature,
     /// It begins to be good later.
-    #[error("it is from the future: some clock is wrong")]
     Early,
     /// It is not good any more.
-    #[error("its time is over")]
     Expired,
+}
+
+impl StapleError {
+    /// The error as a clause, with its key.
+    pub fn message(&self) -> Message {
+        match self {
+            Self::Malformed => {
+                message!("tls.ocsp_malformed", "the data is not a valid OCSP response")
+            }
+            Self::Text => {
+                message!("tls.ocsp_encoding", "the OCSP response is neither PEM nor base64")
+            }
+            Self::NoIssuer => message!(
+                "tls.ocsp_no_issuer",
+                "the chain has no issuer certificate, which OCSP requires"
+            ),
+            Self::Chain => {
+                message!("tls.ocsp_chain_unreadable", "the certificate chain cannot be parsed")
+            }
+            Self::Refused(status) => message!(
+                "tls.ocsp_error_status",
+                "the OCSP responder returned the error status {status}",
+                status
+            ),
+            Self::OtherCertificate => message!(
+                "tls.ocsp_other_certificate",
+                "the OCSP response is for a different certificate"
+            ),
+            Self::Revoked => message!("tls.ocsp_revoked", "the certificate has been revoked"),
+            Self::Unknown => message!(
+                "tls.ocsp_unknown_certificate",
+                "the OCSP responder does not know the certificate"
+            ),
+            Self::Signature => message!(
+                "tls.ocsp_bad_signature",
+                "the OCSP response is not signed by the certificate's issuer or its delegated responder"
+            ),
+            Self::Early => message!(
+                "tls.ocsp_not_yet_valid",
+                "the OCSP response is not valid yet; check the clocks of the node and the responder"
+            ),
+            Self::Expired => message!("tls.ocsp_expired", "the OCSP response has expired"),
+        }
+    }
 }
 
 /// A certificate and who issued it, about whom one is asked.
@@ -252,11 +287,12 @@ fn basic_response(response: &[u8]) -> Result<Basic<'_>, StapleError> {
     let mut response = Der::new(response).read(0x30)?;
     match response.read(0x0a)?.bytes() {
         [0] => {}
-        [1] => return Err(StapleError::Refused("that the request is malformed")),
-        [2] => return Err(StapleError::Refused("that it has an internal error")),
-        [3] => return Err(StapleError::Refused("to try later")),
-        [6] => return Err(StapleError::Refused("that it answers others only")),
-        _ => return Err(StapleError::Refused("no more than that it failed")),
+        [1] => return Err(StapleError::Refused("malformedRequest")),
+        [2] => return Err(StapleError::Refused("internalError")),
+        [3] => return Err(StapleError::Refused("tryLater")),
+        [5] => return Err(StapleError::Refused("sigRequired")),
+        [6] => return Err(StapleError::Refused("unauthorized")),
+        _ => return Err(StapleError::Refused("unknown")),
     }
     let mut bytes = response.read(0xa0)?.read(0x30)?;
     if bytes.read(0x06)?.bytes() != OID_BASIC {

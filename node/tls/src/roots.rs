@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use ballast_trust::TrustStore;
+use ballast_model::{Message, message};
+use ballast_trust::{TrustError, TrustStore};
 
 /// How long the operating system's authorities are taken to be unchanged.
 const SYSTEM_ROOTS_KEPT: Duration = Duration::from_secs(60);
@@ -10,7 +11,37 @@ const SYSTEM_ROOTS_KEPT: Duration = Duration::from_secs(60);
 /// Why authorities can't be used, in a sentence.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct RootsError(pub(crate) String);
+pub struct RootsError(pub(crate) Message);
+
+impl RootsError {
+    /// The error with its key. For CA certificates from the configuration, it reads as a field error.
+    pub fn message(&self) -> Message {
+        self.0.clone()
+    }
+}
+
+impl From<TrustError> for RootsError {
+    fn from(error: TrustError) -> Self {
+        Self(match error {
+            TrustError::Empty => message!("trust.empty", "contains no certificate"),
+            TrustError::Invalid { number, reason } => message!(
+                "trust.invalid_certificate",
+                "contains an invalid certificate at position {number}: {reason}",
+                number,
+                reason
+            ),
+            TrustError::NoSystemCertificates(None) => message!(
+                "trust.no_system_cas",
+                "the node's system trust store contains no CA certificates"
+            ),
+            TrustError::NoSystemCertificates(Some(error)) => message!(
+                "trust.system_cas_unreadable",
+                "the node's system trust store contains no CA certificates: {error}",
+                error
+            ),
+        })
+    }
+}
 
 /// The authorities that the operating system trusts; read when they are first needed and again when
 /// they are needed a minute later.
@@ -30,7 +61,7 @@ impl SystemRoots {
         {
             return Ok(store.clone());
         }
-        let store = TrustStore::system().map_err(|error| RootsError(error.to_string()))?;
+        let store = TrustStore::system()?;
         self.read = Some((Instant::now(), store.clone()));
         Ok(store)
     }

@@ -23,9 +23,8 @@ impl Trusted {
     /// They can't be read, or there are none.
     pub fn load(ca_pem: Option<&str>, system: &mut SystemRoots) -> Result<Self, RootsError> {
         let Some(text) = ca_pem else { return system.load().map(Self) };
-        let certificates =
-            pem::certificates(text).map_err(|error| RootsError(error.to_string()))?;
-        TrustStore::new(certificates).map(Self).map_err(|error| RootsError(error.to_string()))
+        let certificates = pem::certificates(text).map_err(|error| RootsError(error.message()))?;
+        TrustStore::new(certificates).map(Self).map_err(RootsError::from)
     }
 
     /// Verifies servers.

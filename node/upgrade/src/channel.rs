@@ -35,16 +35,16 @@ const REASON_MAX_COUNT: usize = 4_096;
 #[derive(Debug, thiserror::Error)]
 pub enum ChannelError {
     /// The other process has ended or hung up.
-    #[error("the other process has hung up")]
+    #[error("the other process closed the handover channel")]
     Closed,
     /// The system refused.
-    #[error("the channel to the other process failed")]
+    #[error("the handover channel failed")]
     Io(#[from] io::Error),
     /// What came is not understood.
-    #[error("the other process says something that this version does not understand: {0}")]
+    #[error("cannot parse a handover message from the other process: {0}")]
     Malformed(String),
     /// It is larger than may be.
-    #[error("a message of {bytes} bytes; the most is {max}")]
+    #[error("a handover message has {bytes} bytes; the limit is {max}")]
     TooLarge {
         /// Its size.
         bytes: u64,
@@ -96,7 +96,7 @@ impl Channel {
     ) -> Result<(), ChannelError> {
         // The kernel's buffer is rounded up: there is room for some more.
         if descriptors.len() > DESCRIPTOR_MAX_COUNT {
-            let why = format!("{} descriptors for one message", descriptors.len());
+            let why = format!("too many file descriptors for one message ({})", descriptors.len());
             return Err(io::Error::new(io::ErrorKind::InvalidInput, why).into());
         }
         let bytes = serde_json::to_vec(message).map_err(io::Error::from)?;
@@ -140,7 +140,7 @@ impl Channel {
             Err(error) => return Err(error.into()),
         };
         if is_cut {
-            return Err(ChannelError::Malformed("it is too long".to_owned()));
+            return Err(ChannelError::Malformed("the message is too long".to_owned()));
         }
         let message = serde_json::from_slice(&bytes[..count])
             .map_err(|error| ChannelError::Malformed(error.to_string()))?;

@@ -19,7 +19,10 @@ pub fn sockets() -> Vec<OwnedFd> {
         let socket = stream.or_else(|| Some(given.take_udp_socket(index).ok()??.into()));
         match socket {
             Some(socket) => sockets.push(socket),
-            None => tracing::warn!(index, "a socket of the service manager is not of TCP or UDP"),
+            None => tracing::warn!(
+                index,
+                "ignoring a socket from the service manager that is neither TCP nor UDP"
+            ),
         }
     }
     sockets
@@ -51,6 +54,6 @@ pub fn stopping() {
 
 fn tell(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
-        tracing::warn!(%error, "the service manager can't be told");
+        tracing::warn!(%error, "cannot notify the service manager");
     }
 }

@@ -53,7 +53,7 @@ impl Hello {
             || other.newest_protocol < self.oldest_protocol
         {
             return Err(format!(
-                "version {} speaks protocols {} to {} of the hand-over, version {} speaks {} to {}",
+                "version {} supports handover protocols {} to {}, but version {} supports {} to {}",
                 self.version,
                 self.oldest_protocol,
                 self.newest_protocol,
@@ -64,7 +64,7 @@ impl Hello {
         }
         if other.node_id != self.node_id {
             return Err(format!(
-                "this is node number {}, and the other process is number {}",
+                "this process has node ID {}, but the other process has node ID {}",
                 self.node_id, other.node_id
             ));
         }
@@ -183,7 +183,7 @@ mod tests {
         let own = Hello::new("1.0.0", 3);
         assert_eq!(own.accepts(&Hello::new("1.1.0", 3)), Ok(1));
         let newer = Hello { oldest_protocol: 2, newest_protocol: 3, ..own.clone() };
-        assert!(own.accepts(&newer).unwrap_err().contains("speaks protocols 1 to 1"));
+        assert!(own.accepts(&newer).unwrap_err().contains("supports handover protocols 1 to 1"));
         assert!(newer.accepts(&own).is_err());
         let wide = Hello { newest_protocol: 3, ..own.clone() };
         assert_eq!((own.accepts(&wide), wide.accepts(&own)), (Ok(1), Ok(1)));

@@ -102,7 +102,7 @@ impl Successor {
         // An error means that it has ended.
         let _ended = self.child.kill();
         if let Err(error) = self.ended().await {
-            tracing::error!(%error, "it is not known whether the new process has ended");
+            tracing::error!(%error, "cannot determine whether the new process has exited");
         }
     }
 }
@@ -120,7 +120,9 @@ pub fn predecessor() -> io::Result<Option<OwnedFd>> {
     }
     let input = io::stdin();
     if socket_type(input.as_fd()) != Ok(SocketType::SEQPACKET) {
-        return Err(io::Error::other(format!("{VARIABLE} is set, and there is no channel")));
+        return Err(io::Error::other(format!(
+            "{VARIABLE} is set, but no handover channel was inherited"
+        )));
     }
     let channel = input.as_fd().try_clone_to_owned()?;
     rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;

@@ -71,7 +71,12 @@ impl Challenges {
                     ChallengeType::TlsAlpn01 => {
                         if let Err(error) = challenges.answer_by_tls(challenge, known) {
                             let name = &challenge.name;
-                            tracing::error!(certificate, name, error, "no answer by tls-alpn-01");
+                            tracing::error!(
+                                certificate,
+                                name,
+                                error,
+                                "cannot prepare the tls-alpn-01 challenge response"
+                            );
                         }
                     }
                     ChallengeType::Dns01 => {}

@@ -14,7 +14,7 @@ use crate::challenges::Challenges;
 use crate::tls::TlsProfiles;
 
 /// What is said of a client that takes too long.
-pub const TOO_LATE: &str = "the client did not finish the handshake in time";
+pub const TOO_LATE: &str = "the TLS handshake with the client timed out";
 
 /// A handshake with a client.
 pub struct ClientHandshake<S> {
@@ -49,7 +49,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> ClientHandshake<S> {
         let config = validation.unwrap_or_else(|| Arc::clone(&tls.of(server_name).config));
         let mut stream = hello.into_stream(config).await?;
         if self.is_validation {
-            tracing::debug!(server_name, "an authority was answered by tls-alpn-01");
+            tracing::debug!(server_name, "responded to a tls-alpn-01 challenge");
             // RFC 8737 §3. It may have closed first.
             let _closed = stream.shutdown().await;
         }

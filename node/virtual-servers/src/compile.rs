@@ -143,6 +143,7 @@ impl Compiler {
             return outcome;
         }
         outcome.has_changed = true;
+        self.counters.rule_hits().reconcile(config);
         let mut enabled_count = 0;
         for server in config.virtual_servers.iter().filter(|server| server.spec.enabled) {
             enabled_count += 1;
@@ -413,7 +414,7 @@ impl Compiler {
         if usable.is_empty() && (!is_awaited || has_former || compiled.error.is_some()) {
             let error = compiled.error.take();
             return Err(error.unwrap_or_else(|| match is_awaited {
-                true => "its certificate has not come from its authority yet".to_owned(),
+                true => "its certificate has not been issued yet".to_owned(),
                 false => "it has no certificate".to_owned(),
             }));
         }
@@ -488,6 +489,7 @@ impl Compiler {
             accept_proxy_protocol: spec.accept_proxy_protocol.clone(),
             pool,
             policies,
+            rule_hits: self.counters.rule_hits().counters(&server.uid),
             tls: tls.map(|tls| Arc::clone(tls.profiles())),
             challenges: self.challenges.of(spec.protocol),
             hsts_line: spec.http.hsts.as_ref().filter(|_| tls.is_some()).map(|hsts| {

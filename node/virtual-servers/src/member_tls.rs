@@ -39,7 +39,7 @@ pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
 
 /// What the status says of a fault of TLS with the member at `address`.
 pub fn text(address: SocketAddr, what: &str) -> String {
-    format!("TLS with {address}: {what}")
+    format!("TLS connection to {address} failed: {what}")
 }
 
 /// The reason that stands for a fault of TLS.

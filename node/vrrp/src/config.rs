@@ -92,34 +92,34 @@ impl Default for AnnounceConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ConfigError {
     /// VRIDs begin at 1.
-    #[error("VRID 0 does not exist")]
+    #[error("the VRID must not be 0")]
     ZeroVrid,
     /// Zero, or more than the message can carry.
-    #[error("an advertisement interval of {0} cs is not within 1–4095")]
+    #[error("the advertisement interval must be between 1 and 4095 centiseconds (got {0})")]
     Interval(u16),
     /// No instance, a family twice, or IPv6 before IPv4.
-    #[error("a group has one instance per address family, IPv4 first")]
+    #[error("a group must have one instance per address family, with IPv4 first")]
     Instances,
     /// The source is of the other family.
-    #[error("{0} is not an address of its instance's family")]
+    #[error("{0} is not in its instance's address family")]
     SourceFamily(IpAddr),
     /// No virtual address, or more than [`MAX_ADDRESSES_COUNT`].
-    #[error("an instance has 1–64 virtual addresses, not {0}")]
+    #[error("an instance must have between 1 and 64 floating addresses (got {0})")]
     AddressCount(usize),
     /// A virtual address is of the other family.
-    #[error("{0} does not belong among virtual addresses of the other family")]
+    #[error("{0} is not in the same address family as the instance's other floating addresses")]
     AddressFamily(IpAddr),
     /// A virtual address stands there twice, or is multicast, unspecified or the node's own.
-    #[error("{0} cannot be a virtual address of this group")]
+    #[error("{0} cannot be a floating address of this group")]
     Address(IpAddr),
     /// RFC 9568 §5.2.9.
-    #[error("the first virtual IPv6 address must be link-local, {0} is not")]
+    #[error("the first IPv6 floating address must be link-local (got {0})")]
     NotLinkLocal(IpAddr),
     /// More than 300 s.
-    #[error("a failback delay of {0} ms is more than 300 s")]
+    #[error("the failback delay must not exceed 300 s (got {0} ms)")]
     FailbackDelay(u32),
     /// Out of the ranges of [`AnnounceConfig`].
-    #[error("announcements: 1–20 frames, at most 8 ascending repetitions")]
+    #[error("announcements must have 1 to 20 frames and at most 8 repetitions, in ascending order")]
     Announce,
 }
 

@@ -161,9 +161,9 @@ impl fmt::Display for Unable {
             Self::Starting => "the node is starting",
             Self::Offline => "the node is forced offline",
             Self::Maintenance => "the node is in maintenance",
-            Self::DataPlaneDead => "the data plane does not forward",
+            Self::DataPlaneDead => "the data plane is not forwarding traffic",
             Self::InterfaceMissing => "the interface is missing",
-            Self::KernelRefused => "the kernel refuses a socket or an address",
+            Self::KernelRefused => "the kernel rejected a socket or an address",
         })
     }
 }

@@ -30,19 +30,19 @@ pub struct Replayed {
 #[derive(Debug, Error)]
 pub enum ReplayError {
     /// The file could not be read.
-    #[error("reading the recording")]
+    #[error("cannot read the recording")]
     Read(#[source] io::Error),
     /// There is no first line.
     #[error("the recording is empty")]
     Empty,
     /// A line is longer than [`MAX_LINE_BYTES`].
-    #[error("line {line} is longer than {MAX_LINE_BYTES} bytes")]
+    #[error("line {line} exceeds {MAX_LINE_BYTES} bytes")]
     LineTooLong {
         /// Counted from 1.
         line: usize,
     },
     /// A line is not what it should be.
-    #[error("line {line} cannot be understood")]
+    #[error("cannot parse line {line}")]
     Malformed {
         /// Counted from 1.
         line: usize,
@@ -51,16 +51,16 @@ pub enum ReplayError {
         source: serde_json::Error,
     },
     /// Another version wrote it.
-    #[error("the recording has format {0}, not {FORMAT}")]
+    #[error("the recording has format {0}; expected {FORMAT}")]
     Format(u32),
     /// The machine of the first line cannot be: its configuration is refused.
-    #[error("the recording begins with a machine that cannot be")]
+    #[error("the recording starts with an invalid state")]
     Config(#[source] ConfigError),
     /// The machine of the first line cannot be: it contradicts itself.
-    #[error("the recording begins with a machine that cannot be")]
+    #[error("the recording starts with an invalid state")]
     Unsound(#[source] BrokenInvariant),
     /// The first difference: this code does something else than what was recorded.
-    #[error("line {line}: recorded effects {recorded:?}, now {now:?}")]
+    #[error("line {line}: recorded effects {recorded:?}, but the replay produced {now:?}")]
     Different {
         /// Counted from 1.
         line: usize,

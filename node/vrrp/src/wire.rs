@@ -186,16 +186,18 @@ pub enum DropReason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum EncodeError {
     /// VRID 0.
-    #[error("VRID 0 does not exist")]
+    #[error("the VRID must not be 0")]
     ZeroVrid,
     /// Zero, or more than 4095 cs.
-    #[error("an interval of {0} cs is not within 1–4095")]
+    #[error("the interval must be between 1 and 4095 centiseconds (got {0})")]
     Interval(u16),
     /// None, or more than 255.
-    #[error("an advertisement carries 1–255 addresses, not {0}")]
+    #[error("an advertisement must contain between 1 and 255 addresses (got {0})")]
     AddressCount(usize),
     /// Source, destination or an address is of the other family.
-    #[error("source, destination and addresses are not of one family")]
+    #[error(
+        "the source, destination and advertised addresses are not all in the same address family"
+    )]
     FamilyMixed,
     /// The first IPv6 address is not link-local (RFC 9568 §5.2.9).
     #[error("the first IPv6 address is not link-local")]

@@ -187,7 +187,7 @@ impl Drop for OpenCount {
         if std::thread::panicking() {
             self.shared.events.panics.fetch_add(1, Relaxed);
             counters.failure(FailureReason::Internal);
-            tracing::error!("the task of a connection panicked; the connection is lost");
+            tracing::error!("a connection task panicked; the connection was closed");
         }
     }
 }

@@ -31,10 +31,10 @@ const NEVER_MS: u64 = u64::MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Interrupted {
     /// The deadline passed.
-    #[error("the deadline passed")]
+    #[error("timed out")]
     Expired,
     /// The connection must end now.
-    #[error("the connection was cut")]
+    #[error("the connection was terminated")]
     Cut,
 }
 

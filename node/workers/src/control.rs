@@ -151,7 +151,7 @@ impl Control {
     /// Takes in what is seen of members.
     pub(crate) fn observe(&mut self, observed: Observed) {
         let compiled_count = self.compiler.observe(observed, now_ms());
-        tracing::debug!(compiled_count, "something else is seen of members");
+        tracing::debug!(compiled_count, "observed member state changed");
     }
 
     /// Brings the listeners in line with the last snapshot.
@@ -184,7 +184,7 @@ impl Control {
             if let Err(error) = self.open(address, owner, &ours).await {
                 if known.get(&address) != Some(&error) {
                     let (transport, address) = (address.0.as_str(), address.1);
-                    tracing::warn!(%address, transport, error, "a virtual server can't listen");
+                    tracing::warn!(%address, transport, error, "cannot open a virtual server's listener");
                 }
                 self.failures.insert(address, error);
             }
@@ -201,7 +201,7 @@ impl Control {
         if self.held.is_empty() && self.is_settled {
             for (transport, address) in self.inherited.close_all() {
                 let transport = transport.as_str();
-                tracing::info!(%address, transport, "no virtual server wants this socket: closed");
+                tracing::info!(%address, transport, "closed an inherited socket that no virtual server uses");
             }
         }
         self.refuse_unwanted().await;
@@ -241,7 +241,7 @@ impl Control {
         for listener in self.inherited.kept_listeners() {
             if !self.open.contains_key(&listener) && !self.unwanted.contains(listener) {
                 let address = listener.1;
-                tracing::info!(%address, "no virtual server wants this socket: its clients are refused");
+                tracing::info!(%address, "rejecting connections on an inherited socket that no virtual server uses");
                 self.unwanted.refuse(listener, self.inherited.kept(listener));
             }
         }
@@ -260,7 +260,10 @@ impl Control {
         if transport == Transport::Udp {
             let count = self.moved.clear();
             if count > 0 {
-                tracing::info!(count, "sessions of the process before end: nobody listens there");
+                tracing::info!(
+                    count,
+                    "dropping UDP sessions from the previous process that have no listener"
+                );
             }
         }
     }
@@ -273,7 +276,7 @@ impl Control {
         ours: &ByPort,
     ) -> Result<(), String> {
         let Some(slot) = self.slots.get(&owner) else {
-            return Err("its virtual server is not compiled".to_owned());
+            return Err("the listener's virtual server is not compiled".to_owned());
         };
         let open = self.open.remove(&listener).map(|open| open.binding);
         let binding = match open.or_else(|| self.closing.remove(&listener)) {
@@ -409,7 +412,7 @@ impl Control {
         for WorkerHandle { commands, thread } in self.workers.drain(..) {
             drop(commands);
             if thread.join().is_err() {
-                tracing::error!("a worker's thread panicked");
+                tracing::error!("a worker thread panicked");
             }
         }
     }
@@ -536,8 +539,8 @@ impl Control {
         }
         match self.open.get(&listener) {
             Some(open) => {
-                let other = self.server_of(open.owner).unwrap_or("another one");
-                format!("{address} belongs to virtual server {other} on this node")
+                let other = self.server_of(open.owner).unwrap_or("(unknown)");
+                format!("{address} is used by virtual server {other} on this node")
             }
             None if self.is_draining => "the node is draining".to_owned(),
             None if !self.held.is_empty() => "the node is starting".to_owned(),
@@ -569,7 +572,7 @@ async fn served(
     let deadline = tokio::time::Instant::now() + LISTEN_TIMEOUT;
     for answer in answers {
         if let Ok(Ok(Err(error))) = tokio::time::timeout_at(deadline, answer).await {
-            return Err(format!("{} is not served by every worker: {error}", listener.1));
+            return Err(format!("not all workers are listening on {}: {error}", listener.1));
         }
     }
     Ok(())
@@ -578,6 +581,6 @@ async fn served(
 async fn send(worker: &WorkerHandle, command: Command) {
     let sender: &mpsc::Sender<Command> = &worker.commands;
     if sender.send(command).await.is_err() {
-        tracing::error!("a worker has ended");
+        tracing::error!("a worker has exited");
     }
 }

@@ -65,7 +65,7 @@ impl Inherited {
                 // Sessions may go on with it after it was closed: it must not be read by two workers.
                 Ok((listener, socket)) => self.sockets.entry(listener).or_default().push(socket),
                 Err(error) => {
-                    tracing::warn!(%error, "a socket that was given can't be used: closed");
+                    tracing::warn!(%error, "closed an unusable inherited socket");
                 }
             }
         }
@@ -75,7 +75,7 @@ impl Inherited {
     pub(crate) fn take_in(&mut self, sockets: Vec<OwnedFd>) {
         for socket in sockets {
             if let Err(error) = self.insert(socket) {
-                tracing::warn!(%error, "a socket that was given can't be used: closed");
+                tracing::warn!(%error, "closed an unusable inherited socket");
             }
         }
     }
@@ -135,23 +135,23 @@ fn recognize(socket: OwnedFd) -> io::Result<(Listener, ListenSocket)> {
     let refused = |why: &str| io::Error::new(io::ErrorKind::InvalidInput, why);
     let shown = SockRef::from(&socket);
     let address = shown.local_addr()?.as_socket();
-    let address = address.ok_or_else(|| refused("it is not bound to an IP address"))?;
+    let address = address.ok_or_else(|| refused("the socket is not bound to an IP address"))?;
     let kind = shown.r#type()?;
     let listening = shown.is_listener()?;
     if address.port() == 0 {
-        return Err(refused("it is not bound to a port"));
+        return Err(refused("the socket is not bound to a port"));
     }
     match kind {
         Type::STREAM if listening => {
             make_ready(&socket, Transport::Tcp)?;
             Ok(((Transport::Tcp, address), ListenSocket::Stream(socket.into())))
         }
-        Type::STREAM => Err(refused("it does not listen")),
+        Type::STREAM => Err(refused("the socket is not listening")),
         Type::DGRAM => {
             make_ready(&socket, Transport::Udp)?;
             Ok(((Transport::Udp, address), ListenSocket::Datagram(socket.into())))
         }
-        _ => Err(refused("it is of neither TCP nor UDP")),
+        _ => Err(refused("the socket is neither TCP nor UDP")),
     }
 }
 
@@ -161,7 +161,8 @@ fn recognize(socket: OwnedFd) -> io::Result<(Listener, ListenSocket)> {
 /// The kernel does not say, or it is no address of IP.
 pub fn address_of(socket: &impl AsFd) -> io::Result<SocketAddr> {
     let address = SockRef::from(socket).local_addr()?.as_socket();
-    address.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "it has no IP address"))
+    address
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the socket has no IP address"))
 }
 
 #[cfg(test)]

@@ -38,15 +38,15 @@ pub enum ListenError {
     },
     /// The process has no more descriptors for it.
     #[error(
-        "can't listen on {address}: the process has too many files open: raise its limit (LimitNOFILE in its unit), or \
-         use fewer ports or workers"
+        "cannot listen on {address}: too many open files; raise LimitNOFILE in the systemd unit, or use fewer \
+         ports or workers"
     )]
     NoDescriptors {
         /// The address.
         address: SocketAddr,
     },
     /// Anything else.
-    #[error("can't listen on {address}: {source}")]
+    #[error("cannot listen on {address}: {source}")]
     Io {
         /// The address.
         address: SocketAddr,

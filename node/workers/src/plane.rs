@@ -67,7 +67,7 @@ impl DataPlaneConfig {
             connection_max_count: 10_000,
             persistence_key: PersistenceKey::new(&[0; 32]),
             counters: Arc::new(CounterRegistry::new(worker_count)),
-            unseal: Arc::new(|_| Err("private keys can't be opened in a trial".to_owned())),
+            unseal: Arc::new(|_| Err("private keys cannot be decrypted in a dry run".to_owned())),
             pressure: PressureGauge::system(),
         }
     }
@@ -382,7 +382,7 @@ impl DataPlane {
         if let Some(thread) = thread
             && thread.join().is_err()
         {
-            tracing::error!("the data plane's thread panicked");
+            tracing::error!("the data plane thread panicked");
         }
     }
 }

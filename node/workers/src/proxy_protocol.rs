@@ -55,22 +55,24 @@ pub enum Parsed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeaderError {
     /// It begins like neither version.
-    #[error("this is no PROXY protocol header")]
+    #[error("not a PROXY protocol header")]
     Signature,
     /// It is longer than we take.
-    #[error("the header is longer than {HEADER_MAX_BYTES} bytes")]
+    #[error("the PROXY protocol header exceeds {HEADER_MAX_BYTES} bytes")]
     TooLong,
     /// A line that is not as §2.1 says.
-    #[error("the line of version 1 is malformed")]
+    #[error("malformed PROXY protocol v1 header")]
     Line,
     /// A version or command that is not known.
-    #[error("version or command are unknown")]
+    #[error("unknown PROXY protocol version or command")]
     Command,
     /// Addresses of no stream, or of a family that is not known.
-    #[error("the address family or transport does not fit a TCP connection")]
+    #[error(
+        "the address family or transport in the PROXY protocol header is not valid for a TCP connection"
+    )]
     Family,
     /// Less room than the addresses need, or TLVs that don't end where the header does.
-    #[error("lengths within the header don't fit together")]
+    #[error("inconsistent lengths in the PROXY protocol header")]
     Length,
 }
 

@@ -26,7 +26,9 @@ impl Unwanted {
         for socket in sockets {
             match tokio::net::TcpListener::from_std(socket) {
                 Ok(socket) => drop(tasks.spawn(reset_all(socket))),
-                Err(error) => tracing::warn!(%error, "clients of an unwanted socket have to wait"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot reject connections on an unused socket; clients will wait")
+                }
             }
         }
         self.0.insert(listener, tasks);

@@ -197,7 +197,7 @@ fn pin(cpu: usize) {
     let mut set = rustix::thread::CpuSet::new();
     set.set(cpu);
     if let Err(error) = rustix::thread::sched_setaffinity(None, &set) {
-        tracing::warn!(cpu, %error, "a worker can't be pinned to its CPU");
+        tracing::warn!(cpu, %error, "cannot pin a worker to its CPU");
     }
 }
 
@@ -249,7 +249,7 @@ impl Worker {
             Command::Listen { listener, socket, binding, sessions, done } => {
                 let listening = self.listen(listener, socket, binding, sessions);
                 if let (Transport::Tcp, Err(error)) = (listener.0, &listening) {
-                    tracing::error!(address = %listener.1, %error, "a listener can't be registered");
+                    tracing::error!(address = %listener.1, %error, "cannot register a listener");
                 }
                 // Nobody waits for it where it is of streams.
                 let _ = done.send(listening);
@@ -325,7 +325,7 @@ impl Worker {
             Err(error) if is_the_clients(&error) => true,
             Err(error) => {
                 if self.shared.events.accept_errors.fetch_add(1, Ordering::Relaxed) == 0 {
-                    tracing::warn!(%error, "connections can't be accepted; further cases are counted");
+                    tracing::warn!(%error, "cannot accept connections; further failures are counted but not logged");
                 }
                 false
             }
@@ -454,7 +454,7 @@ impl Worker {
             let has_slept = sleep_count > before;
             self.shared.heartbeats.beat(self.context.index, due.elapsed(), has_slept);
             if let Some(Err(error)) = scheduling.as_mut().map(Scheduling::adapt) {
-                tracing::debug!(%error, "a worker's scheduling stays as it is");
+                tracing::debug!(%error, "cannot adjust a worker's scheduling");
                 scheduling = None;
             }
         }

@@ -48,7 +48,7 @@ fn failures_in_a_row_eject_at_the_limit_and_not_before() {
     assert_eq!(observe(&pool, 0, false, now_ms), None);
     assert_eq!(fail(&pool, 0, 4, now_ms), None);
     let reason = observe(&pool, 0, true, now_ms).unwrap();
-    assert_eq!(reason, "ejected: 5 failures in a row, until 12:00:03 UTC");
+    assert_eq!(reason, "ejected until 12:00:03 UTC: 5 consecutive failures");
     let status = pool.members()[0].status("pool", now_ms + 1);
     assert_eq!(status.health, Health::Down);
     assert_eq!(status.reason, format!("{reason}; monitors: the pool has no monitor"));
@@ -136,8 +136,8 @@ fn success_far_below_the_others_ejects() {
     assert_eq!(ejected.len(), 1);
     let (member, reason) = &ejected[0];
     assert_eq!(&*member.name, "m6");
-    let said = "ejected: 40.0 % of requests succeeded, 99.2 % at the others, until ";
-    assert!(reason.starts_with(said), "{reason}");
+    let said = " UTC: success rate is 40.0%; other members have 99.2%";
+    assert!(reason.starts_with("ejected until ") && reason.ends_with(said), "{reason}");
     assert!(serve([0; 6], 100, 1_100_000).is_empty());
 }
 
@@ -188,7 +188,9 @@ fn time_far_above_the_others_ejects() {
     let ejected = pool.compare(now_ms);
     assert_eq!(ejected.len(), 1);
     assert_eq!(&*ejected[0].0.name, "m5");
-    assert!(ejected[0].1.starts_with("ejected: 37.0 ms to first byte, 12.0 ms in the middle"));
+    assert!(
+        ejected[0].1.ends_with(" UTC: time to first byte is 37.0 ms; the pool's median is 12.0 ms")
+    );
 }
 
 /// A failure counts as a second at least where members are chosen by time, and with `peak_ewma` one slow answer
@@ -264,7 +266,7 @@ fn member_serves_only_where_monitors_and_its_answers_agree() {
     assert_eq!(picks(1_001), 0, "monitors say up, but it was ejected");
     let status = pool.members()[0].status("pool", 1_001);
     assert_eq!(status.health, Health::Down);
-    assert!(status.reason.contains("5 failures in a row"), "{}", status.reason);
+    assert!(status.reason.contains("5 consecutive failures"), "{}", status.reason);
     found(Health::Down);
     assert_eq!(picks(40_000), 0, "the ejection is over, but monitors say down");
     assert_eq!(pool.members()[0].status("pool", 40_000).reason, "connection refused");
@@ -296,7 +298,10 @@ fn member_that_comes_back_gets_one_request_until_one_has_gone_well() {
     assert!(held.iter().all(|(_, in_flight)| in_flight.is_some()));
     assert_eq!(held.iter().filter(|(index, _)| *index == 0).count(), 1, "one at a time");
     let reason = pool.members()[0].status("pool", back_ms).reason;
-    assert!(reason.starts_with("on trial after an ejection; monitors: "), "{reason}");
+    assert!(
+        reason.starts_with("re-admitted on probation after an ejection; monitors: "),
+        "{reason}"
+    );
 
     // It ended without telling anything: the client left, say.
     held.retain(|(index, _)| *index != 0);
@@ -317,7 +322,7 @@ fn member_that_fails_on_trial_is_ejected_at_once_and_for_longer() {
     let state = &pool.members()[0].state;
     assert!(!state.ejection.is_active(31_000));
     let reason = observe(&pool, 0, true, 31_000).expect("an ejection");
-    assert!(reason.starts_with("ejected: it failed on trial, until "), "{reason}");
+    assert!(reason.contains(" UTC: failed again after re-admission"), "{reason}");
     assert!(state.ejection.is_active(90_999) && !state.ejection.is_active(91_000));
     // What ends well that began before says nothing while it is ejected.
     assert!(observe(&pool, 0, false, 50_000).is_none());
@@ -329,7 +334,7 @@ fn failure_on_trial_is_followed_by_another_trial_where_failures_in_a_row_are_wel
     let only_rates = OutlierEjection { consecutive_failures: 0, ..settings() };
     let pool = pool(3, only_rates);
     let state = &pool.members()[0].state;
-    state.eject(1_000, 30_000, 300_000, "so the test says");
+    state.eject(1_000, 30_000, 300_000, &ballast_model::Message::verbatim("so the test says"));
     assert!(observe(&pool, 0, true, 40_000).is_none());
     let mut turns = PickState::default();
     let held: Vec<_> = (0..30).map(|_| pick(&pool, &mut turns, 40_000)).collect();
@@ -375,7 +380,7 @@ fn member_on_trial_does_not_get_what_others_are_only_too_busy_for() {
 fn a_clock_that_is_set_back_ends_an_ejection_and_the_slow_start_behind_it() {
     let pool = compiled(PoolSpec { slow_start_s: 100, ..pool(2, settings()).spec().clone() });
     let state = &pool.members()[0].state;
-    state.eject(3_600_000, 30_000, 300_000, "so the test says");
+    state.eject(3_600_000, 30_000, 300_000, &ballast_model::Message::verbatim("so the test says"));
     assert!(state.ejection.is_active(3_599_000), "a worker whose clock is behind");
     assert!(!state.ejection.is_active(60_000));
     state.ejection.trial().pass();

@@ -4,9 +4,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use ballast_model::Diagnostic;
 use ballast_model::diagnostic::MemberProblem;
 use ballast_model::status::Health;
+use ballast_model::{Diagnostic, Message};
 
 use super::HealthReport;
 use crate::age::age_ms;
@@ -79,7 +79,7 @@ impl MemberEjection {
     }
 
     /// Leaves the member out for `base_ms` longer than the last time, at most `max_ms`.
-    pub(super) fn begin(&self, now_ms: u64, base_ms: u64, max_ms: u64, why: &str) -> Begun {
+    pub(super) fn begin(&self, now_ms: u64, base_ms: u64, max_ms: u64, why: &Message) -> Begun {
         let mut last = self.lock();
         let ended_ms = self.until_ms.load(Relaxed);
         let was_well_for_long = now_ms.saturating_sub(ended_ms) >= max_ms;
@@ -87,7 +87,8 @@ impl MemberEjection {
         let for_ms = base_ms.saturating_mul(last.count.into()).min(max_ms);
         let until_ms = now_ms.saturating_add(for_ms);
         last.since_ms = now_ms;
-        let why = Diagnostic::from(MemberProblem::Ejected { error: why.to_owned(), until_ms });
+        let problem = MemberProblem::Ejected { error: why.text.clone(), until_ms };
+        let why = Diagnostic::from(problem).with_error_key(why.key.as_deref());
         let text = why.message.clone();
         last.why = Some(Box::new(why));
         self.from_ms.store(now_ms, Relaxed);
@@ -113,7 +114,8 @@ impl MemberEjection {
         }
         let is_up = matches!(report.health, Health::Up | Health::Unmonitored);
         if self.trial.is_required() && is_up {
-            report.reason = format!("on trial after an ejection; monitors: {}", report.reason);
+            report.reason =
+                format!("re-admitted on probation after an ejection; monitors: {}", report.reason);
         }
         report
     }

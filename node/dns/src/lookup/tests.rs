@@ -161,12 +161,15 @@ async fn one_family_is_enough_but_a_question_that_failed_is_not() {
     server.set_ipv4("app.test", [1]);
     assert_eq!(asked(server.member("app.test")).await.unwrap().found.len(), 1);
     let told = asked(server.member("other.test")).await.unwrap_err();
-    assert_eq!(told, "there is no such name (NXDOMAIN)");
+    assert_eq!(told, "name does not exist (NXDOMAIN)");
     server.set("none.test", SRV, Vec::new());
-    assert_eq!(asked(server.member("none.test")).await.unwrap_err(), "it has no such records");
+    assert_eq!(
+        asked(server.member("none.test")).await.unwrap_err(),
+        "no records of the requested type"
+    );
     *server.code.lock().unwrap() = Some(2);
     let told = asked(server.member("app.test")).await.unwrap_err();
-    assert!(told.starts_with("it can't be resolved: "), "{told}");
+    assert!(told.starts_with("DNS lookup failed: "), "{told}");
 }
 
 /// As dnsmasq does for names that it knows IPv4 addresses of and nothing else: it refuses to say more.
@@ -181,7 +184,7 @@ async fn family_that_is_refused_does_not_hide_the_other() {
     let [Unanswered { target: None, is_ipv6: true, why }] = &answer.unanswered[..] else {
         panic!("{:?}", answer.unanswered)
     };
-    assert!(why.starts_with("its AAAA records: it can't be resolved: "), "{why}");
+    assert!(why.starts_with("AAAA query: DNS lookup failed: "), "{why}");
     let only = DnsMember { family: AddressFamily::Ipv6, ..server.member("app.test") };
     assert!(asked(only).await.is_err());
     server.code_of.lock().unwrap().insert(A, Some(REFUSED));
@@ -239,7 +242,7 @@ async fn services_bring_ports_weights_and_priorities() {
     ];
     assert_eq!(answer.found, expected.into());
     server.set("_http._tcp.test", SRV, vec![srv(0, 0, 0, "")]);
-    assert!(asked(spec).await.unwrap_err().contains("not to be had"));
+    assert!(asked(spec).await.unwrap_err().contains("marked as unavailable"));
 }
 
 #[tokio::test]
@@ -254,7 +257,7 @@ async fn a_target_without_addresses_does_not_hide_the_others() {
     let answer = asked(spec.clone()).await.unwrap();
     assert_eq!(answer.found.into_keys().collect::<Vec<_>>(), [ipv4(1, 80), ipv4(2, 80)]);
     server.set("_http._tcp.test", SRV, vec![srv(10, 1, 80, "gone.test")]);
-    assert_eq!(asked(spec).await.unwrap_err(), "gone.test. there is no such name (NXDOMAIN)");
+    assert_eq!(asked(spec).await.unwrap_err(), "gone.test. name does not exist (NXDOMAIN)");
 }
 
 /// Each address that had been removed stayed in service for as long as one target could not be resolved.
@@ -286,7 +289,7 @@ async fn a_target_that_fails_keeps_its_own_addresses_and_no_others() {
     assert_eq!(of(false), [ipv4(3, 80), ipv4(4, 80), ipv4(22, 80)]);
     assert_eq!(of(true), [ipv4(1, 80), ipv4(2, 80)]);
     let error = source.status("pool").error.unwrap();
-    assert!(error.starts_with("its A records: three.test. it can't be resolved: "), "{error}");
+    assert!(error.starts_with("A query: SRV target three.test.: DNS lookup failed: "), "{error}");
 }
 
 #[tokio::test]
@@ -314,7 +317,7 @@ async fn name_servers_are_asked_in_their_order_and_the_next_where_one_fails() {
     of(2).await;
     *first.code.lock().unwrap() = Some(0);
     first.zone.lock().unwrap().clear();
-    assert_eq!(asked(spec).await.unwrap_err(), "there is no such name (NXDOMAIN)");
+    assert_eq!(asked(spec).await.unwrap_err(), "name does not exist (NXDOMAIN)");
 }
 
 #[test]

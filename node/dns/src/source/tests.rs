@@ -131,7 +131,7 @@ fn last_good_answer_stays_and_is_asked_for_at_growing_distance() {
     assert!(!source.answered(answer(5, []), now_ms), "no address is no good answer");
     assert_eq!(present(&source), [address(1)]);
     let status = source.status("p");
-    assert_eq!(status.error.as_deref(), Some("it has no address"));
+    assert_eq!(status.error.as_deref(), Some("no addresses found"));
     assert_eq!((status.resolved_at_ms, status.failures_total), (Some(0), 8));
     assert!(!source.answered(answer(5, [1]), now_ms));
     let status = source.status("p");

@@ -52,22 +52,31 @@ pub(super) fn tell(note: &Note, named: &dyn Fn(u64) -> String) -> Told {
         Note::Braked { reason } => TransitionReason::Braked { reason: reason.as_str().to_owned() },
         Note::VridInUse { by } => TransitionReason::VridInUse { by: by.to_string() },
         Note::VridClash { by } => TransitionReason::VridClash { by: by.to_string() },
-        Note::VridFree => return Told::Log("its VRID is free again: this node joins".to_owned()),
+        Note::VridFree => {
+            return Told::Log(
+                "the VRID is no longer in use by another router; this node is joining the group"
+                    .to_owned(),
+            );
+        }
         Note::AddressListDiffers { source } => {
-            return Told::Log(format!("{source} advertises other virtual addresses for it"));
+            return Told::Log(format!(
+                "{source} advertises different floating addresses for this group"
+            ));
         }
         Note::IntervalDiffers { source, interval_cs } => {
             let interval_ms = u32::from(*interval_cs) * 10;
-            return Told::Log(format!("{source} advertises every {interval_ms} ms"));
+            return Told::Log(format!(
+                "{source} uses a different advertisement interval ({interval_ms} ms)"
+            ));
         }
         Note::ConflictWon { source } => {
             return Told::Log(format!("split brain resolved: {source} has released the group"));
         }
         Note::TakeOverRefused { .. } => {
-            return Told::Log("a move to this node was refused".to_owned());
+            return Told::Log("a planned failover to this node was rejected".to_owned());
         }
         Note::ConfigRefused(error) => {
-            return Told::Log(format!("its configuration is refused: {error}"));
+            return Told::Log(format!("the group's configuration was rejected: {error}"));
         }
     })
 }

@@ -44,7 +44,7 @@ impl Engine {
         match listed {
             Ok(devices) => self.devices = devices.into(),
             Err(error) => {
-                self.problems.push(format!("devices can't be listed: {error}"));
+                self.problems.push(format!("cannot list network interfaces: {error}"));
                 return;
             }
         }
@@ -162,7 +162,7 @@ impl Engine {
 
     fn open_sockets(&mut self, plan: &GroupPlan) -> Result<(), String> {
         let Some(device) = self.devices.iter().find(|device| device.index == plan.device) else {
-            return Err(format!("device {} is gone", plan.device_name));
+            return Err(format!("interface {} no longer exists", plan.device_name));
         };
         let refused = |what: &str, device: &Device, error: io::Error| {
             format!(
@@ -174,14 +174,14 @@ impl Engine {
             let key = (device.index, instance.family);
             if let Entry::Vacant(place) = self.shell.vrrp.entry(key) {
                 let socket = VrrpSocket::open(instance.family == Family::V6, device)
-                    .map_err(|error| refused("no VRRP socket", device, error))?;
+                    .map_err(|error| refused("cannot open a VRRP socket", device, error))?;
                 place.insert(socket);
             }
         }
         for device in self.devices.iter().filter(|it| plan.layout.interface(it.index).is_some()) {
             if let Entry::Vacant(place) = self.shell.frames.entry(device.index) {
                 let socket = FrameSocket::open(device)
-                    .map_err(|error| refused("no packet socket", device, error))?;
+                    .map_err(|error| refused("cannot open a packet socket", device, error))?;
                 place.insert(socket);
             }
         }
@@ -215,7 +215,7 @@ impl Engine {
                         there.prefix_length,
                     );
                     if let Err(error) = removed {
-                        self.problems.push(format!("{} can't be removed: {error}", there.address));
+                        self.problems.push(format!("cannot remove {}: {error}", there.address));
                     }
                 }
             }

@@ -338,7 +338,11 @@ impl Running {
             // Whoever may not, such as a process without CAP_BPF, takes over all the same.
             let error = begun.err().map(|error| error.to_string());
             let after = kernel::monotonic().since(now);
-            steps.push(Step { what: "connections sent back to the owner before", after, error });
+            steps.push(Step {
+                what: "existing connections relayed to the previous owner",
+                after,
+                error,
+            });
         }
         let gives_in =
             matches!(moved.reason, Reason::HigherPriority | Reason::TieLost | Reason::CutOff);

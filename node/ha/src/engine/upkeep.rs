@@ -151,7 +151,7 @@ impl Upkeep {
             Ok(outcome) => outcome,
             Err(TryRecvError::Empty) => return Ok(None),
             Err(TryRecvError::Disconnected) => {
-                return Err(io::Error::other("the thread that renews leases has ended"));
+                return Err(io::Error::other("the address lease renewal thread has exited"));
             }
         };
         match &outcome {
@@ -170,7 +170,8 @@ impl Upkeep {
         let waiting = self.renewal.asked_at.map(|asked_at| now.since(asked_at))?;
         (waiting >= LEASE).then(|| {
             format!(
-                "the kernel has been busy with devices for {} s: addresses are not renewed",
+                "the kernel has been busy with network interface changes for {} s, which blocks the renewal of \
+                 floating address leases",
                 waiting.as_secs()
             )
         })

@@ -53,7 +53,7 @@ impl VirtualMacs {
         let mut homes = Homes::new();
         for (interface, family) in plan.families() {
             self.prepare(&interface.name)
-                .map_err(|(setting, error)| format!("{} can't be set: {error}", setting.name()))?;
+                .map_err(|(setting, error)| format!("cannot set {}: {error}", setting.name()))?;
             let key = (interface.index, family);
             let name = device_name(plan, key);
             let there = devices.iter().find(|device| device.name == name);
@@ -64,7 +64,10 @@ impl VirtualMacs {
                 continue;
             }
             let made = make(plan, key, &name, alias, there, netlink);
-            homes.insert(key, made.map_err(|error| format!("no device {name}: {error}"))?);
+            homes.insert(
+                key,
+                made.map_err(|error| format!("cannot create interface {name}: {error}"))?,
+            );
         }
         Ok(homes)
     }
@@ -85,7 +88,7 @@ impl VirtualMacs {
                 && is_of(node, device)
                 && let Err(error) = netlink.remove_macvlan(device.index)
             {
-                problems.push(format!("{} can't be removed: {error}", device.name));
+                problems.push(format!("cannot remove {}: {error}", device.name));
             }
         }
         let unused: Vec<_> =
@@ -170,7 +173,9 @@ fn make(
     if let Some(there) = there {
         let is_left_over = there.macvlan.as_ref().is_some_and(|it| it.alias == alias);
         if !is_left_over {
-            return Err(io::Error::other("a device of that name is there, which is not ours"));
+            return Err(io::Error::other(
+                "an interface with this name already exists and was not created by this node",
+            ));
         }
         netlink.remove_macvlan(there.index)?;
     }

@@ -47,7 +47,7 @@ impl NeighbourSocket {
     /// What the kernel said.
     pub fn send(&self, frame: &[u8]) -> io::Result<()> {
         let sent = rustix::io::write(self.0.get_ref(), frame)?;
-        if sent == frame.len() { Ok(()) } else { Err(io::Error::other("the frame was cut")) }
+        if sent == frame.len() { Ok(()) } else { Err(io::Error::other("the frame was truncated")) }
     }
 
     /// Reads a frame that may be an answer; how long it is, or none when nothing waits. What does not

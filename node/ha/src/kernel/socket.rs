@@ -89,7 +89,7 @@ impl VrrpSocket {
         };
         let length = received.bytes;
         if received.flags.intersects(MsgFlags::MSG_TRUNC | MsgFlags::MSG_CTRUNC) {
-            return Err(io::Error::other("the datagram is longer than any advertisement"));
+            return Err(io::Error::other("the datagram exceeds the maximum advertisement size"));
         }
         if !self.is_v6 {
             let packet =
@@ -115,7 +115,9 @@ impl VrrpSocket {
         }
         let (Some(source), Some(destination), Some(hop_limit)) = (source, destination, hop_limit)
         else {
-            return Err(io::Error::other("the kernel did not say whence and whither"));
+            return Err(io::Error::other(
+                "the kernel did not report the packet's source and destination",
+            ));
         };
         let payload = buffer[..length].to_vec();
         Ok(Some(Datagram {
@@ -154,7 +156,11 @@ impl VrrpSocket {
                 let to = SockaddrStorage::from(SocketAddr::V6(to));
                 sendmsg(fd, &slices, &[ControlMessage::Ipv6PacketInfo(&info)], flags, Some(&to))
             }
-            _ => return Err(io::Error::other("source and destination are of two families")),
+            _ => {
+                return Err(io::Error::other(
+                    "the source and destination are in different address families",
+                ));
+            }
         };
         sent?;
         Ok(())
@@ -195,6 +201,6 @@ impl FrameSocket {
     /// What the kernel said.
     pub fn send(&self, frame: &[u8]) -> io::Result<()> {
         let sent = rustix::io::write(&self.socket, frame)?;
-        if sent == frame.len() { Ok(()) } else { Err(io::Error::other("the frame was cut")) }
+        if sent == frame.len() { Ok(()) } else { Err(io::Error::other("the frame was truncated")) }
     }
 }

@@ -97,7 +97,7 @@ fn a_pool_of_which_too_little_is_up_degrades() {
     let seen = Seen { pool: lost_for(Duration::ZERO), ..ALL_WELL };
     let degraded = judge(&config, "node-1", "web", &well(), &seen).unwrap();
     assert_eq!(degraded.standing.priority, 100);
-    assert_eq!(texts(&degraded), ["pool app does not answer ARP on eth0"]);
+    assert_eq!(texts(&degraded), ["pool app is not responding to ARP on eth0"]);
 }
 
 /// Else each outage of a shared pool moves the group, in one half of all cases, there and back.
@@ -158,7 +158,7 @@ fn a_dead_data_plane_and_a_start_take_no_part() {
     let judgement = judged(&config, &slow);
     assert_eq!(judgement.standing.unable, None, "clients are served, if late");
     assert!(judgement.standing.priority < PRIORITY_HEALTHY_MIN);
-    assert_eq!(texts(&judgement), ["the data plane does not forward: worker 1 waits"]);
+    assert_eq!(texts(&judgement), ["the data plane is not fully operational: worker 1 waits"]);
     let starting = Observed { held_down: Some("probes".to_owned()), ..well() };
     assert_eq!(judged(&config, &starting).standing.unable, Some(Unable::Starting));
 }
@@ -196,7 +196,7 @@ fn a_lost_gateway_and_a_network_without_link_degrade_by_their_weights() {
     let no_gateway = Seen { gateway: lost_for(Duration::ZERO), ..ALL_WELL };
     let judgement = judged(&no_gateway);
     assert_eq!(judgement.standing.priority, healthy - 100 - 20);
-    assert_eq!(texts(&judgement), ["gateway 192.0.2.1 does not answer ARP on eth0"]);
+    assert_eq!(texts(&judgement), ["gateway 192.0.2.1 is not responding to ARP on eth0"]);
     assert_eq!(judgement.gateways(), Gateways::Failed);
     let no_link =
         Sighting::Lost { lasts: Duration::ZERO, loss: Loss::NoLink { device: "eth1".to_owned() } };
@@ -217,7 +217,10 @@ fn what_can_not_be_looked_at_takes_nothing_but_a_network_without_device_is_lost(
     assert!(judgement.tracked.iter().all(|one| one.state == TrackedState::Unknown));
     let config = tracking_config(Vec::new());
     let judgement = judge(&config, "node-1", "web", &well(), &unknown).unwrap();
-    assert_eq!(texts(&judgement), ["network back: the node names no device on it"]);
+    assert_eq!(
+        texts(&judgement),
+        ["network back: the node has no interface configured for this network"]
+    );
 }
 
 /// At each moment: a node that is well, while the owner is not, takes the group over.

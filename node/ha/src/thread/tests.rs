@@ -63,7 +63,10 @@ async fn a_thread_that_panics_is_started_again_and_told_everything() {
     ha.apply(Arc::new(Snapshot { index: 4, ..Snapshot::default() }));
     applied(&ha, 4).await;
     let error = ha.plane_status().error.expect("status tells of it");
-    assert!(error.contains("started again (1 in all)") && error.contains("as asked"), "{error}");
+    assert!(
+        error.contains("started again (1 in all)") && error.contains("panic requested"),
+        "{error}"
+    );
     ha.shutdown().await;
 }
 
@@ -208,9 +211,9 @@ fn failures_are_shown_while_they_last_and_for_some_time_after() {
     assert_eq!(scheduling.problem(), None);
     let failure = |is_over, at| Some(Failure { why: "it broke".to_owned(), at, is_over });
     scheduling.last_failure = failure(false, Instant::now());
-    assert!(scheduling.problem().expect("a problem").to_string().contains("does not run"));
+    assert!(scheduling.problem().expect("a problem").to_string().contains("is not running"));
     scheduling.last_failure = failure(true, Instant::now());
-    assert!(scheduling.problem().expect("a problem").to_string().contains("was started again"));
+    assert!(scheduling.problem().expect("a problem").to_string().contains("was restarted"));
     if let Some(long_ago) = Instant::now().checked_sub(SHOWN_FOR) {
         scheduling.last_failure = failure(true, long_ago);
         assert_eq!(scheduling.problem(), None);

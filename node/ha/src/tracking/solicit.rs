@@ -34,7 +34,7 @@ const ADVERTISEMENT_MIN_BYTES: usize = ETHERNET_AND_IPV6_BYTES + 24;
 /// What the device lacks for it, in a sentence.
 pub(super) fn question(device: &Device, neighbour: IpAddr) -> Result<Vec<u8>, String> {
     if device.mac == [0; 6] {
-        return Err(format!("{} is no Ethernet device", device.name));
+        return Err(format!("{} is not an Ethernet interface", device.name));
     }
     let own = device.addresses.iter().filter(|address| !address.leased).map(|own| own.address);
     match neighbour {

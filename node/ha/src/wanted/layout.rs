@@ -154,8 +154,8 @@ impl<'a> Site<'a> {
         }
         let addresses: Vec<_> = spec.addresses.iter().map(|it| it.address.to_string()).collect();
         Err(format!(
-            "no device has an address of its own in the subnet of {}; give the group a `network` \
-             and name its device in the node's `interfaces`",
+            "no interface has a non-floating address in the subnet of {}; set the traffic group's `network` and \
+             map it to an interface in the node's `interfaces`",
             addresses.join(", ")
         ))
     }
@@ -187,7 +187,7 @@ impl<'a> Site<'a> {
         match (found, network) {
             (Some(device), _) => Ok(Some(device)),
             (None, Some(network)) => {
-                Err(format!("the node's `interfaces` name no device on network {network}"))
+                Err(format!("the node's `interfaces` has no entry for network {network}"))
             }
             (None, None) if self.hints.on_link.contains(&address.address) => Err(
                 "no interface has an address in its subnet; add one, or set the address's `network`"
@@ -201,7 +201,9 @@ impl<'a> Site<'a> {
     fn named(&self, network: &str) -> Option<Result<&'a Device, String>> {
         let name = &self.node.interface(network)?.device;
         let found = self.devices.iter().find(|device| device.name == *name);
-        let missing = || format!("there is no device {name}, which is said to be on {network}");
+        let missing = || {
+            format!("interface {name}, which is configured for network {network}, does not exist")
+        };
         Some(found.ok_or_else(missing))
     }
 }

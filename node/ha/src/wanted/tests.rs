@@ -129,7 +129,7 @@ fn an_address_that_may_go_is_the_nodes_own_where_no_other_is() {
 fn a_device_with_floating_addresses_alone_is_no_place_for_a_group() {
     let mut devices = vec![device(2, "eth0", &[("192.0.2.10", 24)])];
     let why = plan_of(&config(&group(), Vec::new()), &devices).unwrap_err();
-    assert!(why.contains("of its own in the subnet"), "{why}");
+    assert!(why.contains("non-floating address in the subnet"), "{why}");
     devices[0].addresses[0].leased = true;
     plan_of(&config(&group(), Vec::new()), &devices).unwrap_err();
 }
@@ -175,7 +175,7 @@ fn a_node_whose_address_the_others_do_not_know_takes_no_part_in_unicast() {
         }
         let config = serde_json::from_value(value).unwrap();
         let why = plan_of(&config, &devices()).unwrap_err();
-        assert!(why.contains("node node-1 names no address on network front"), "{why}");
+        assert!(why.contains("node node-1 has no address for network front"), "{why}");
     }
 }
 
@@ -240,7 +240,10 @@ fn the_network_of_an_address_overrides_its_subnet() {
     assert_eq!(placed(&plan)[1..], ["wide [10.0.1.1]", "back [fd00:1::1]"]);
     let plan = plan_of(&config(&spec, vec![named("other", "gone")]), &arms()).unwrap();
     let faults: Vec<_> = plan.layout.faults().map(|fault| fault.to_string()).collect();
-    assert!(faults.len() == 1 && faults[0].contains("no device gone"), "{faults:?}");
+    assert!(
+        faults.len() == 1 && faults[0].contains("interface gone, which is configured for network"),
+        "{faults:?}"
+    );
 }
 
 #[test]

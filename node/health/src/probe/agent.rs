@@ -59,7 +59,9 @@ pub(super) async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
             break end;
         }
         if line.len() >= LINE_MAX_BYTES {
-            return Err(unexpected(format!("the agent's line exceeds {LINE_MAX_BYTES} bytes")));
+            return Err(unexpected(format!(
+                "the agent's response line exceeds {LINE_MAX_BYTES} bytes"
+            )));
         }
         if read == 0 {
             break line.len();
@@ -83,9 +85,9 @@ pub(super) fn parse(line: &[u8]) -> Result<AgentWord, String> {
     }
     if !understood {
         return Err(if line.trim().is_empty() {
-            "the agent says nothing".to_owned()
+            "the agent sent an empty response".to_owned()
         } else {
-            format!("the agent says {:?}, none of which is understood", shown(line.trim()))
+            format!("the agent's response {:?} contains no recognized keyword", shown(line.trim()))
         });
     }
     said.text = text.filter(|text| !text.is_empty()).map(shown);

@@ -40,7 +40,7 @@ pub(super) async fn exchange(
     let name = match &settings.server_name {
         None => tls.server_name(address.ip()),
         Some(name) => ServerName::try_from(name.clone())
-            .map_err(|_| unusable(format!("{name:?} is no name that a certificate may hold")))?,
+            .map_err(|_| unusable(format!("{name:?} is not a valid TLS server name")))?,
     };
     let mut stream = shake_hands(stream, tls, name, Alpn::None).await?;
     let took_ms = elapsed_ms(begin);
@@ -52,7 +52,9 @@ pub(super) async fn exchange(
     // So that the member's log does not complain (RFC 8446 §6.1); not waited for.
     let _best_effort = timeout(Duration::ZERO, stream.shutdown()).await;
     let not_after_s = not_after_s(&leaf).ok_or_else(|| {
-        unexpected(format!("the certificate of {address} can't be read after {took_ms} ms"))
+        unexpected(format!(
+            "cannot parse the certificate received from {address} after {took_ms} ms"
+        ))
     })?;
     judge(not_after_s, now_s(), settings, Shaken { tls_version: version, took_ms })
 }
@@ -92,7 +94,7 @@ fn judge(
         let left = counted(left_days, "day", "days");
         format!("{shaken}; warning: the certificate expires in {left}, on {date}")
     } else {
-        format!("{shaken}; the certificate lasts until {date}")
+        format!("{shaken}; the certificate is valid until {date}")
     })
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
 
 fn request(question: &HealthQuestion<'_>) -> Result<Request<()>, Fault> {
     let host = question.wanted.host.clone().unwrap_or_else(|| question.address.to_string());
-    let unfit = || unusable("the monitor's host is none for HTTP/2");
+    let unfit = || unusable("the monitor's host is not valid in HTTP/2");
     let mut uri = ::http::uri::Parts::default();
     uri.scheme = Some(if question.is_secure { Scheme::HTTPS } else { Scheme::HTTP });
     uri.authority = Some(Authority::try_from(host).map_err(|_| unfit())?);
@@ -101,12 +101,13 @@ async fn check(
     let content_type = head.headers.get(header::CONTENT_TYPE).map(|value| value.as_bytes());
     let is_grpc = content_type.is_some_and(|value| value.starts_with(b"application/grpc"));
     if status != 200 || !is_grpc {
-        let facts = format!("{address} answered HTTP {status} after {took_ms} ms, and no gRPC");
+        let facts =
+            format!("{address} returned a non-gRPC response (HTTP {status}) after {took_ms} ms");
         return Err(unexpected(facts));
     }
     let message = read_message(&mut stream).await.map_err(told)?;
     if message.len() > MESSAGE_MAX_BYTES {
-        let facts = format!("the health service's answer exceeds {MESSAGE_MAX_BYTES} bytes");
+        let facts = format!("the gRPC health response exceeds {MESSAGE_MAX_BYTES} bytes");
         return Err(unexpected(facts));
     }
     let trailers = match head.headers.get("grpc-status") {
@@ -139,7 +140,7 @@ fn judge(
     took_ms: u64,
 ) -> Result<String, Fault> {
     let unreadable = |what: &str| {
-        Err(unexpected(format!("the health service's answer after {took_ms} ms {what}")))
+        Err(unexpected(format!("the gRPC health response received after {took_ms} ms {what}")))
     };
     let Some(trailers) = trailers else { return unreadable("has no grpc-status") };
     let service = service.to_owned();
@@ -168,7 +169,7 @@ fn judge_status(
     unreadable: impl Fn(&str) -> Result<String, Fault>,
 ) -> Result<String, Fault> {
     let serving_status = match serving_status(message) {
-        None => return unreadable("can't be read"),
+        None => return unreadable("cannot be parsed"),
         Some(1) => {
             let of = if service.is_empty() { String::new() } else { format!(" of {service:?}") };
             return Ok(format!("gRPC health{of} SERVING after {took_ms} ms"));

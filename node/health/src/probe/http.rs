@@ -74,7 +74,7 @@ pub(super) fn expected_text(
         return Err(Fault::Answer(CheckFailure::HttpStatus { status, took_ms, expected }));
     }
     if wanted.expect_body.is_some() && wanted.method == "HEAD" {
-        return Err(unusable("a HEAD probe gets no body, so that none can match"));
+        return Err(unusable("expect_body cannot match, because responses to HEAD have no body"));
     }
     Ok(wanted.expect_body.as_deref())
 }
@@ -87,7 +87,7 @@ pub(super) fn judge_body(
     took_ms: u64,
 ) -> Result<String, Fault> {
     if memmem::find(body, text.as_bytes()).is_some() {
-        return Ok(format!("HTTP {status} after {took_ms} ms, with the expected text"));
+        return Ok(format!("HTTP {status} after {took_ms} ms; the body matches"));
     }
     let (text, read_bytes) = (text.to_owned(), body.len());
     Err(Fault::Answer(CheckFailure::HttpBody { status, took_ms, text, read_bytes }))
@@ -151,11 +151,11 @@ async fn read_head<S: AsyncRead + Unpin>(
             }
             interim_count += 1;
             if interim_count > INTERIM_MAX_COUNT {
-                return Err(unexpected(format!("{address} sent interim responses only")));
+                return Err(unexpected(format!("{address} sent only interim (1xx) responses")));
             }
             scanner = HeadScanner::default();
         } else if question.reading == Reading::Any && input.buffer.len() >= HEAD_MAX_BYTES {
-            let facts = format!("the response's header exceeds {HEAD_MAX_BYTES} bytes");
+            let facts = format!("the response headers exceed {HEAD_MAX_BYTES} bytes");
             return Err(unexpected(facts));
         } else if !input.more().await? {
             let is_empty = input.buffer.is_empty();

@@ -73,7 +73,7 @@ where
 fn request(question: &Question<'_>) -> Result<Request<()>, Fault> {
     let wanted = question.wanted;
     let host = wanted.host.clone().unwrap_or_else(|| question.address.to_string());
-    let unfit = |what: &str| unusable(format!("the monitor's {what} is none for HTTP/2"));
+    let unfit = |what: &str| unusable(format!("the monitor's {what} is not valid in HTTP/2"));
     let mut uri = ::http::uri::Parts::default();
     uri.scheme = Some(if question.is_secure { Scheme::HTTPS } else { Scheme::HTTP });
     uri.authority = Some(Authority::try_from(host).map_err(|_| unfit("host"))?);
@@ -128,7 +128,7 @@ pub(super) fn fault(address: SocketAddr, error: h2::Error) -> Fault {
         return Fault::Exchange(error);
     }
     if error.is_remote() && error.is_go_away() {
-        unexpected(format!("{address} ended the HTTP/2 connection: {error}"))
+        unexpected(format!("{address} closed the HTTP/2 connection: {error}"))
     } else if error.is_remote() {
         unexpected(format!("{address} reset the HTTP/2 stream: {error}"))
     } else {

@@ -123,17 +123,17 @@ async fn an_answer_that_clients_would_not_get_is_a_fault_where_they_ask_too() {
     let repeated = answered_by(&link(true), &monitor, twice.clone()).await;
     assert!(repeated.passed, "{}", repeated.facts);
     for (response, rule) in [
-        (twice, "Transfer-Encoding says chunked more than once"),
+        (twice, "Transfer-Encoding lists chunked more than once"),
         (
             "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\nok".to_owned(),
-            "more than one Content-Length",
+            "multiple Content-Length headers",
         ),
-        ("HTTP/1.1 200 OK\nContent-Length: 2\n\nok".to_owned(), "a line ends in a bare LF"),
+        ("HTTP/1.1 200 OK\nContent-Length: 2\n\nok".to_owned(), "line ends in a bare LF"),
         (
             format!("HTTP/1.1 200 OK\r\n{CHUNKED}\r\n2\r\nnox"),
-            "the line or the content of a chunk does not end in CRLF",
+            "chunk size line or chunk data does not end in CRLF",
         ),
-        ("220 mail.example ESMTP\r\n".to_owned(), "the first line is not as HTTP has it"),
+        ("220 mail.example ESMTP\r\n".to_owned(), "malformed request line or status line"),
     ] {
         let probe = answered_by(&link(false), &monitor, response).await;
         assert!(!probe.passed && probe.facts.ends_with(rule), "{}", probe.facts);
@@ -181,18 +181,18 @@ async fn text_beyond_64_kib_does_not_count() {
 async fn endless_header_is_a_fault() {
     let text = format!("HTTP/1.1 200 OK\r\nx: {}", "y".repeat(2 * HEAD_MAX_BYTES));
     let probe = answered(&http_monitor(5_000, None), text).await;
-    assert!(probe.facts.contains("header exceeds"), "{}", probe.facts);
+    assert!(probe.facts.contains("headers exceed"), "{}", probe.facts);
 }
 
 #[tokio::test]
 async fn other_protocols_are_told_apart_from_silence() {
     let monitor = http_monitor(5_000, None);
     let other = answered(&monitor, "SSH-2.0-OpenSSH_9.2\r\n").await;
-    assert!(other.facts.contains("does not speak HTTP/1.1"), "{}", other.facts);
+    assert!(other.facts.contains("invalid HTTP/1.1 response from"), "{}", other.facts);
     let nothing = answered(&monitor, "").await;
     assert!(nothing.facts.ends_with("closed the connection without a response"));
     let half = answered(&monitor, "HTTP/1.1 200 OK\r\n").await;
-    assert!(half.facts.ends_with("closed the connection in the middle of the header"));
+    assert!(half.facts.ends_with("closed the connection before the response header was complete"));
     let monitor = http_monitor(5_000, Some("ok"));
     let short = answered(&monitor, "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc").await;
     assert!(short.facts.ends_with("before the response was complete"), "{}", short.facts);

@@ -60,8 +60,7 @@ pub(super) async fn exchange(
         }
         Err(_elapsed) => {
             return Ok(format!(
-                "neither an answer nor word of a fault (ICMP) from {address} after {} ms, which is taken \
-                 as good",
+                "no response and no ICMP error from {address} after {} ms, which counts as a pass",
                 elapsed_ms(begin)
             ));
         }
@@ -78,7 +77,7 @@ pub(super) async fn exchange(
             answer: answer[..count.min(SHOWN_MAX_BYTES)].escape_ascii().to_string(),
         }));
     }
-    Ok(format!("UDP answer of {count} bytes after {took_ms} ms"))
+    Ok(format!("UDP response of {count} bytes after {took_ms} ms"))
 }
 
 /// What ICMP said of the probe (RFC 1122 §4.1.3.3: it is passed up to a connected socket).
@@ -102,7 +101,8 @@ fn matches(pattern: &str, answer: &[u8]) -> Result<bool, String> {
             return Ok(regex.is_match(answer));
         }
         let made = RegexBuilder::new(pattern).unicode(false).size_limit(REGEX_MAX_BYTES).build();
-        let regex = made.map_err(|error| format!("the monitor's expect can't be used: {error}"))?;
+        let regex =
+            made.map_err(|error| format!("the monitor's expect pattern is invalid: {error}"))?;
         let is_match = regex.is_match(answer);
         if compiled.len() >= REGEX_MAX_COUNT {
             compiled.clear();

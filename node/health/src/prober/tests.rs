@@ -13,6 +13,7 @@ use super::*;
 use crate::probe::{AgentWord, Outcome};
 
 mod agents;
+mod reasons;
 mod recheck;
 
 /// Members whose answers the test decides, on virtual time.
@@ -373,7 +374,7 @@ async fn verdicts_of_another_node_hold_until_our_first_probe() {
     let (_, health, reason) = next_health(&mut events).await;
     assert_eq!(
         (health, reason.as_str()),
-        (Health::Down, "connection refused, as node lb-2 sees it")
+        (Health::Down, "connection refused (reported by node lb-2)")
     );
     fixture.pass(3_000).await;
     assert_eq!(fixture.health("pool", 0), Health::Down, "the first to tell is heard");

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ballast_balance::{Advice, PoolAdvice, Probe};
 use ballast_model::diagnostic::CheckFailure;
-use ballast_model::{Diagnostic, MonitorKind};
+use ballast_model::{Diagnostic, HttpProbe, MonitorKind, MonitorSpec};
 use tokio::sync::watch;
 
 use super::{Scheduler, Target, WatchedPool};
@@ -54,7 +54,7 @@ impl Said {
     }
 
     fn facts(&self) -> String {
-        format!("the agent says {}", self.answer())
+        format!("agent reports {}", self.answer())
     }
 
     /// That the member is down, where it says so.
@@ -84,7 +84,8 @@ impl Target {
     }
 
     /// Takes in what a probe found, or that the agent could not be asked.
-    pub(super) fn found(&mut self, probe: Probe, now_ms: u64) {
+    pub(super) fn found(&mut self, mut probe: Probe, now_ms: u64) {
+        name_request(&mut probe, &self.monitor.spec);
         let is_agent = self.monitor.spec.kind == MonitorKind::Agent;
         let is_required = self.monitor.spec.agent.as_ref().is_some_and(|agent| agent.required);
         if !is_agent || is_required {
@@ -93,12 +94,24 @@ impl Target {
         }
         let Probe { facts, took_us, .. } = probe;
         let facts = match &self.said {
-            Some(said) => format!("the agent can't be asked: {facts}; before, {}", said.facts()),
-            None => format!("the agent can't be asked: {facts}; not held against the member"),
+            Some(said) => format!("agent check failed: {facts}; previously, {}", said.facts()),
+            None => {
+                format!("agent check failed: {facts}; this does not affect the member's health")
+            }
         };
         let passed = self.said.as_ref().is_none_or(Said::is_well);
         let failure = self.said.as_ref().and_then(Said::failure);
         self.machine.decide(Probe { passed, facts, failure, took_us }, now_ms);
+    }
+}
+
+/// Adds the request to the failure of an HTTP check.
+fn name_request(probe: &mut Probe, monitor: &MonitorSpec) {
+    if let (MonitorKind::Http, Some(failure)) = (monitor.kind, &mut probe.failure) {
+        let default = HttpProbe::default();
+        let http = monitor.http.as_ref().unwrap_or(&default);
+        failure.set_request(&http.method, &http.path);
+        probe.facts.clone_from(&failure.message);
     }
 }
 

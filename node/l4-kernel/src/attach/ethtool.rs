@@ -59,7 +59,7 @@ pub(crate) fn turn_off(device: &str, feature: &str) -> io::Result<bool> {
     unsafe { call(device, &mut features)? };
     // A driver may keep a feature without returning an error.
     if is_on(device, feature)? {
-        return Err(io::Error::other("the driver keeps it on"));
+        return Err(io::Error::other("the driver kept the feature enabled"));
     }
     Ok(true)
 }

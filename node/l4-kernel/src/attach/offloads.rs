@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use ballast_model::{Message, message};
 use ballast_netlink::Link;
 
 use super::ethtool;
@@ -16,7 +17,7 @@ const MERGING: [(&str, &str); 3] =
     [("rx-gro", "gro"), ("rx-lro", "lro"), ("rx-gro-hw", "rx-gro-hw")];
 
 /// Turns the offloads off below these devices. Returns the devices for which that failed, with the reason.
-pub(crate) fn turn_off_below(devices: &[u32], links: &[Link]) -> HashMap<u32, String> {
+pub(crate) fn turn_off_below(devices: &[u32], links: &[Link]) -> HashMap<u32, Message> {
     let failed = devices.iter().filter_map(|device| {
         let errors: Vec<_> = lower(*device, links).into_iter().filter_map(turn_off).collect();
         Some((*device, errors.into_iter().next()?))
@@ -29,7 +30,7 @@ pub(crate) fn is_stacked(link: &Link) -> bool {
     !matches!(link.kind.as_str(), "" | "veth")
 }
 
-fn turn_off(link: &Link) -> Option<String> {
+fn turn_off(link: &Link) -> Option<Message> {
     let (name, mut failure) = (&link.name, None);
     for (feature, option) in MERGING {
         match ethtool::turn_off(name, feature) {
@@ -40,9 +41,13 @@ fn turn_off(link: &Link) -> Option<String> {
             // The device was removed after it had been listed.
             Err(error) if error.raw_os_error() == Some(libc::ENODEV) => return None,
             Err(error) => {
-                failure = Some(format!(
-                    "{name} merges TCP segments into packets that are too large to forward, and \
-                     `ethtool -K {name} {option} off` failed: {error}"
+                failure = Some(message!(
+                    "kernel.offload_stuck",
+                    "{name} merges TCP segments into packets that are too large to forward, and `ethtool -K {name} \
+                 {option} off` failed: {error}",
+                    name,
+                    option,
+                    error
                 ));
             }
         }

@@ -6,19 +6,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ballast_l4_packet::layout;
+use ballast_model::{Message, message};
 use ballast_netlink::{Device, Link};
 
 use crate::options::{Interfaces, KernelOptions};
 
 /// Why such a device never gets the program.
-pub(crate) const NO_ETHERNET: &str =
-    "it is no Ethernet device, and the program forwards Ethernet frames alone";
+pub(crate) fn no_ethernet() -> Message {
+    message!(
+        "kernel.not_ethernet",
+        "not an Ethernet interface; the XDP program forwards only Ethernet frames"
+    )
+}
 
 /// Where the program should be: numbers of interfaces, and names of those that can't have it, with the reason.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Places {
     pub(crate) interfaces: BTreeSet<u32>,
-    pub(crate) refused: BTreeMap<String, String>,
+    pub(crate) refused: BTreeMap<String, Message>,
 }
 
 /// Where the XDP program runs although no virtual server needs it there, so that NICs are not reset later.
@@ -91,7 +96,8 @@ impl Places {
                     match network.links.iter().find(|link| link.name == *name) {
                         Some(link) => places.add(link),
                         None => {
-                            let why = "there is no such device".to_owned();
+                            let why =
+                                message!("kernel.no_interface", "the interface does not exist");
                             places.refused.insert(name.clone(), why);
                         }
                     }
@@ -109,13 +115,19 @@ impl Places {
                 continue;
             };
             if link.kind == "veth" {
-                let why = "it is a veth device: what is sent there arrives only if the device at its other end has an \
-                           XDP program too; where it has, name this one in kernel.interfaces";
-                places.refused.insert(link.name.clone(), why.to_owned());
+                let why = message!(
+                    "kernel.veth",
+                    "packets sent on a veth interface arrive only if its peer also has an XDP program; if it does, \
+                 list this interface in kernel.interfaces"
+                );
+                places.refused.insert(link.name.clone(), why);
             } else if link.kind == "bridge" && !leads_out(link, network.links) {
-                let why = "it is a bridge for this machine's own containers or guests, whose packets come without \
-                           checksums; where they have them, name it in kernel.interfaces";
-                places.refused.insert(link.name.clone(), why.to_owned());
+                let why = message!(
+                    "kernel.local_bridge",
+                    "this bridge connects local containers or virtual machines, whose packets have no checksums; if \
+                 they do have checksums, list it in kernel.interfaces"
+                );
+                places.refused.insert(link.name.clone(), why);
             } else {
                 places.add(link);
             }
@@ -125,7 +137,7 @@ impl Places {
 
     fn add(&mut self, link: &Link) {
         if link.lacks_ethernet {
-            self.refused.insert(link.name.clone(), NO_ETHERNET.to_owned());
+            self.refused.insert(link.name.clone(), no_ethernet());
         } else {
             self.interfaces.insert(link.index);
         }

@@ -6,6 +6,7 @@
 use std::io;
 use std::os::fd::OwnedFd;
 
+use ballast_model::{Message, message};
 use ballast_netlink::Link;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
 
@@ -34,7 +35,7 @@ const HEADER_BYTES: usize = 20;
 /// Why a device cannot exchange packets with other NICs in native XDP; none if it can, or if that is not known yet.
 ///
 /// `is_running`: it has a native program and a carrier. Most drivers announce that they can be a target only then.
-pub(crate) fn redirect_limit(link: &Link, links: &[Link], is_running: bool) -> Option<String> {
+pub(crate) fn redirect_limit(link: &Link, links: &[Link], is_running: bool) -> Option<Message> {
     let drivers = || {
         let all = offloads::lower(link.index, links).into_iter().chain([link]);
         all.filter_map(|link| ethtool::driver(&link.name).ok()).collect()
@@ -46,19 +47,29 @@ fn judge(
     features: Option<u64>,
     is_running: bool,
     drivers: impl FnOnce() -> Vec<String>,
-) -> Option<String> {
+) -> Option<Message> {
     let lack = match features.filter(|features| features & BASIC != 0) {
-        Some(features) if features & REDIRECT == 0 => "its driver has no XDP_REDIRECT".to_owned(),
+        Some(features) if features & REDIRECT == 0 => {
+            message!("kernel.no_redirect", "the driver does not support XDP_REDIRECT")
+        }
         Some(features) if features & NDO_XMIT == 0 && is_running => {
-            "its driver cannot be the target of XDP_REDIRECT".to_owned()
+            message!("kernel.no_redirect_target", "the driver cannot be the target of XDP_REDIRECT")
         }
         Some(_) => return None,
         None => {
             let driver = drivers().into_iter().find(|it| LIMITED_DRIVERS.contains(&it.as_str()))?;
-            format!("the driver {driver} does not fully support XDP_REDIRECT")
+            message!(
+                "kernel.partial_redirect",
+                "the driver {driver} does not fully support XDP_REDIRECT",
+                driver
+            )
         }
     };
-    Some(format!("{lack}, which is needed to forward packets between NICs"))
+    Some(message!(
+        "kernel.redirect_needed",
+        "{lack}, which is needed to forward packets between NICs",
+        lack
+    ))
 }
 
 fn features(interface: u32) -> io::Result<u64> {

@@ -55,19 +55,19 @@ mod form {
 #[non_exhaustive]
 pub enum FlowWireError {
     /// It is of a version that this node does not know.
-    #[error("flows of version {0} are not known here")]
+    #[error("unsupported flow sync version {0}")]
     UnknownVersion(u8),
     /// It ends too early.
-    #[error("it ends too early")]
+    #[error("the flow sync message is truncated")]
     Short,
     /// There are bytes behind it.
-    #[error("there is more than flows")]
+    #[error("the flow sync message has trailing data")]
     Long,
     /// The uid of a virtual server is no text.
-    #[error("the uid of a virtual server is no text")]
+    #[error("a virtual server UID is not valid UTF-8")]
     NoText,
     /// A number means nothing.
-    #[error("{0} is not known here")]
+    #[error("unknown {0}")]
     Unknown(&'static str),
 }
 
@@ -300,7 +300,7 @@ impl Part {
             [0] => Progress::None,
             [1] => Progress::UnderWay,
             [2] => Progress::Done,
-            [_] => return Err(FlowWireError::Unknown("how far everything was told")),
+            [_] => return Err(FlowWireError::Unknown("sync progress value")),
         };
         let process = u64::from_be_bytes(reader.take()?);
         let service_count = u16::from_be_bytes(reader.take()?);
@@ -342,7 +342,7 @@ impl Reader<'_> {
         let address = match self.take()? {
             [4] => IpAddr::from(Ipv4Addr::from(self.take::<4>()?)),
             [6] => IpAddr::from(Ipv6Addr::from(self.take::<16>()?)),
-            [_] => return Err(FlowWireError::Unknown("a member's family")),
+            [_] => return Err(FlowWireError::Unknown("member address family")),
         };
         Ok(SocketAddr::new(address, u16::from_be_bytes(self.take()?)))
     }
@@ -364,7 +364,7 @@ impl Reader<'_> {
     ) -> Result<ToldFlow, FlowWireError> {
         let [bits] = self.take()?;
         if bits & !form::ALL != 0 {
-            return Err(FlowWireError::Unknown("a flow's form"));
+            return Err(FlowWireError::Unknown("flow encoding"));
         }
         let is = |bit: u8| bits & bit != 0;
         let silent_s = u32::from_be_bytes(self.take()?);
@@ -380,8 +380,9 @@ impl Reader<'_> {
             let named = |places: [u8; 2]| usize::from(u16::from_be_bytes(places));
             let service = services.get(named(self.take()?)).filter(|_| is_known);
             let member = members.get(named(self.take()?));
-            let (service, member) =
-                service.zip(member).ok_or(FlowWireError::Unknown("what a flow belongs to"))?;
+            let (service, member) = service
+                .zip(member)
+                .ok_or(FlowWireError::Unknown("virtual server or member index"))?;
             let translation = if is(form::IS_TRANSLATED) {
                 let (source, source_port) = self.place(is(form::IS_IPV4))?;
                 let member_port = u16::from_ne_bytes(self.take()?);

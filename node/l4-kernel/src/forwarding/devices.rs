@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use ballast_model::Message;
 use ballast_netlink::Netlink;
 
 use super::{Forwarding, LOOK_INTERVAL, LOOK_SHARE, Order};
@@ -85,7 +86,7 @@ impl Forwarding {
         let changes = self.image.obstruct(&obstacles);
         self.write_and_tell(&changes);
         self.device_errors = faults.into_values().collect();
-        self.device_errors.sort();
+        self.device_errors.sort_by(|one, other| one.text.cmp(&other.text));
         self.renew_sysctls();
         let least = match () {
             () if is_waiting || is_requested => LOOK_INTERVAL,
@@ -121,7 +122,7 @@ impl Forwarding {
     }
 
     /// Why packets are lost on devices that have the XDP program, and whether any of them has ports to watch.
-    fn check_devices(&self) -> (HashMap<u32, String>, bool) {
+    fn check_devices(&self) -> (HashMap<u32, Message>, bool) {
         let generic =
             self.network.links.iter().filter(|link| self.attachments.is_generic(link.index));
         let stacked: Vec<_> =

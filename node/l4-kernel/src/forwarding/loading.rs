@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use ballast_l4_packet::packet::protocol::{TCP, UDP};
+use ballast_model::{Message, message};
 use tokio::runtime::Handle;
 
 use super::{BUDGET_PER_S, Due, Forwarding, Handshakes, Needs, Order, Sysctls};
@@ -30,13 +31,14 @@ use crate::watch::Watch;
 /// Why the program does not work here.
 #[derive(Debug)]
 pub(crate) struct Refusal {
-    pub(crate) why: String,
+    pub(crate) why: Message,
     /// Whether another process is about to let go of it.
     pub(crate) is_passing: bool,
 }
 
 impl From<String> for Refusal {
-    fn from(why: String) -> Self {
+    fn from(error: String) -> Self {
+        let why = message!("kernel.load_failed", "cannot load the XDP program: {error}", error);
         Self { why, is_passing: false }
     }
 }
@@ -52,7 +54,7 @@ impl Forwarding {
         runtime: &Handle,
     ) -> Result<Self, Refusal> {
         if let Some(missing) = rights::missing() {
-            return Err(missing.into());
+            return Err(Refusal { why: missing, is_passing: false });
         }
         let options = order.options;
         let (pins, notes) = open_pins(options.pin_dir.as_deref())?;
@@ -60,19 +62,19 @@ impl Forwarding {
         let (program, mut maps, ring) = loaded;
         if let Some(pins) = &pins {
             let kept = maps.keep_names(&pins.maps());
-            kept.map_err(|error| format!("names can't be kept beside the program: {error}"))?;
+            kept.map_err(|error| format!("cannot pin the name map: {error}"))?;
         }
-        let read =
-            |error: io::Error| format!("what is in the program's maps can't be read: {error}");
+        let read = |error: io::Error| format!("cannot read the eBPF maps: {error}");
         let image = Image::new(maps.read_before().map_err(read)?);
         let mut settings = maps.settings().map_err(read)?;
         settings.cookie_key = options.cookie_key;
         settings.budget_per_s = BUDGET_PER_S;
         settings.sampled_service = 0;
-        let network = Network::open().map_err(|error| format!("netlink: {error}"))?;
+        let network =
+            Network::open().map_err(|error| format!("cannot open a netlink socket: {error}"))?;
         let events = events::listen(runtime, ring, listeners);
         let events =
-            events.map_err(|error| format!("the program's events can't be read: {error}"))?;
+            events.map_err(|error| format!("cannot read the event ring buffer: {error}"))?;
         let now = Instant::now();
         let mut forwarding = Self {
             program,
@@ -160,7 +162,10 @@ impl Forwarding {
         }
         // Nobody adds to it afterwards.
         if let Err(error) = self.program.finish().and_then(|()| self.complete()) {
-            tracing::warn!(error, "the program goes on without some of its parts");
+            tracing::warn!(
+                error,
+                "the XDP program is left running although it was not fully loaded"
+            );
         }
     }
 
@@ -191,7 +196,7 @@ pub(crate) fn sweep(directory: &Path) {
     if let Ok(pins) = Pins::open(directory) {
         for (interface, hook) in pins.linked() {
             if let Err(error) = fs::remove_file(pins.link(interface, hook)) {
-                tracing::warn!(interface, %error, "a program of the process before stays attached");
+                tracing::warn!(interface, %error, "cannot detach the previous process's XDP program");
             }
         }
         pins.remove_maps(true);
@@ -203,14 +208,18 @@ fn open_pins(directory: Option<&Path>) -> Result<(Option<Pins>, Vec<String>), Re
     match Pins::open(directory) {
         Ok(pins) => Ok((Some(pins), Vec::new())),
         Err(NoPins::Taken) => Err(Refusal {
-            why: format!(
-                "another process forwards packets by the program in {}: this one takes it over once that ends",
-                directory.display()
+            why: message!(
+                "kernel.held_by_other_process",
+                "another process is using the XDP program pinned in {directory}; this process takes over when \
+                 that one exits",
+                directory = directory.display()
             ),
             is_passing: true,
         }),
         Err(NoPins::Impossible(why)) => {
-            let note = format!("connections end with the process, as nothing can be pinned: {why}");
+            let note = format!(
+                "cannot pin the XDP program, so connections will be lost when the process exits: {why}"
+            );
             Ok((None, vec![note]))
         }
     }
@@ -224,7 +233,7 @@ fn load(flow_max_count: u32, pins: Option<&Pins>) -> Result<(Loaded, SetAside), 
     let maps = pins.maps();
     if !fit(&maps) {
         tracing::warn!(
-            "the maps of the process before are of another kind: connections begin anew"
+            "the previous process's eBPF maps are incompatible; starting with an empty flow table"
         );
         pins.remove_maps(true);
         let made = fs::create_dir_all(&maps);
@@ -247,7 +256,7 @@ fn carry(old: &Flows, new: &Flows, missing: bool) {
             }
         });
         if let Err(error) = copied {
-            tracing::warn!(%error, "connections of the process before can't be read");
+            tracing::warn!(%error, "cannot read the previous process's flow table");
         }
     }
 }

@@ -93,10 +93,10 @@ impl Forwarding {
                     (false, true) => tracing::warn!(
                         pool,
                         member,
-                        "member ejected: it completes no TCP handshakes"
+                        "member ejected: TCP handshakes are not completing"
                     ),
                     (true, false) => {
-                        tracing::info!(pool, member, "ejected member gets new clients again");
+                        tracing::info!(pool, member, "ejected member re-admitted");
                     }
                     _ => {}
                 }

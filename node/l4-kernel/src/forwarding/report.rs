@@ -8,11 +8,11 @@ use ballast_model::packets::{DropReason, FiveTuple, PacketVerdict};
 use ballast_model::status::{
     KernelMember, KernelStatus, KernelTable, KernelVirtualServer, ServedBy,
 };
-use ballast_model::{Mode, Snapshot, VirtualServerSpec};
+use ballast_model::{Message, Mode, Snapshot, VirtualServerSpec, message};
 
 use super::Forwarding;
 use super::outcomes::unique_pools;
-use crate::attach::QUEUED;
+use crate::attach::queued;
 use crate::explain;
 use crate::image::Served;
 use crate::maps::ByMember;
@@ -49,7 +49,8 @@ impl Forwarding {
             if let Some(obstacle) = &served.obstacle {
                 let by_workers = obstacle.is_left_to_workers;
                 server.served_by = if by_workers { ServedBy::Workers } else { ServedBy::Nobody };
-                server.reason = Some(obstacle.why.clone());
+                server.reason = Some(obstacle.why.to_string());
+                server.reason_key.clone_from(&obstacle.why.key);
             }
             let counts = services.get(served.place as usize).copied().unwrap_or_default();
             server.open_flows += open_flows(served, &self.image, &self.tally, &counts, &members);
@@ -69,8 +70,12 @@ impl Forwarding {
         let mut virtual_servers: Vec<_> = virtual_servers.into_values().collect();
         if !self.attachments.is_any() {
             let is_queued = self.attachments.is_queued();
-            let why = if is_queued { QUEUED } else { "the program is attached to no device" };
-            virtual_servers = unserved(snapshot, why);
+            let why = if is_queued {
+                queued()
+            } else {
+                message!("kernel.not_attached", "the XDP program is not attached to any interface")
+            };
+            virtual_servers = unserved(snapshot, &why);
         }
         let mut problems: Vec<_> = self.notes.iter().chain(&self.problems).cloned().collect();
         problems.truncate(PROBLEM_MAX_COUNT);
@@ -84,19 +89,24 @@ impl Forwarding {
             flow_max_count: 2 * u64::from(self.maps.flows.max_count()),
             flow_peers: Vec::new(),
             sysctls: self.sysctls.status(),
-            device_errors: self.device_errors.clone(),
+            device_errors: self.device_errors.iter().map(Message::to_string).collect(),
+            device_error_keys: self
+                .device_errors
+                .iter()
+                .map(|it| it.key.as_deref().cloned())
+                .collect(),
             attach_phase: None,
         }
     }
 
     /// What the program would do with a packet.
     pub(crate) fn explain(&mut self, tuple: &FiveTuple) -> Result<PacketVerdict, String> {
-        let failed = |error: std::io::Error| format!("the program can't be asked: {error}");
+        let failed = |error: std::io::Error| format!("cannot query the XDP program: {error}");
         let packet = explain::packet(tuple)?;
         self.maps.forget_explained().map_err(failed)?;
         let sent = self.program.explain(&packet)?;
         let explained = self.maps.explained().map_err(failed)?;
-        let explained = explained.ok_or("the program did not say what it would do")?;
+        let explained = explained.ok_or("the XDP program returned no verdict")?;
         let now_ms = ballast_clock::now_ms();
         let verdict = explain::verdict_of(&explained, tuple, &sent, &self.image, now_ms);
         Ok(PacketVerdict { at_connection_limit: self.is_dropped_at_limit(&explained), ..verdict })
@@ -176,13 +186,14 @@ impl Forwarding {
 }
 
 /// The virtual servers that the kernel should serve, where it does not, and why.
-pub(crate) fn unserved(snapshot: &Snapshot, why: &str) -> Vec<KernelVirtualServer> {
+pub(crate) fn unserved(snapshot: &Snapshot, why: &Message) -> Vec<KernelVirtualServer> {
     let servers = snapshot.state.config.virtual_servers.iter();
     let wanted = servers.filter(|it| it.spec.enabled && it.spec.mode.forwards_packets());
     let unserved = wanted.map(|server| KernelVirtualServer {
         name: server.name.clone(),
         served_by: instead(&server.spec),
-        reason: Some(why.to_owned()),
+        reason: Some(why.to_string()),
+        reason_key: why.key.clone(),
         ..KernelVirtualServer::default()
     });
     unserved.collect()

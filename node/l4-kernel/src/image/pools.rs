@@ -198,8 +198,8 @@ impl Pools {
         for entry in self.entries.values() {
             if entry.tables.iter().any(|table| table.has_no_room) {
                 problems.push(format!(
-                    "pool {}: its lookup table has no room beside those of the others; where \
-                     consistent_hash.table_size is declared, a smaller one helps",
+                    "pool {}: not enough space is left for its lookup table; if consistent_hash.table_size is \
+                     set, reduce it",
                     entry.pool.name()
                 ));
             }
@@ -282,7 +282,7 @@ impl Pools {
         self.entries.insert(Arc::clone(uid), entry);
         let name = pool.name();
         (without_place > 0).then(|| {
-            format!("pool {name}: {without_place} members have no room in the kernel's tables, and get nobody")
+            format!("pool {name}: {without_place} members do not fit in the eBPF maps and receive no traffic")
         })
     }
 

@@ -93,7 +93,7 @@ impl Flows {
         if shape.bucket_count() != new.bucket_count()
             || buckets.count() != 1 + 2 * new.bucket_count()
         {
-            return Err(io::Error::other("the maps of the flow table do not belong together"));
+            return Err(io::Error::other("the maps of the flow table are inconsistent"));
         }
         let (tcp_overflow, udp_overflow) = (RawMap::new(tcp)?, RawMap::new(udp)?);
         Ok(Self { shape, buckets, slots, tcp_overflow, udp_overflow })

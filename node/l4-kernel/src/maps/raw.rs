@@ -73,7 +73,9 @@ impl<K: Pod, V: Pod> RawMap<K, V> {
         let sizes = (info.key_size() as usize, info.value_size() as usize);
         if sizes != (size_of::<K>(), size_of::<V>()) {
             let name = info.name_as_str().unwrap_or("?");
-            return Err(io::Error::other(format!("the map {name} has elements of another kind")));
+            return Err(io::Error::other(format!(
+                "map {name} has an unexpected key or value size"
+            )));
         }
         Ok(Self { map, types: PhantomData })
     }
@@ -333,6 +335,6 @@ fn data(map: Map) -> io::Result<MapData> {
         | Map::LpmTrie(data)
         | Map::LruHashMap(data)
         | Map::PerCpuArray(data) => Ok(data),
-        _ => Err(io::Error::other("a map is of another kind than the program's")),
+        _ => Err(io::Error::other("a map has a different type than the XDP program expects")),
     }
 }

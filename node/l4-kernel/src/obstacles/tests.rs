@@ -33,9 +33,8 @@ fn left(mode: Mode, address: [u8; 4], behind: &[u8], is_native: bool) -> Option<
         let route = Route { interface: (*interface).into(), ..Route::default() };
         ways.note(member(interface), Some(route), &links);
     }
-    let error = Some("it is refused".to_owned());
-    let missing = [KernelInterface { name: "eth4".to_owned(), error, ..Default::default() }];
-    let hidden = HashMap::from([(3, "it hides tags".to_owned())]);
+    let missing = [Missing { name: "eth4".to_owned(), why: "rejected".into() }];
+    let hidden = HashMap::from([(3, "strips tags".into())]);
     let network =
         Network { links: &links, devices: &devices, served: &[], used: &[], elsewhere: &[] };
     let mut obstacles = Obstacles::new(network, &ways);

@@ -46,7 +46,7 @@ async fn member_that_fails_more_often_than_the_others_is_ejected() {
         }
     })
     .await;
-    assert!(ejected.reason.contains("0.0 % of requests succeeded, "), "{}", ejected.reason);
+    assert!(ejected.reason.contains("success rate is 0.0%; "), "{}", ejected.reason);
     for _ in 0..10 {
         connect().await;
     }
@@ -75,5 +75,5 @@ async fn member_that_refuses_datagrams_is_ejected() {
         }
     })
     .await;
-    assert!(ejected.reason.contains("5 failures in a row"), "{}", ejected.reason);
+    assert!(ejected.reason.contains("5 consecutive failures"), "{}", ejected.reason);
 }

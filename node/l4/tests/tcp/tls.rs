@@ -190,7 +190,7 @@ async fn members_that_are_not_trusted_get_nothing() {
     assert!(within(client.read(&mut [0])).await.is_err(), "reset");
     site.until_reason("upstream_tls_unknown_ca").await;
     let error = site.member_status(0).last_error.unwrap().text;
-    assert!(error.starts_with(&format!("TLS with {address}: ")), "{error}");
+    assert!(error.starts_with(&format!("TLS connection to {address} failed: ")), "{error}");
 }
 
 #[tokio::test]
@@ -220,8 +220,11 @@ async fn clients_that_are_not_let_in_are_counted_and_who_only_looks_is_not() {
     told.sort();
     let [silent, no_tls, no_certificate] = &told[..] else { panic!("{told:?}") };
     assert_eq!(silent, &[""; 3]);
-    assert_eq!(no_certificate, &["tls_handshake", "a.test", "the client showed no certificate"]);
-    assert_eq!(no_tls, &["tls_handshake", "", "the client does not speak TLS"]);
+    assert_eq!(
+        no_certificate,
+        &["tls_handshake", "a.test", "the client did not present a certificate"]
+    );
+    assert_eq!(no_tls, &["tls_handshake", "", "the client did not send a TLS handshake"]);
 }
 
 /// Why a connection failed, by its record.

@@ -44,12 +44,12 @@ impl ChunkedError {
     /// The rule that is broken.
     pub fn rule(self) -> Rule {
         match self {
-            Self::InvalidSize => Rule(&"the size of a chunk is no hexadecimal number"),
-            Self::MissingCrLf => Rule(&"the line or the content of a chunk does not end in CRLF"),
-            Self::InvalidExtension => Rule(&"a control character in a chunk extension"),
-            Self::ExtensionTooLong => Rule(&"chunk extensions are longer than allowed"),
-            Self::InvalidTrailer => Rule(&"a line of the trailer section is no field"),
-            Self::TrailerTooLong => Rule(&"the trailer section is longer than allowed"),
+            Self::InvalidSize => Rule(&"chunk size is not a hexadecimal number"),
+            Self::MissingCrLf => Rule(&"chunk size line or chunk data does not end in CRLF"),
+            Self::InvalidExtension => Rule(&"control character in a chunk extension"),
+            Self::ExtensionTooLong => Rule(&"chunk extensions are too long"),
+            Self::InvalidTrailer => Rule(&"malformed trailer field"),
+            Self::TrailerTooLong => Rule(&"trailer section is too large"),
         }
     }
 }

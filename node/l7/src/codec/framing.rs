@@ -51,13 +51,15 @@ impl FramingError {
     /// The rule that is broken.
     pub fn rule(self) -> Rule {
         match self {
-            Self::RepeatedContentLength => Rule(&"more than one Content-Length"),
-            Self::InvalidContentLength => Rule(&"Content-Length is no number"),
-            Self::BothLengths => Rule(&"both Content-Length and Transfer-Encoding"),
-            Self::RepeatedChunked => Rule(&"Transfer-Encoding says chunked more than once"),
+            Self::RepeatedContentLength => Rule(&"multiple Content-Length headers"),
+            Self::InvalidContentLength => Rule(&"Content-Length is not a valid number"),
+            Self::BothLengths => Rule(&"both Content-Length and Transfer-Encoding are present"),
+            Self::RepeatedChunked => Rule(&"Transfer-Encoding lists chunked more than once"),
             Self::InvalidTransferEncoding => Rule(&"Transfer-Encoding does not end in chunked"),
-            Self::TransferEncodingInHttp10 => Rule(&"Transfer-Encoding in HTTP/1.0"),
-            Self::UnknownTransferCoding => Rule(&"a transfer coding other than chunked"),
+            Self::TransferEncodingInHttp10 => Rule(&"Transfer-Encoding is not allowed in HTTP/1.0"),
+            Self::UnknownTransferCoding => {
+                Rule(&"unsupported transfer coding; only chunked is supported")
+            }
         }
     }
 }

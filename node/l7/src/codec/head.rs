@@ -40,14 +40,14 @@ impl HeadError {
     /// The rule that is broken.
     pub fn rule(self) -> Rule {
         match self {
-            Self::BareLf => Rule(&"a line ends in a bare LF"),
-            Self::TooManyFields { .. } => Rule(&"more header fields than allowed"),
-            Self::TooLong { .. } => Rule(&"the header is longer than allowed"),
-            Self::FieldName => Rule(&"a line of the header does not begin with a name and a colon"),
-            Self::FieldValue => Rule(&"a control character in the value of a header field"),
-            Self::StartLine => Rule(&"the first line is not as HTTP has it"),
-            Self::Connection => Rule(&"Connection is longer than anybody needs"),
-            Self::Version => Rule(&"a major version of HTTP other than 1"),
+            Self::BareLf => Rule(&"line ends in a bare LF"),
+            Self::TooManyFields { .. } => Rule(&"too many header fields"),
+            Self::TooLong { .. } => Rule(&"header section is too large"),
+            Self::FieldName => Rule(&"header line does not start with a field name and a colon"),
+            Self::FieldValue => Rule(&"control character in a header value"),
+            Self::StartLine => Rule(&"malformed request line or status line"),
+            Self::Connection => Rule(&"Connection header is too long"),
+            Self::Version => Rule(&"unsupported HTTP major version"),
         }
     }
 }

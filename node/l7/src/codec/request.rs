@@ -115,15 +115,17 @@ impl RequestError {
         match self {
             Self::Head(error) => error.rule(),
             Self::Framing(error) => error.rule(),
-            Self::UriTooLong { .. } => Rule(&"the target is longer than allowed"),
+            Self::UriTooLong { .. } => Rule(&"request target is too long"),
             Self::InvalidTarget => Rule(&target::NO_TARGET),
             Self::NotAscii => Rule(&target::NOT_ASCII),
-            Self::HostCount => Rule(&"not exactly one Host"),
+            Self::HostCount => Rule(&"missing or duplicate Host header"),
             Self::InvalidHost => Rule(&target::NO_HOST),
-            Self::HostMismatch => Rule(&"the target is for another host than Host"),
-            Self::BodyTooLarge { .. } => Rule(&"the body is larger than allowed"),
-            Self::Connect => Rule(&"CONNECT is not served"),
-            Self::Expectation => Rule(&"Expect asks for something other than 100-continue"),
+            Self::HostMismatch => {
+                Rule(&"host in the request target does not match the Host header")
+            }
+            Self::BodyTooLarge { .. } => Rule(&"request body is too large"),
+            Self::Connect => Rule(&"CONNECT is not supported"),
+            Self::Expectation => Rule(&"unsupported Expect value; only 100-continue is supported"),
         }
     }
 }

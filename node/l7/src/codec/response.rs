@@ -42,8 +42,8 @@ impl ResponseError {
         match self {
             Self::Head(error) => error.rule(),
             Self::Framing(error) => error.rule(),
-            Self::Status(101) => Rule(&"status 101, which nobody has asked for"),
-            Self::Status(_) => Rule(&"a status below 100"),
+            Self::Status(101) => Rule(&"status 101 without an upgrade request"),
+            Self::Status(_) => Rule(&"status code below 100"),
         }
     }
 }

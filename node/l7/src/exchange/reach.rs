@@ -101,7 +101,7 @@ impl<S: Stream> Exchange<'_, S> {
     /// Has the status tell which rule the member's response broke, if it did.
     pub(super) fn note_rule(&self, chosen: &Chosen, failure: Failure) {
         if let Some(rule) = failure.rule {
-            self.note_error(format!("the response of {}: {rule}", chosen.member.address));
+            self.note_error(format!("invalid response from {}: {rule}", chosen.member.address));
         }
     }
 

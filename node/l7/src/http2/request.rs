@@ -23,7 +23,7 @@ fn malformed<T>(rule: &'static &'static str) -> Result<T, Malformed> {
 }
 
 /// RFC 9113 §8.2.1.
-const PADDED: &&str = &"the value of a field begins or ends with a blank";
+const PADDED: &&str = &"header value has leading or trailing whitespace";
 
 /// How a request's body comes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,17 +68,17 @@ pub(super) fn write_head(
         (Some(path), _) => path.as_str().as_bytes(),
         // Refused by whoever reads the head: this is no forward proxy.
         (None, Some(authority)) if method == Method::CONNECT => authority.as_str().as_bytes(),
-        (None, _) => return malformed(&"no :path"),
+        (None, _) => return malformed(&"missing :path"),
     };
     let is_tunnel = protocol.is_some();
     let is_asterisk = method == Method::OPTIONS && target == b"*";
     if !(target.starts_with(b"/") || is_asterisk || (method == Method::CONNECT && !is_tunnel)) {
-        return malformed(&":path does not begin with a slash");
+        return malformed(&":path does not start with a slash");
     }
     let usual_port = match uri.scheme.as_ref().map(http::uri::Scheme::as_str) {
         None | Some("http") => 80,
         Some("https") => 443,
-        Some(_) => return malformed(&"a :scheme other than http and https"),
+        Some(_) => return malformed(&":scheme is not http or https"),
     };
     let mut writer = Writer { output, field_count: 0 };
     let name = if is_tunnel { "GET" } else { method.as_str() };
@@ -144,17 +144,17 @@ impl Writer<'_> {
         let mut hosts = headers.get_all(header::HOST).iter();
         let host = hosts.next().map(HeaderValue::as_bytes);
         if hosts.next().is_some() {
-            return malformed(&"more than one host");
+            return malformed(&"multiple host headers");
         }
         match (authority, host) {
             (Some(one), Some(other)) if !authority::is_same(one, other, usual_port) => {
-                malformed(&"host is for another one than :authority")
+                malformed(&"host does not match :authority")
             }
             (Some(host), _) | (None, Some(host)) => {
                 self.field(b"host", host);
                 Ok(())
             }
-            (None, None) => malformed(&"neither :authority nor host"),
+            (None, None) => malformed(&"missing both :authority and host"),
         }
     }
 
@@ -176,16 +176,16 @@ impl Writer<'_> {
                 FieldKind::Plain => self.field(name.as_str().as_bytes(), value),
                 FieldKind::Host | FieldKind::Cookie => {}
                 FieldKind::ConnectionSpecific => {
-                    return malformed(&"a field that concerns a connection of HTTP/1.1");
+                    return malformed(&"connection-specific header is not allowed in HTTP/2");
                 }
                 FieldKind::Te if value != b"trailers" => {
-                    return malformed(&"te says something other than trailers");
+                    return malformed(&"te has a value other than trailers");
                 }
                 FieldKind::Te => self.field(b"te", value),
                 FieldKind::ContentLength => {
                     length = match decimal(value) {
                         Some(value) if length.is_none() => Some(value),
-                        _ => return malformed(&"content-length is not one number"),
+                        _ => return malformed(&"invalid or duplicate content-length"),
                     };
                     if !is_trailed {
                         self.field(b"content-length", value);
@@ -220,7 +220,7 @@ impl Writer<'_> {
     fn upgrade(&mut self, protocol: &Protocol, nonce: [u8; 16]) -> Result<Accept, Malformed> {
         let protocol = protocol.as_str().as_bytes();
         if protocol.is_empty() || !protocol.iter().all(|byte| is_token(*byte)) {
-            return malformed(&":protocol is no token");
+            return malformed(&":protocol is not a valid token");
         }
         let mut key = [0; 24];
         encode_base64(&nonce, &mut key);
@@ -270,7 +270,7 @@ pub(super) fn write_trailer(
             return malformed(PADDED);
         }
         if trailer::frames_a_message(name.as_str().as_bytes()) {
-            return malformed(&"a field in the trailer section that concerns the connection");
+            return malformed(&"connection-specific field in the trailer section");
         }
         output.extend_from_slice(name.as_str().as_bytes());
         output.extend_from_slice(b": ");

@@ -33,7 +33,7 @@ impl ConnectError {
 
     /// The beginning of HTTP/2 failed.
     pub(super) fn http2(error: &h2::Error) -> Self {
-        let text = Some(format!("HTTP/2 can't be begun: {error}"));
+        let text = Some(format!("HTTP/2 handshake failed: {error}"));
         let reason = match error.get_io() {
             Some(_) => FailureReason::UpstreamClosedEarly,
             None => FailureReason::UpstreamProtocol,
@@ -82,7 +82,7 @@ pub(crate) async fn connect(at: &WorkerMember, way: Way<'_>) -> Result<MemberStr
         None if may_fall_back => connect_by(at, way, Alpn::Http1).await,
         None => {
             let address = at.member.address;
-            let text = format!("{address} does not announce extended CONNECT (RFC 8441)");
+            let text = format!("{address} does not support extended CONNECT (RFC 8441)");
             let reason = FailureReason::UpstreamNoExtendedConnect;
             Err(ConnectError { reason, text: Some(text) })
         }
@@ -118,7 +118,7 @@ async fn connect_by(
         .await
         .map_err(|MemberTlsFailure { reason, text }| ConnectError { reason, text: Some(text) })?;
     if alpn == Alpn::Http2 && stream.get_ref().1.alpn_protocol() != Some(b"h2") {
-        let text = "the member does not offer HTTP/2 (ALPN)";
+        let text = "the member did not negotiate HTTP/2 (ALPN)";
         let text = Some(member_tls::text(at.member.address, text));
         return Err(ConnectError { reason: FailureReason::UpstreamProtocol, text });
     }

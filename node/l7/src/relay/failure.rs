@@ -11,8 +11,7 @@ use crate::member::http2;
 use crate::pump::PumpError;
 
 /// What is told of messages of HTTP/2 that break a rule.
-pub(super) const MALFORMED: Rule =
-    Rule(&"the message is malformed by the rules of HTTP/2 (RFC 9113 §8.1.1)");
+pub(super) const MALFORMED: Rule = Rule(&"malformed HTTP/2 message (RFC 9113 §8.1.1)");
 
 /// Why an attempt came to nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -325,13 +325,13 @@ async fn a_handshake_that_fails_is_written_down_with_what_failed() {
     let mut told: Vec<_> = lines.iter().map(|line| told(line)).collect();
     told.sort();
     let mut expected = [
-        ("a.test", "the client showed no certificate"),
-        ("a.test", "the client's certificate is from an authority that is not trusted here"),
-        ("a.test", "the client's certificate has expired"),
-        ("b.test", "there is no certificate for the name that the client asks for"),
-        ("a.test", "the client speaks no version of TLS that is allowed here"),
-        ("a.test", "the client refused: alert UnknownCA"),
-        ("", "the client does not speak TLS"),
+        ("a.test", "the client did not present a certificate"),
+        ("a.test", "the client certificate was issued by an untrusted CA"),
+        ("a.test", "the client certificate has expired"),
+        ("b.test", "no certificate matches the requested server name (SNI)"),
+        ("a.test", "the client supports none of the allowed TLS versions"),
+        ("a.test", "the client rejected the handshake with alert UnknownCA"),
+        ("", "the client did not send a TLS handshake"),
     ]
     .map(|(host, detail)| (host.to_owned(), detail.to_owned()));
     expected.sort();

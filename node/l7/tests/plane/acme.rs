@@ -55,7 +55,7 @@ async fn authorities_are_answered_before_any_rule_and_everybody_else_as_always()
     let asked = ExplainRequest::new("site", "site", one);
     let told = site.explain(asked).await.unwrap();
     assert_eq!(told.status, Some(200));
-    assert_eq!(told.verdict, "200 for the authority that issues a certificate");
+    assert_eq!(told.verdict, "respond with 200 to an ACME challenge");
 
     site.issuances = Issuances::default();
     site.apply().await;

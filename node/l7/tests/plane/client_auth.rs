@@ -202,6 +202,9 @@ async fn settings_that_cannot_be_used_leave_what_was_there() {
     site.server.tls = Some(broken);
     site.apply().await;
     let errors = site.plane.applied().borrow().errors.clone();
-    assert!(errors[0].contains("tls.client_auth.ca_pem its certificate 1"), "{errors:?}");
+    assert!(
+        errors[0].contains("tls.client_auth.ca_pem contains an invalid certificate at position 1"),
+        "{errors:?}"
+    );
     assert!(ask(&site, &connector(&ca, None, ALL_VERSIONS), "a.test").await.is_none());
 }

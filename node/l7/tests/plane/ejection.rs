@@ -42,8 +42,10 @@ async fn member_that_answers_503_is_ejected_after_as_many_as_may_be_and_no_more(
     assert_eq!(failed, 3);
     let status = status(&site, 0);
     assert_eq!(status.health, Health::Down);
-    assert!(status.reason.starts_with("ejected: 3 failures in a row, until "), "{}", status.reason);
-    assert!(status.reason.ends_with(" UTC; monitors: the pool has no monitor"));
+    assert!(status.reason.starts_with("ejected until "), "{}", status.reason);
+    assert!(
+        status.reason.ends_with(" UTC: 3 consecutive failures; monitors: the pool has no monitor")
+    );
 }
 
 #[tokio::test]
@@ -139,7 +141,7 @@ async fn member_that_fails_more_often_than_the_others_is_ejected() {
     })
     .await;
     let reason = until_ejected(&site).await;
-    assert!(reason.contains(" % of requests succeeded, "), "{reason}");
+    assert!(reason.contains("success rate is "), "{reason}");
     assert_eq!(causes(&site), [("success_rate", 1)]);
     let asked = status(&site, 0).requests_total;
     let mut client = site.connect().await;
@@ -169,7 +171,7 @@ async fn member_that_is_slower_than_the_others_is_ejected() {
     })
     .await;
     let reason = until_ejected(&site).await;
-    assert!(reason.contains(" ms to first byte, "), "{reason}");
+    assert!(reason.contains("time to first byte is "), "{reason}");
     assert_eq!(causes(&site), [("latency", 1)]);
 }
 

@@ -68,7 +68,10 @@ async fn rate_limits_that_are_used_up() {
     }
     let told = foretold(&site, with("a")).await;
     assert_eq!(outcome(&told), (429, "rate_limited", "rules/few"));
-    assert!(told.verdict.starts_with("429 by rules/few: too many; one may come in 1"), "{told:?}");
+    assert!(
+        told.verdict.starts_with("429 by rules/few: rate limit exceeded; retry after 1"),
+        "{told:?}"
+    );
     assert_eq!(outcome(&foretold(&site, with("b")).await), (0, "", "rules/blue"));
 }
 
@@ -83,7 +86,7 @@ async fn tokens() {
     };
     let none = foretold(&site, described("/api")).await;
     assert_eq!(outcome(&none), (401, "jwt_rejected", "rules/r"));
-    assert_eq!(none.verdict, "401 by rules/r: there is no bearer token");
+    assert_eq!(none.verdict, "401 by rules/r: the bearer token is missing");
     let forged = Issuer::new("k1").token(&good());
     assert_eq!(outcome(&foretold(&site, with(&forged)).await), (401, "jwt_rejected", "rules/r"));
     let mut poor = good();
@@ -135,7 +138,7 @@ async fn members_that_have_no_room_or_serve_nobody() {
     arrive(&arrivals, 1).await;
     let told = site.explain(described("/")).await.unwrap();
     assert_eq!((told.status, told.member), (None, None));
-    assert!(told.why.ends_with("it would wait"), "{}", told.why);
+    assert!(told.why.ends_with("the request would be queued"), "{}", told.why);
     leave.add_permits(1);
     assert_eq!(first.message().await.unwrap().status(), 200);
     site.pool.members[0].admin_state = AdminState::Disabled;
@@ -173,7 +176,7 @@ async fn the_host_is_a_field_of_the_header_too() {
     site.apply().await;
     assert_eq!(site.connect().await.get("/").await.status(), 200);
     let told = site.explain(described("/")).await.unwrap();
-    assert_eq!(told.why, "the pool's table, by the header Host, names it");
+    assert_eq!(told.why, "selected by persistence on header Host");
 }
 
 #[tokio::test]
@@ -182,11 +185,11 @@ async fn a_member_that_is_one_of_several_is_told_as_such() {
     let mut site = Site::start(&origins.each_ref().map(|origin| origin.address)).await;
     site.pool.members[2].admin_state = AdminState::Disabled;
     for (algorithm, why) in [
-        (Algorithm::RoundRobin, "chosen by round_robin, one of 2 that it could be"),
-        (Algorithm::LeastConnections, "chosen by least_connections, one of 2 that it could be"),
-        (Algorithm::P2c, "chosen by p2c, one of 2 that it could be"),
-        (Algorithm::SourceHash, "chosen by source_hash"),
-        (Algorithm::ConsistentHash, "chosen by consistent_hash"),
+        (Algorithm::RoundRobin, "selected by round_robin from 2 eligible members"),
+        (Algorithm::LeastConnections, "selected by least_connections from 2 eligible members"),
+        (Algorithm::P2c, "selected by p2c from 2 eligible members"),
+        (Algorithm::SourceHash, "selected by source_hash"),
+        (Algorithm::ConsistentHash, "selected by consistent_hash"),
     ] {
         site.pool.algorithm = algorithm;
         site.apply().await;

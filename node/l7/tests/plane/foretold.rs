@@ -276,7 +276,7 @@ fn compare(told: &ExplainReport, record: &Value) -> TestCaseResult {
     prop_assert_eq!(noted("rule"), told.rule.as_deref(), "{:?} {}", told, record);
     if told.status.is_none() {
         prop_assert_eq!(noted("pool"), told.pool.as_deref(), "{:?} {}", told, record);
-        let is_determined = !told.why.contains("one of");
+        let is_determined = !told.why.contains("eligible members");
         if is_determined {
             prop_assert_eq!(noted("member"), told.member.as_deref(), "{:?} {}", told, record);
         }

@@ -91,10 +91,10 @@ async fn the_log_names_the_rule_that_a_client_has_broken() {
     ];
     let told = details("client-rules", &origin, &requests).await;
     let expected = [
-        "the target has bytes beyond ASCII, which must come escaped",
-        "more than one Content-Length",
-        "the size of a chunk is no hexadecimal number",
-        "the target is for another host than Host",
+        "request target contains non-ASCII bytes that are not percent-encoded",
+        "multiple Content-Length headers",
+        "chunk size is not a hexadecimal number",
+        "host in the request target does not match the Host header",
     ];
     assert_eq!(told, expected);
 }
@@ -104,7 +104,7 @@ async fn log_status_and_explanation_name_the_rule_that_a_member_has_broken() {
     const TWICE: &str = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n\
         2\r\nok\r\n0\r\n\r\n";
     let origin = Origin::answering(|_| TWICE.into()).await;
-    let rule = "Transfer-Encoding says chunked more than once";
+    let rule = "Transfer-Encoding lists chunked more than once";
     let request = ("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n", 502);
     assert_eq!(details("member-rules", &origin, &[request]).await, [rule]);
     let mut site = Site::start(&[origin.address]).await;

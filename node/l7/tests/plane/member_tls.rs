@@ -36,7 +36,7 @@ async fn fails(origin: &TlsOrigin, tls: PoolTls, reason: R, text: &str) {
     assert_eq!((response.status(), response.text()), (502, format!("502 Bad Gateway: {reason}\n")));
     site.failed(reason, 1).await;
     let error = last_error(&site);
-    let start = format!("TLS with {}: ", origin.origin.address);
+    let start = format!("TLS connection to {} failed: ", origin.origin.address);
     assert!(error.starts_with(&start) && error.contains(text), "{error}");
 }
 
@@ -174,7 +174,8 @@ async fn a_member_that_wants_a_certificate_gets_the_declared_one() {
     for versions in [&[&TLS12], &[&TLS13]] {
         let leaf = ca.issue(&["127.0.0.1"]);
         let origin = TlsOrigin::echo(leaf.server(versions, Some(&clients))).await;
-        fails(&origin, trusting(&ca), R::UpstreamTlsRefused, "refused: alert").await;
+        fails(&origin, trusting(&ca), R::UpstreamTlsRefused, "rejected the handshake with alert")
+            .await;
         let mut site = Site::start(&[origin.origin.address]).await;
         site.edit(&[strangers.put("us")]);
         let certificate = Some("us".to_owned());
@@ -281,7 +282,8 @@ async fn settings_that_cannot_be_used_never_mean_plain_text() {
     let errors = site.plane.applied().borrow().errors.clone();
     assert_eq!(errors.len(), 1);
     assert!(
-        errors[0].starts_with("pool origin: tls.ca_pem its certificate 1 can't be"),
+        errors[0]
+            .starts_with("pool origin: tls.ca_pem contains an invalid certificate at position 1"),
         "{errors:?}"
     );
 }

@@ -195,7 +195,7 @@ async fn a_full_table_counts_who_it_forgets_and_a_rule_may_choose_the_way() {
     .unwrap();
     request.headers.insert("X-User".to_owned(), "u10".to_owned());
     let report = site.explain(request).await.unwrap();
-    assert_eq!(report.why, "the pool's table, by the header X-User, names it");
+    assert_eq!(report.why, "selected by persistence on header X-User");
     let address = origins[last.parse::<usize>().unwrap()].address.to_string();
     assert_eq!(report.member, Some(address));
     // The operator has them all forgotten; who comes then is remembered.
@@ -247,6 +247,6 @@ async fn a_client_has_a_member_in_each_pool_of_a_virtual_server() {
     let (name, value) = cookies[1].split_once('=').unwrap();
     request.cookies.insert(name.to_owned(), value.to_owned());
     let report = site.explain(request).await.unwrap();
-    assert_eq!(report.why, format!("the cookie {name} names it"));
+    assert_eq!(report.why, format!("selected by persistence cookie {name}"));
     assert_eq!(report.member, Some(api[first[1].parse::<usize>().unwrap()].address.to_string()));
 }

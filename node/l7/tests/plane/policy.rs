@@ -188,10 +188,16 @@ async fn explaining_tells_what_the_engine_does_and_uses_nothing_up() {
     }
     request.headers.insert("x-colour".to_owned(), "blue".to_owned());
     let told = site.explain(request.clone()).await.unwrap();
-    assert_eq!((told.pool.as_deref(), told.why.as_str()), (Some("blue"), "chosen by round_robin"));
+    assert_eq!(
+        (told.pool.as_deref(), told.why.as_str()),
+        (Some("blue"), "selected by round_robin")
+    );
     request.path = "/admin".to_owned();
     let told = site.explain(request.clone()).await.unwrap();
-    assert_eq!((told.pool, told.member, told.why.as_str()), (None, None, "no member is asked"));
+    assert_eq!(
+        (told.pool, told.member, told.why.as_str()),
+        (None, None, "the request is not forwarded to a member")
+    );
     assert_eq!(site.connect().await.get("/").await.status(), 200, "the one request is still there");
     assert_eq!(site.connect().await.get("/").await.status(), 429);
     request.virtual_server = "other".to_owned();

@@ -144,7 +144,7 @@ async fn names_that_no_certificate_is_for_are_told() {
         site.server.tls = None;
         put(&mut site, name, ServerTls::default()).await;
         let errors = site.plane.applied().borrow().errors.clone();
-        let expected = "tls.by_name[0] is for admn.test, which no certificate is for";
+        let expected = "tls.by_name[0] applies to admn.test, but no certificate covers that name";
         assert_eq!(errors.iter().any(|error| error.contains(expected)), is_told, "{errors:?}");
     }
 }

@@ -104,7 +104,7 @@ async fn suites_that_no_certificate_can_serve_are_told() {
     let cipher_suites = vec![Tls13Aes128GcmSha256, EcdheRsaAes128GcmSha256];
     let site = site(&origin, &ca, ServerTls { cipher_suites, ..ServerTls::default() }).await;
     let errors = site.plane.applied().borrow().errors.clone();
-    assert!(errors[0].contains("no suite of TLS 1.2 for a key of ECDSA"), "{errors:?}");
+    assert!(errors[0].contains("no TLS 1.2 suite for ECDSA keys"), "{errors:?}");
     assert!(agreed(&site, &ca, &[kx_group::X25519]).await.is_some(), "TLS 1.3 is served");
 }
 

@@ -256,7 +256,7 @@ fn a_limit_that_is_changed_counts_anew() {
 fn an_unknown_region_does_not_compile() {
     let spec = crate::testing::spec(r#"[{"name": "r", "deny_regions": ["atlantis"]}]"#);
     let error = CompiledPolicy::compile(&spec, &crate::testing::regions()).unwrap_err();
-    assert_eq!(error.to_string(), "there is no region \"atlantis\"");
+    assert_eq!(error.to_string(), "region \"atlantis\" does not exist");
 }
 
 /// A thread's scratch goes from policy to policy and request to request.

@@ -34,18 +34,18 @@ fn each_rule_up_to_the_deciding_one_is_told_with_its_reason() {
     assert_eq!(
         told(&explanation),
         [
-            r#"other (passed over): /when host "a" is none of those"#,
+            r#"other (passed over): /when host "a" is not in the list"#,
             r#"json: /when/all/1 header Accept ("text/html") does not start with "json""#,
-            r#"post: /when/any none of them holds: method "GET" is none of those; cookie c is missing"#,
-            "inner: /when/not what must not hold does",
-            "colour: limits the rate by address, sets request header X-A, goes on to the next rule",
-            "web: mirrors 100 % to pool shadow, sends it to pool web",
+            r#"post: /when/any no alternative matches: method "GET" is not in the list; cookie c is missing"#,
+            "inner: /when/not the negated condition matches",
+            "colour: applies a rate limit by address, sets request header X-A, continues with the next rule",
+            "web: mirrors 100% to pool shadow, forwards to pool web",
         ]
     );
     assert_eq!(explanation.verdict, "pool web");
     let steps = serde_json::to_value(&explanation.steps).unwrap();
     assert_eq!(steps[0]["outcome"], "failed");
-    assert_eq!(steps[5]["does"][1], "sends it to pool web");
+    assert_eq!(steps[5]["does"][1], "forwards to pool web");
 }
 
 #[test]
@@ -53,15 +53,15 @@ fn every_verdict_is_told() {
     let verdict = |rule: &str| {
         policy(&format!(r#"[{{"name": "r", {rule}}}]"#)).explain(&get("a", "/x?q")).verdict
     };
-    assert_eq!(verdict(r#""action": "continue""#), "the virtual server's own pool");
+    assert_eq!(verdict(r#""action": "continue""#), "default pool");
     let redirect = r#""action": {"redirect": {"scheme": "https", "status": 301}}"#;
     assert_eq!(verdict(redirect), "301 to https://a/x?q");
-    assert_eq!(verdict(r#""action": {"respond": {"status": 404}}"#), "answer 404");
-    assert_eq!(verdict(r#""deny_regions": ["office"]"#), "403 by r: in region office");
+    assert_eq!(verdict(r#""action": {"respond": {"status": 404}}"#), "respond with 404");
+    assert_eq!(verdict(r#""deny_regions": ["office"]"#), "403 by r: client is in region office");
     let split = r#""action": {"split": {"pools": [{"pool": "a", "percent": 90}, {"pool": "b", "percent": 10}]"#;
-    assert_eq!(verdict(&format!("{split}}}}}")), "one of 90 % a, 10 % b");
+    assert_eq!(verdict(&format!("{split}}}}}")), "one of 90% a, 10% b");
     let stable = verdict(&format!(r#"{split}, "stable_by": "source"}}}}"#));
-    assert!(stable.ends_with(", always for this client"), "{stable}");
+    assert!(stable.ends_with(" (sticky for this client)"), "{stable}");
 }
 
 #[test]

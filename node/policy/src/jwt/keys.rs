@@ -39,19 +39,19 @@ struct Key {
 #[derive(Debug, thiserror::Error)]
 pub enum JwksError {
     /// It is longer than [`JWKS_MAX_BYTES`].
-    #[error("the keys are longer than {JWKS_MAX_BYTES} bytes")]
+    #[error("the JWKS exceeds {JWKS_MAX_BYTES} bytes")]
     TooLong,
     /// It is no JSON with a list `keys`.
-    #[error("the keys are no JSON Web Key Set")]
+    #[error("not a valid JSON Web Key Set (JWKS)")]
     Malformed(#[source] serde_json::Error),
     /// It has more than [`KEY_MAX_COUNT`].
-    #[error("there are {count} keys; at most {KEY_MAX_COUNT} are taken")]
+    #[error("the JWKS contains {count} keys; the limit is {KEY_MAX_COUNT}")]
     TooMany {
         /// How many it has.
         count: usize,
     },
     /// It has no key that can be used.
-    #[error("none of the {count} keys is a public key for signatures that is understood")]
+    #[error("none of the {count} keys in the JWKS is a supported public signing key")]
     NoneUsable {
         /// How many it has.
         count: usize,

@@ -41,25 +41,25 @@ pub enum FormatError {
     #[error("is empty")]
     Empty,
     /// It is too long.
-    #[error("is longer than {FORMAT_MAX_BYTES} bytes")]
+    #[error("exceeds {FORMAT_MAX_BYTES} bytes")]
     TooLong,
     /// It has too many variables.
     #[error("has more than {VARIABLE_MAX_COUNT} variables")]
     TooManyVariables,
     /// A record would not be one line.
-    #[error("holds a control character at byte {at}")]
+    #[error("contains a control character at byte {at}")]
     ControlCharacter {
         /// Where, from 0.
         at: usize,
     },
     /// A `${` without its `}`, or a `$` without a name.
-    #[error("has a $ at byte {at} that begins no variable; write $$ for the character itself")]
+    #[error("contains a $ at byte {at} that does not start a variable; use $$ for a literal $")]
     NoVariable {
         /// Where, from 0.
         at: usize,
     },
     /// A name that means nothing.
-    #[error("names an unknown variable {name:?}; known are {}", known())]
+    #[error("contains the unknown variable {name:?}; valid variables are {}", known())]
     Unknown {
         /// The name.
         name: String,

@@ -97,7 +97,7 @@ impl Output {
         if let Self::File(file) = self
             && let Err(error) = file.reopen()
         {
-            tracing::error!(%error, path = %file.path.display(), "the access log can't be reopened");
+            tracing::error!(%error, path = %file.path.display(), "cannot reopen the access log");
         }
     }
 }
@@ -172,7 +172,7 @@ impl LogFile {
                 && let Err(error) = self.reopen()
             {
                 let path = self.path.display();
-                tracing::warn!(%error, %path, "the access log can't be opened anew");
+                tracing::warn!(%error, %path, "cannot open a new access log file");
             }
         } else if let Some(rotation) = self.rotation
             && self.size_bytes > 0
@@ -183,7 +183,7 @@ impl LogFile {
                 && !std::mem::replace(&mut self.cannot_rotate, true)
             {
                 let path = self.path.display();
-                tracing::error!(%error, %path, "the access log can't be rotated");
+                tracing::error!(%error, %path, "cannot rotate the access log");
             }
         }
         let written = self.append(text);

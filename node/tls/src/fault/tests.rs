@@ -33,7 +33,10 @@ fn errors_of_the_connection_below_are_none_of_tls() {
 #[test]
 fn an_alert_is_named() {
     let error = wrapped(Error::AlertReceived(AlertDescription::CertificateRequired));
-    assert_eq!(describe(&error), "the member refused: alert CertificateRequired");
+    assert_eq!(
+        describe(&error),
+        "the member rejected the handshake with alert CertificateRequired"
+    );
 }
 
 #[test]
@@ -49,14 +52,14 @@ fn an_alert_about_our_certificate_is_told_from_others() {
 fn why_a_client_failed_is_told_in_words() {
     let certificate = |error| wrapped(Error::InvalidCertificate(error));
     let cases = [
-        (certificate(CertificateError::Expired), "the client's certificate has expired"),
+        (certificate(CertificateError::Expired), "the client certificate has expired"),
         (
             certificate(CertificateError::BadSignature),
-            "the client's certificate can't be used: BadSignature",
+            "the client certificate is invalid: BadSignature",
         ),
         (
             wrapped(Error::AlertReceived(AlertDescription::UnknownCA)),
-            "the client refused: alert UnknownCA",
+            "the client rejected the handshake with alert UnknownCA",
         ),
         (
             io::ErrorKind::UnexpectedEof.into(),

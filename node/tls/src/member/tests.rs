@@ -24,9 +24,12 @@ fn authorities_that_cannot_be_read_are_an_error_and_not_less_trust() {
     let pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n".to_owned();
     let settings = PoolTls { ca_pem: Some(pem), ..PoolTls::default() };
     let error = made(&settings).unwrap_err();
-    assert!(error.starts_with("tls.ca_pem its certificate 1 can't be used: "), "{error}");
+    assert!(
+        error.starts_with("tls.ca_pem contains an invalid certificate at position 1: "),
+        "{error}"
+    );
     let settings = PoolTls { ca_pem: Some(String::new()), ..PoolTls::default() };
-    assert!(made(&settings).unwrap_err().starts_with("tls.ca_pem holds no certificate"));
+    assert!(made(&settings).unwrap_err().starts_with("tls.ca_pem contains no certificate"));
 }
 
 #[test]

@@ -181,7 +181,7 @@ fn refusals_and_texts_are_told_apart() {
     let chain = [ca.issue(5), ca.der.clone()];
     let subject = Subject::of_chain(&chain).unwrap();
     let later = subject.staple(&[0x30, 0x03, 0x0a, 0x01, 0x03], now_s());
-    assert_eq!(later, Err(StapleError::Refused("to try later")));
+    assert_eq!(later, Err(StapleError::Refused("tryLater")));
     assert_eq!(subject.staple(b"<html>", now_s()), Err(StapleError::Malformed));
     assert!(matches!(Subject::of_chain(&chain[..1]), Err(StapleError::NoIssuer)));
     let pem = "-----BEGIN OCSP RESPONSE-----\nAQID\nBA==\n-----END OCSP RESPONSE-----\n";

@@ -116,7 +116,7 @@ impl MemberTlsStore {
                 return false;
             }
             Err(error) => {
-                tracing::warn!(pool = pool.name, error, "TLS to the members can't be used");
+                tracing::warn!(pool = pool.name, error, "the pool's TLS settings are unusable");
                 // A certificate that can't be read does not undo the one before it. Other settings
                 // do: nobody asked for those of yesterday.
                 let kept = previous.filter(|made| {

@@ -327,7 +327,7 @@ fn clients_are_shown_the_former_certificate_until_the_first_of_an_authority_come
     bench.edit(&[tls("moved", 444, "awaited")]);
     let after = bench.slot("moved").current().load_full().unwrap();
     assert!(Arc::ptr_eq(&before, &after));
-    assert!(bench.compiler.error("moved-uid").unwrap().contains("has not come"));
+    assert!(bench.compiler.error("moved-uid").unwrap().contains("has not been issued"));
     // Else it would never come.
     bench.compiler.set_challenges(&state(ChallengeType::TlsAlpn01, "site.test", "token.thumb"));
     bench.edit(&[]);

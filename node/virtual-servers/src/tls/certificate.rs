@@ -29,22 +29,22 @@ pub type CertificateMap = Arc<BTreeMap<String, Arc<Certificate>>>;
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     /// A certificate of the chain can't be read.
-    #[error("the chain can't be read: {0}")]
+    #[error("chain_pem {0}")]
     Chain(String),
     /// The cluster gets it by itself, and has not yet.
-    #[error("it has not come from its authority yet")]
+    #[error("the CA has not issued the certificate yet")]
     Awaited,
     /// The chain is no PEM.
     #[error("chain_pem {0}")]
     ChainPem(PemFault),
     /// The private key can't be unsealed or read.
-    #[error("the private key can't be read: {0}")]
+    #[error("cannot read the private key: {0}")]
     Key(String),
     /// The private key is no PEM.
     #[error("private_key_pem {0}")]
     KeyPem(PemFault),
     /// Key and leaf don't belong together, or the key's algorithm is unknown.
-    #[error("the private key does not fit: {0}")]
+    #[error("the private key does not match the certificate or is not supported: {0}")]
     Mismatch(#[from] rustls::Error),
 }
 
@@ -92,7 +92,7 @@ impl Certificate {
         let key_pem = match (&spec.private_key_pem, &spec.private_key_sealed) {
             (Some(pem), _) => pem.clone().into_bytes(),
             (None, Some(sealed)) => unseal(sealed).map_err(CertificateError::Key)?,
-            (None, None) => return Err(CertificateError::Key("there is none".to_owned())),
+            (None, None) => return Err(CertificateError::Key("no private key is set".to_owned())),
         };
         let key = pem::private_key(&text_of(&key_pem)).map_err(CertificateError::KeyPem)?;
         let bare = Arc::new(CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider())?);
@@ -151,7 +151,7 @@ impl Certificate {
             return None;
         }
         let Some(url) = self.facts.responder_url.as_deref() else {
-            return Some(Err("the certificate names no responder of OCSP with http".to_owned()));
+            return Some(Err("the certificate has no http:// OCSP responder URL".to_owned()));
         };
         let request = Subject::of_chain(&self.bare.cert).map(|subject| subject.request());
         Some(request.map(|request| (url, request)).map_err(|error| error.to_string()))
@@ -193,7 +193,7 @@ impl Certificate {
         let mut stapled = self.stapled();
         if stapled.is_there && stapled.next_update_s <= now_s {
             stapled.is_there = false;
-            stapled.error.get_or_insert_with(|| "the last staple's time is over".to_owned());
+            stapled.error.get_or_insert_with(|| "the last OCSP response has expired".to_owned());
             self.current.store(Arc::clone(&self.bare));
         }
     }

@@ -29,5 +29,5 @@ pub(super) fn verifier(
         ClientAuthMode::Required => true,
     };
     let verifier = trusted.client_verifier(provider, &crls.unwrap_or_default(), is_required);
-    verifier.map_err(|error| format!("tls.client_auth can't be used: {error}"))
+    verifier.map_err(|error| format!("tls.client_auth is invalid: {error}"))
 }

@@ -21,7 +21,7 @@ pub(super) fn of_key(
         return None;
     }
     Some(format!(
-        "{place}.cipher_suites holds no suite of TLS 1.2 for a key of {algorithm:?}: clients of TLS 1.2 fail",
+        "{place}.cipher_suites contains no TLS 1.2 suite for {algorithm:?} keys, so TLS 1.2 clients cannot connect",
     ))
 }
 
@@ -34,6 +34,6 @@ pub(super) fn of_names(position: usize, named: &NamedTls, table: &SniTable) -> O
         }
         // Below a wildcard each name may have its own.
         None if name.starts_with("*.") => None,
-        None => Some(format!("{place} is for {name}, which no certificate is for")),
+        None => Some(format!("{place} applies to {name}, but no certificate covers that name")),
     })
 }

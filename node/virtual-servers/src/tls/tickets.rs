@@ -80,7 +80,7 @@ impl TicketKeys {
             match read(key, unseal) {
                 Ok(key) => Some(Arc::new(key)),
                 Err(error) => {
-                    tracing::warn!(key = key.id, error, "a key of session tickets can't be read");
+                    tracing::warn!(key = key.id, error, "cannot read a session ticket key");
                     None
                 }
             }
@@ -91,10 +91,10 @@ impl TicketKeys {
 }
 
 fn read(key: &TicketKey, unseal: &Unseal) -> Result<Key, String> {
-    let id = parse_id(&key.id).ok_or("its id is not 32 hexadecimal digits")?;
+    let id = parse_id(&key.id).ok_or("the key ID is not 32 hexadecimal digits")?;
     let secret = unseal(&key.secret_sealed)?;
     let key = UnboundKey::new(&AES_256_GCM, &secret)
-        .map_err(|_| format!("it has {} bytes, not {SECRET_BYTES}", secret.len()))?;
+        .map_err(|_| format!("the key has {} bytes; expected {SECRET_BYTES}", secret.len()))?;
     Ok(Key { id, aead: LessSafeKey::new(key) })
 }
 
@@ -171,10 +171,10 @@ pub fn rotation_due(keys: &[TicketKey], now_ms: u64) -> bool {
 #[derive(Debug, thiserror::Error)]
 pub enum RotationError<E: std::error::Error + 'static> {
     /// The system gave no random bytes.
-    #[error("there are no random bytes")]
+    #[error("the random number generator failed")]
     Random,
     /// The secret could not be sealed.
-    #[error("the key can't be sealed")]
+    #[error("cannot encrypt the key")]
     Seal(#[source] E),
 }
 

@@ -47,7 +47,7 @@ pub struct SigningKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SignError {
     /// The counter has come to its end; the next start begins another epoch.
-    #[error("the counter of this epoch is used up")]
+    #[error("the counter for this epoch is exhausted")]
     CounterUsedUp,
 }
 

@@ -82,7 +82,7 @@ impl Control {
         }
         let hidden = sockets.iter().try_for_each(listener::hide);
         if let Err(error) = &hidden {
-            tracing::debug!(address = %listener.1, %error, "handshakes under way are reset");
+            tracing::debug!(address = %listener.1, %error, "cannot drain the listener; handshakes in progress will be reset");
         }
         hidden.is_ok()
     }
@@ -146,7 +146,7 @@ impl Control {
             }
         };
         if tokio::time::timeout(CLOSE_TIMEOUT, all_closed).await.is_err() {
-            tracing::warn!("a worker is slow to close its listeners");
+            tracing::warn!("timed out waiting for a worker to close its listeners");
         }
     }
 

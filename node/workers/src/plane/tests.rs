@@ -262,7 +262,7 @@ async fn the_wildcard_address_means_what_the_node_says() {
     let refused = &applied.listeners[1];
     assert!(!refused.listening);
     let why = refused.error.as_deref().unwrap();
-    let belongs = "belongs to virtual server a on this node";
+    let belongs = "is used by virtual server a on this node";
     assert_eq!(why, format!("127.0.0.9:{port} {belongs}"));
 }
 

@@ -256,7 +256,7 @@ impl Plane {
                 tracing::warn!(
                     ?pressure,
                     priority,
-                    "the node runs short: no new connections and requests"
+                    "node is overloaded; shedding new connections and requests"
                 );
             }
         }

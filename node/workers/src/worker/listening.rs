@@ -147,7 +147,7 @@ impl Worker {
             stop.is_shared.set(matches!(copy, Some(Ok(_))));
             match copy {
                 Some(Ok(socket)) => shared.push(socket),
-                Some(Err(error)) => tracing::error!(%error, "a listening socket can't be shared"),
+                Some(Err(error)) => tracing::error!(%error, "cannot share a listening socket"),
                 None => {}
             }
         }

@@ -28,11 +28,14 @@ fn reasons_keep_their_codes_and_tell_the_facts() {
     let reasons = [
         (
             Reason::Silence,
-            "the Active fell silent; last heard was 10.0.0.9 with priority 196 (node lb7), 643 ms ago",
+            "the owner stopped sending advertisements; last advertisement: 10.0.0.9 with priority 196 (node lb7), 643 ms ago",
         ),
-        (Reason::LateTick, "the timer was served 412 ms late, so others may have taken over"),
-        (Reason::HealthierPeerActive, "degraded to 200, and node lb3 serves healthy"),
-        (Reason::Unable(Unable::DataPlaneDead), "the data plane does not forward"),
+        (Reason::LateTick, "this node stalled for 412 ms, so another node may have taken over"),
+        (
+            Reason::HealthierPeerActive,
+            "this node is degraded (priority 200), and healthy node lb3 owns the group",
+        ),
+        (Reason::Unable(Unable::DataPlaneDead), "the data plane is not forwarding traffic"),
     ];
     for (code, sentence) in reasons {
         let told = reason(&transition(code), &named);

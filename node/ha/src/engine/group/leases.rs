@@ -65,13 +65,14 @@ impl Running {
         };
         let hint = match error.raw_os_error() {
             Some(libc::EPERM) => "; the process needs CAP_NET_ADMIN",
-            Some(libc::EACCES) => "; is IPv6 turned off there?",
+            Some(libc::EACCES) => "; check whether IPv6 is disabled on that interface",
             _ => "",
         };
         let devices = self.plan.layout.interfaces.iter().map(|interface| interface.name.as_str());
         let device = devices.collect::<Vec<_>>().join(" or ");
-        let why =
-            format!("asked last, the kernel refused its addresses on {device}: {error}{hint}");
+        let why = format!(
+            "the last attempt to add the floating addresses to {device} failed: {error}{hint}"
+        );
         let now = kernel::monotonic();
         if was_active {
             return self.refusal.note_renewal(now, why);

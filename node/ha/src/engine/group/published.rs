@@ -62,7 +62,7 @@ impl Running {
         });
         let (machine, is_braked) = (&self.plan.machine, !shell.brake.is_open(now));
         let unheard = self.claims.unheard(&view, machine.interval_cs, now);
-        let named = |id: u64| name_of(id).unwrap_or_else(|| format!("number {id}"));
+        let named = |id: u64| name_of(id).unwrap_or_else(|| format!("ID {id}"));
         // The link-local address that stands for an IPv6 router is nobody's to use.
         let is_shown =
             |ip: &&IpAddr| self.plan.prefixes.iter().any(|(floating, _)| floating == *ip);

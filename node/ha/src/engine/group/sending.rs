@@ -36,12 +36,15 @@ impl Running {
         if self.plan.virtual_mac_alias.is_some() && destination.is_multicast() {
             // RFC 9568 §7.2: it leaves with the virtual MAC, so that switches learn its place.
             let mac = virtual_mac(family, self.plan.machine.vrid);
-            let frame = multicast_frame(mac, source, destination, &message)
-                .ok_or_else(|| io::Error::other("source and group are of two families"))?;
+            let frame = multicast_frame(mac, source, destination, &message).ok_or_else(|| {
+                io::Error::other(
+                    "the source and multicast addresses are in different address families",
+                )
+            })?;
             shell.send_frame(self.plan.device, &frame)?;
         } else {
             let socket = shell.vrrp.get(&(self.plan.device, family));
-            let socket = socket.ok_or_else(|| io::Error::other("there is no socket"))?;
+            let socket = socket.ok_or_else(|| io::Error::other("the VRRP socket is not open"))?;
             socket.send(source, destination, &message)?;
         }
         self.counters.sent_total += 1;

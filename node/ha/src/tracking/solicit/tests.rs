@@ -76,7 +76,7 @@ fn a_device_that_can_not_ask_says_why() {
     let why = question(&device(&["2001:db8::11"]), ip("fe80::1")).unwrap_err();
     assert!(why.contains("eth0 has no link-local"), "{why}");
     let why = question(&Device { mac: [0; 6], ..device(&[]) }, ip("192.0.2.1")).unwrap_err();
-    assert!(why.contains("no Ethernet device"), "{why}");
+    assert!(why.contains("not an Ethernet interface"), "{why}");
 }
 
 #[test]

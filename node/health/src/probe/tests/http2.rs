@@ -111,7 +111,9 @@ async fn with_tls_http_2_is_agreed_by_alpn() {
         if passes {
             assert!(asked.unwrap().1.starts_with("https://127.0.0.1:"));
         } else {
-            let facts = format!("TLS with {address}: the member does not offer HTTP/2 (ALPN)");
+            let facts = format!(
+                "TLS handshake with {address} failed: the member did not negotiate HTTP/2 (ALPN)"
+            );
             assert_eq!(probe.facts, facts);
         }
     }
@@ -120,7 +122,7 @@ async fn with_tls_http_2_is_agreed_by_alpn() {
 #[tokio::test]
 async fn members_that_speak_something_else_or_nothing_are_told() {
     for (timeout_ms, says, facts) in [
-        (5_000, Some("HTTP/1.1 400 Bad Request\r\n\r\n"), "does not speak HTTP/2"),
+        (5_000, Some("HTTP/1.1 400 Bad Request\r\n\r\n"), "invalid HTTP/2 response from"),
         (5_000, None, "connection reset by "),
         (50, Some(""), "no complete response from "),
     ] {

@@ -87,7 +87,7 @@ async fn grpc_members_that_do_not_serve_are_told_apart() {
         (None, "5", "NOT_FOUND"),
         (None, "12", "UNIMPLEMENTED"),
         (Some(vec![0; 100_000]), "0", "exceeds 4096 bytes"),
-        (Some(b"\x01\0\0\0\x02\x08\x01".to_vec()), "0", "can't be read"),
+        (Some(b"\x01\0\0\0\x02\x08\x01".to_vec()), "0", "cannot be parsed"),
     ] {
         let (probe, _) = grpc_probed(data, status).await;
         assert!(!probe.passed);
@@ -99,7 +99,7 @@ async fn grpc_members_that_do_not_serve_are_told_apart() {
 async fn grpc_by_tls_needs_http_2_and_what_is_no_grpc_is_told() {
     let authority = Authority::new();
     let link = authority.link(|_| {});
-    for (alpn, facts) in [(&[b"h2".as_slice()][..], "SERVING"), (&[], "does not offer HTTP/2")] {
+    for (alpn, facts) in [(&[b"h2".as_slice()][..], "SERVING"), (&[], "did not negotiate HTTP/2")] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(authority.server("member.test", alpn)));
@@ -118,7 +118,7 @@ async fn grpc_by_tls_needs_http_2_and_what_is_no_grpc_is_told() {
         while stream.read(&mut rest).await.is_ok_and(|count| count > 0) {}
     })
     .await;
-    assert!(probe.facts.contains("does not speak HTTP/2"), "{}", probe.facts);
+    assert!(probe.facts.contains("invalid HTTP/2 response from"), "{}", probe.facts);
 }
 
 async fn tls_probed(link: &Link, name: &str, settings: TlsProbe) -> Probe {
@@ -153,7 +153,11 @@ async fn tls_probe_verifies_as_the_pool_does_and_tells_how_long_the_certificate_
     assert!(probe.passed, "{}", probe.facts);
     assert!(probe.facts.starts_with("TLS 1.3 after "), "{}", probe.facts);
     // What certificates of the tests last until.
-    assert!(probe.facts.ends_with("; the certificate lasts until 4096-01-01"), "{}", probe.facts);
+    assert!(
+        probe.facts.ends_with("; the certificate is valid until 4096-01-01"),
+        "{}",
+        probe.facts
+    );
     let probe = tls_probed(&link, "member.test", TlsProbe::default()).await;
     assert!(!probe.passed && probe.facts.contains("invalid peer certificate"), "{}", probe.facts);
     let named = TlsProbe { server_name: Some("other.test".to_owned()), ..TlsProbe::default() };
@@ -173,7 +177,7 @@ async fn tls_probe_of_a_pool_without_tls_takes_any_certificate_that_lasts() {
         while stream.read(&mut rest).await.is_ok_and(|count| count > 0) {}
     })
     .await;
-    assert!(!plain.passed && plain.facts.starts_with("TLS with "), "{}", plain.facts);
+    assert!(!plain.passed && plain.facts.starts_with("TLS handshake with "), "{}", plain.facts);
 }
 
 async fn udp_probed(settings: UdpProbe, answer: Option<&'static [u8]>) -> (Probe, Vec<u8>) {
@@ -227,7 +231,7 @@ async fn udp_answer_is_matched_byte_by_byte() {
     };
     let (probe, sent) = udp_probed(settings(r"^\x81\x00."), Some(b"\x81\x00\xff\n")).await;
     assert!(probe.passed, "{}", probe.facts);
-    assert!(probe.facts.starts_with("UDP answer of 4 bytes after "), "{}", probe.facts);
+    assert!(probe.facts.starts_with("UDP response of 4 bytes after "), "{}", probe.facts);
     assert_eq!(sent, [0, 0xff]);
     let (probe, _) = udp_probed(settings("^PONG$"), Some(b"nope\x00")).await;
     assert!(!probe.passed);
@@ -238,10 +242,10 @@ async fn udp_answer_is_matched_byte_by_byte() {
 async fn udp_silence_is_good_only_where_no_answer_is_required() {
     let (probe, sent) = udp_probed(UdpProbe::default(), None).await;
     assert!(!probe.passed && sent.is_empty());
-    assert!(probe.facts.starts_with("no answer from 127.0.0.1:"), "{}", probe.facts);
+    assert!(probe.facts.starts_with("no UDP response from 127.0.0.1:"), "{}", probe.facts);
     let settings = UdpProbe { answer_required: false, ..UdpProbe::default() };
     let (probe, _) = udp_probed(settings, None).await;
-    assert!(probe.passed && probe.facts.ends_with("which is taken as good"), "{}", probe.facts);
+    assert!(probe.passed && probe.facts.ends_with("which counts as a pass"), "{}", probe.facts);
 }
 
 #[tokio::test]
@@ -299,10 +303,10 @@ async fn agents_that_say_too_much_or_nothing_are_bounded() {
     static LONGEST: [u8; 1_023] = [b' '; 1_023];
     for (timeout_ms, answer, closes, facts) in [
         (5_000, &ENDLESS[..], false, "line exceeds 1024 bytes"),
-        (5_000, &LONGEST[..], true, "the agent says nothing"),
-        (5_000, b"", true, "the agent says nothing"),
-        (5_000, b"whatever\n", false, "none of which is understood"),
-        (50, b"up", false, "no line of the agent at "),
+        (5_000, &LONGEST[..], true, "the agent sent an empty response"),
+        (5_000, b"", true, "the agent sent an empty response"),
+        (5_000, b"whatever\n", false, "contains no recognized keyword"),
+        (50, b"up", false, "no response from the agent at "),
     ] {
         let (outcome, _) = agent_asked(None, timeout_ms, answer, closes).await;
         let Outcome::Found(probe) = outcome else { panic!("{outcome:?}") };

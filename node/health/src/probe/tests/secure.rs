@@ -112,7 +112,7 @@ async fn member_with_a_good_certificate_passes_by_either_version() {
         only.alpn_protocols = std::mem::take(&mut server.alpn_protocols);
         let probe = probed_by(&authority.link(|_| {}), only).await;
         assert!(probe.passed, "{}", probe.facts);
-        assert!(probe.facts.ends_with("with the expected text"), "{}", probe.facts);
+        assert!(probe.facts.ends_with("the body matches"), "{}", probe.facts);
     }
 }
 
@@ -131,7 +131,7 @@ async fn certificates_that_requests_would_refuse_fail_the_probe_and_are_told_apa
     ] {
         let probe = probed_by(&link, server).await;
         assert!(!probe.passed, "{text}: {}", probe.facts);
-        assert!(probe.facts.starts_with("TLS with 127.0.0.1:"), "{}", probe.facts);
+        assert!(probe.facts.starts_with("TLS handshake with 127.0.0.1:"), "{}", probe.facts);
         assert!(probe.facts.contains(text), "{text}: {}", probe.facts);
     }
 }
@@ -176,7 +176,10 @@ async fn member_that_wants_a_certificate_gets_the_pools_and_refuses_without() {
     };
     let probe = probed_by(&authority.link(|_| {}), server()).await;
     assert!(!probe.passed);
-    assert!(probe.facts.contains("the member refused: alert CertificateRequired"), "{probe:?}");
+    assert!(
+        probe.facts.contains("the member rejected the handshake with alert CertificateRequired"),
+        "{probe:?}"
+    );
 
     let (certificate, key) = authority.issued("balancer.test", |_| {});
     let key = aws_lc_rs::default_provider().key_provider.load_private_key(key).unwrap();
@@ -201,7 +204,7 @@ async fn settings_that_cannot_be_used_fail_without_a_connection() {
     let outcome = probe(address, &link, &http_monitor(5_000, None)).await;
     let Outcome::Found(found) = outcome else { panic!("not tried") };
     assert!(!found.passed);
-    assert_eq!(found.facts, "the pool's TLS can't be used: no authority");
+    assert_eq!(found.facts, "the pool's TLS settings are unusable: no authority");
     let accepted = timeout(Duration::from_millis(50), listener.accept()).await;
     assert!(accepted.is_err(), "nobody connected");
 
@@ -214,7 +217,7 @@ async fn settings_that_cannot_be_used_fail_without_a_connection() {
 async fn member_without_tls_and_silence_in_the_handshake_are_told() {
     let link = Authority::new().link(|_| {});
     for (timeout_ms, says, facts) in [
-        (5_000, "HTTP/1.1 400 Bad Request\r\n\r\n", "TLS with "),
+        (5_000, "HTTP/1.1 400 Bad Request\r\n\r\n", "TLS handshake with "),
         (50, "", "no TLS handshake with "),
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -66,14 +66,14 @@ async fn agents_word_counts_at_once_and_stands_where_it_says_nothing_else() {
     }));
     fixture.pass(1_200).await;
     assert_eq!(fixture.health("pool", 0), Health::Down, "no three failures are waited for");
-    assert_eq!(fixture.reason(), "the agent says down (disk full)");
+    assert_eq!(fixture.reason(), "monitor agent: agent reports down (disk full)");
     fixture.says(word(|word| word.weight_percent = Some(50)));
     fixture.pass(1_200).await;
     assert_eq!(fixture.health("pool", 0), Health::Down, "it has not taken that back");
     fixture.says(word(|word| word.up = Some(true)));
     fixture.pass(1_200).await;
     assert_eq!(fixture.health("pool", 0), Health::Up);
-    assert_eq!(fixture.reason(), "the agent says up 50%");
+    assert_eq!(fixture.reason(), "agent reports up 50%");
     assert_eq!(fixture.advised("pool").unwrap().weight_percent, 50);
 }
 
@@ -94,7 +94,7 @@ async fn advice_changes_the_pool_in_place_and_is_taken_back() {
     assert!(Arc::ptr_eq(&before, &member.state), "what is in flight stays counted");
     assert_eq!((member.weight, member.state.admin.state()), (0, AdminState::Disabled));
     let status = &fixture.prober.statuses()[0];
-    let told = "the agent says 0 % of the weight, at most 1 in flight, no new sessions";
+    let told = "agent reports weight 0%, connection limit 1, drain (no new sessions)";
     assert_eq!(status.agent.as_deref(), Some(told));
     let one = member.state.begin(0);
     assert!(one.is_some() && member.state.begin(0).is_none(), "one in flight");
@@ -122,7 +122,7 @@ async fn maintenance_takes_no_sessions_until_it_is_ready() {
     fixture.put_pool("pool", &["agent"], 1..=1).await;
     fixture.pass(500).await;
     assert_eq!(fixture.health("pool", 0), Health::Down);
-    assert_eq!(fixture.reason(), "the agent says up maint");
+    assert_eq!(fixture.reason(), "monitor agent: agent reports up maint");
     assert!(fixture.advised("pool").unwrap().drain, "also where members that are down are taken");
     fixture.says(word(|word| word.wish = Some(AgentWish::Ready)));
     fixture.pass(1_200).await;
@@ -146,7 +146,7 @@ async fn agent_that_cannot_be_asked_is_held_against_the_member_only_where_requir
         fixture.pass(4_000).await;
         assert_eq!(fixture.health("pool", 0), health);
         if !required {
-            let told = "the agent can't be asked: broken; before, the agent says up 25%";
+            let told = "agent check failed: broken; previously, agent reports up 25%";
             assert_eq!(fixture.reason(), told);
         }
         assert_eq!(fixture.advised("pool").unwrap().weight_percent, 25, "its word stands");

@@ -59,7 +59,7 @@ fn the_program_goes_where_addresses_are_and_members_behind() {
     let named = Interfaces::Named(vec!["v0".to_owned(), "eth9".to_owned()]);
     let places = Places::wanted(&named, network);
     assert_eq!(places.interfaces, BTreeSet::from([5]));
-    assert_eq!(places.refused["eth9"], "there is no such device");
+    assert_eq!(places.refused["eth9"].id(), Some("kernel.no_interface"));
     assert_eq!(Places::wanted(&Interfaces::Off, network), Places::default());
 }
 

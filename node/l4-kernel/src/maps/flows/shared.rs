@@ -81,7 +81,7 @@ impl<T> Drop for SharedArray<T> {
         let bytes = self.count as usize * size_of::<T>();
         // SAFETY: this is the mapping of `new`, and nothing borrows from it any more.
         if let Err(error) = unsafe { munmap(self.start.as_ptr().cast(), bytes) } {
-            tracing::warn!(%error, "a table of flows stays in memory");
+            tracing::warn!(%error, "cannot unmap a flow table");
         }
     }
 }

@@ -125,7 +125,8 @@ impl Download {
             State::Body { send, decoder, data_left } => {
                 let mut skipped = 0;
                 if *data_left == 0 {
-                    let part = decoder.next(rest).map_err(|_| malformed("broken chunks"))?;
+                    let part =
+                        decoder.next(rest).map_err(|_| malformed("invalid chunked encoding"))?;
                     skipped = part.skip_bytes;
                     *data_left = part.data_bytes;
                     if *data_left == 0 && decoder.is_done() {
@@ -151,7 +152,7 @@ impl Download {
                 }
                 Poll::Ready(Ok(skipped + count))
             }
-            State::Done => Poll::Ready(Err(malformed("more than the response"))),
+            State::Done => Poll::Ready(Err(malformed("data after the end of the response"))),
         }
     }
 
@@ -186,7 +187,7 @@ impl Download {
                 StatusCode::SWITCHING_PROTOCOLS => {
                     let given = head.accept.as_ref().map(HeaderValue::as_bytes);
                     if given.is_some_and(|given| given != accept) || given.is_none() {
-                        return Err(malformed("a WebSocket that the member has not agreed to"));
+                        return Err(malformed("the member did not accept the WebSocket upgrade"));
                     }
                     let response = respond_with(StatusCode::OK, head.fields);
                     let send = respond.send_response(response, false).map_err(failed)?;
@@ -195,14 +196,15 @@ impl Download {
                 }
                 // It would be taken for a tunnel.
                 status if status.is_success() => {
-                    return Err(malformed("an answer that is no tunnel"));
+                    return Err(malformed("2xx response that does not establish a tunnel"));
                 }
                 _ => {}
             }
         } else if let Some(accept) = head.accept.take() {
             head.fields.append(header::SEC_WEBSOCKET_ACCEPT, accept);
         }
-        let length_told = head.framing.length(false).map_err(|_| malformed("two lengths"))?;
+        let length_told =
+            head.framing.length(false).map_err(|_| malformed("conflicting body lengths"))?;
         let has_none = self.is_head
             || matches!(head.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED)
             || length_told.is_some_and(BodyLength::is_empty);

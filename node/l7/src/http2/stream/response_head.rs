@@ -49,7 +49,7 @@ impl HeadReader {
         let status_line = first_line(bytes)?;
         let status = status_line.get(9..12).and_then(|code| StatusCode::from_bytes(code).ok());
         let mut head = Head {
-            status: status.ok_or_else(|| malformed("no status"))?,
+            status: status.ok_or_else(|| malformed("missing status code"))?,
             fields: HeaderMap::with_capacity(self.field_count),
             framing: FramingFields::default(),
             accept: None,
@@ -97,7 +97,7 @@ impl Head {
             header::TRANSFER_ENCODING => self.framing.transfer_encoding(value.as_bytes()),
             _ => Ok(()),
         };
-        framing.map_err(|_| malformed("no length"))?;
+        framing.map_err(|_| malformed("invalid body length"))?;
         match name {
             // RFC 9113 §8.2.2.
             header::CONNECTION | header::TRANSFER_ENCODING | header::UPGRADE => {}
@@ -126,16 +126,19 @@ pub(super) fn read_trailer(section: &[u8]) -> io::Result<Option<HeaderMap>> {
 
 /// With its CRLF.
 fn first_line(bytes: &[u8]) -> io::Result<&[u8]> {
-    let end = memchr::memchr(b'\n', bytes).ok_or_else(|| malformed("a head in pieces"))?;
+    let end =
+        memchr::memchr(b'\n', bytes).ok_or_else(|| malformed("incomplete response header"))?;
     Ok(&bytes[..=end])
 }
 
 fn read_field(line: &[u8]) -> io::Result<(HeaderName, HeaderValue)> {
-    let colon = memchr::memchr(b':', line).ok_or_else(|| malformed("a line without a colon"))?;
-    let name = HeaderName::from_bytes(&line[..colon]).map_err(|_| malformed("no name"))?;
+    let colon =
+        memchr::memchr(b':', line).ok_or_else(|| malformed("header line without a colon"))?;
+    let name =
+        HeaderName::from_bytes(&line[..colon]).map_err(|_| malformed("invalid header name"))?;
     // Copied one by one: the protocol remembers some, each with all that it shares its bytes with.
     let value = HeaderValue::from_bytes(line[colon + 1..].trim_ascii());
-    Ok((name, value.map_err(|_| malformed("no value"))?))
+    Ok((name, value.map_err(|_| malformed("invalid header value"))?))
 }
 
 #[cfg(test)]

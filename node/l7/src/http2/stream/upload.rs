@@ -116,7 +116,7 @@ impl Upload {
                 let is_surplus = matches!(self.framing,
                     BodyFraming::Exact(left) if is_held || piece.len() as u64 > left);
                 if is_surplus {
-                    return Poll::Ready(Err(malformed("more content than announced")));
+                    return Poll::Ready(Err(malformed("body is longer than content-length")));
                 }
                 if self.framing == BodyFraming::Chunked {
                     // Writing to a `Vec` can't fail.
@@ -137,13 +137,13 @@ impl Upload {
         self.has_ended = true;
         match self.framing {
             BodyFraming::Exact(left) if left > self.piece.len() as u64 => {
-                return Err(malformed("less content than announced"));
+                return Err(malformed("body is shorter than content-length"));
             }
             BodyFraming::Chunked => {
                 self.edge.extend_from_slice(b"0\r\n");
                 if let Some(trailers) = trailers {
                     let written = write_trailer(&mut self.edge, trailers);
-                    written.map_err(|_| malformed("a trailer that frames the message"))?;
+                    written.map_err(|_| malformed("framing field in the trailer section"))?;
                 }
                 self.edge.extend_from_slice(b"\r\n");
             }
@@ -156,7 +156,7 @@ impl Upload {
 /// A stream that was broken off: by us because it was malformed, or by the client.
 fn failed(error: h2::Error) -> io::Error {
     if error.is_library() && error.is_reset() {
-        return malformed("the stream is malformed");
+        return malformed("malformed HTTP/2 stream");
     }
     error.into_io().unwrap_or_else(|| io::ErrorKind::ConnectionReset.into())
 }

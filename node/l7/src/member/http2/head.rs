@@ -23,12 +23,12 @@ const HEAD_STEP_BYTES: usize = 16 * 1024;
 
 /// A request head of ours that HTTP/2 has no way to say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the request can't be said in HTTP/2: {0}")]
+#[error("cannot convert the request to HTTP/2: {0}")]
 pub(crate) struct Unsendable(&'static str);
 
 /// A response that is malformed (RFC 9113 §8.1.1) in a way that only shows here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the response is malformed: {0}")]
+#[error("malformed response: {0}")]
 pub(crate) struct Malformed(&'static str);
 
 /// A request as HTTP/2 says it.
@@ -77,14 +77,14 @@ pub(crate) fn read_request(
     let mut lines = head.split(|byte| *byte == b'\n').map(|line| line.trim_suffix_cr());
     let mut start = lines.next().unwrap_or_default().split(|byte| *byte == b' ');
     let method = start.next().and_then(|method| Method::from_bytes(method).ok());
-    let method = method.ok_or(Unsendable("its method"))?;
+    let method = method.ok_or(Unsendable("invalid method"))?;
     let target = start.next().and_then(|target| PathAndQuery::try_from(target).ok());
-    let target = target.ok_or(Unsendable("its target"))?;
+    let target = target.ok_or(Unsendable("invalid request target"))?;
     let mut fields = HeaderMap::new();
     let mut framing = FramingFields::default();
     let (mut authority, mut accept) = (None, None);
     for line in lines.take_while(|line| !line.is_empty()) {
-        let (name, value) = read_field(line).ok_or(Unsendable("a field"))?;
+        let (name, value) = read_field(line).ok_or(Unsendable("invalid header field"))?;
         if name == HOST {
             authority = Authority::try_from(value.as_bytes()).ok();
             continue;
@@ -94,11 +94,15 @@ pub(crate) fn read_request(
             continue;
         }
         if name == TRANSFER_ENCODING {
-            framing.transfer_encoding(value.as_bytes()).map_err(|_| Unsendable("its framing"))?;
+            framing
+                .transfer_encoding(value.as_bytes())
+                .map_err(|_| Unsendable("invalid body framing"))?;
             continue;
         }
         if name == CONTENT_LENGTH {
-            framing.content_length(value.as_bytes()).map_err(|_| Unsendable("its framing"))?;
+            framing
+                .content_length(value.as_bytes())
+                .map_err(|_| Unsendable("invalid body framing"))?;
         }
         if name == TE {
             // What we write there is `trailers`, the one that HTTP/2 allows (§8.2.2).
@@ -107,16 +111,17 @@ pub(crate) fn read_request(
             fields.append(name, value);
         }
     }
-    let body = framing.length(false).map_err(|_| Unsendable("its framing"))?;
+    let body = framing.length(false).map_err(|_| Unsendable("invalid body framing"))?;
     let is_head = method == Method::HEAD;
     let mut request = Request::new(());
     *request.method_mut() = method;
     if is_tunnel {
-        accept.ok_or(Unsendable("its WebSocket key"))?;
+        accept.ok_or(Unsendable("invalid WebSocket key"))?;
         *request.method_mut() = Method::CONNECT;
         request.extensions_mut().insert(Protocol::from_static("websocket"));
     }
-    *request.uri_mut() = uri(is_tls, authority.ok_or(Unsendable("its host"))?, target)?;
+    *request.uri_mut() =
+        uri(is_tls, authority.ok_or(Unsendable("missing or invalid host"))?, target)?;
     *request.version_mut() = Version::HTTP_2;
     *request.headers_mut() = fields;
     Ok(RequestParts { request, body: body.unwrap_or(BodyLength::None), is_head, accept })
@@ -128,7 +133,7 @@ fn uri(is_tls: bool, authority: Authority, target: PathAndQuery) -> Result<Uri, 
     parts.scheme = Some(scheme);
     parts.authority = Some(authority);
     parts.path_and_query = Some(target);
-    Uri::from_parts(parts).map_err(|_| Unsendable("its target"))
+    Uri::from_parts(parts).map_err(|_| Unsendable("invalid request target"))
 }
 
 /// Reads the lines of a trailer section.
@@ -224,7 +229,7 @@ pub(crate) fn write_switch(
 pub(crate) fn write_interim(output: &mut Vec<u8>, head: &Response<()>) -> Result<(), Malformed> {
     // §8.6: it would be taken for the beginning of a tunnel.
     if head.status() == StatusCode::SWITCHING_PROTOCOLS {
-        return Err(Malformed("a change of protocol"));
+        return Err(Malformed("unexpected protocol switch"));
     }
     write_status(output, head.status());
     write_fields(output, head.headers())?;
@@ -266,7 +271,7 @@ fn write_fields(output: &mut Vec<u8>, fields: &HeaderMap) -> Result<(), Malforme
         }
         // §8.2.1.
         if matches!(value.as_bytes(), [b' ' | b'\t', ..] | [.., b' ' | b'\t']) {
-            return Err(Malformed("a value begins or ends with a space"));
+            return Err(Malformed("header value has leading or trailing whitespace"));
         }
         output.extend_from_slice(name.as_str().as_bytes());
         output.extend_from_slice(b": ");
@@ -283,7 +288,7 @@ fn write_length(output: &mut Vec<u8>, length: u64) {
 
 /// The one length that is said, if any is; the body is held against it below us.
 fn content_length(fields: &HeaderMap) -> Result<Option<u64>, Malformed> {
-    let malformed = |_| Malformed("its length");
+    let malformed = |_| Malformed("invalid content-length");
     let mut framing = FramingFields::default();
     for value in fields.get_all(CONTENT_LENGTH) {
         framing.content_length(value.as_bytes()).map_err(malformed)?;

@@ -59,17 +59,20 @@ fn what_cannot_be_used_is_said_plainly() {
     let sealed: Unseal = Arc::new(|_| Err("the key is another cluster's".to_owned()));
     assert_eq!(
         refused(&good, &sealed),
-        "the private key can't be read: the key is another cluster's"
+        "cannot read the private key: the key is another cluster's"
     );
     let other = CertificateSpec {
         private_key_sealed: spec(&["a.test"]).private_key_sealed,
         ..good.clone()
     };
-    assert!(refused(&other, &unseal()).starts_with("the private key does not fit: "));
+    assert!(
+        refused(&other, &unseal())
+            .starts_with("the private key does not match the certificate or is not supported: ")
+    );
     let no_chain = CertificateSpec { chain_pem: "hello".to_owned(), ..good };
     assert_eq!(
         refused(&no_chain, &unseal()),
-        "chain_pem holds no certificate (\"BEGIN CERTIFICATE\")"
+        "chain_pem contains no certificate (\"BEGIN CERTIFICATE\")"
     );
 }
 
@@ -125,11 +128,14 @@ fn a_certificate_that_wants_a_staple_and_can_have_none_says_why() {
     wanting.ocsp_fetch = true;
     let certificate = Certificate::read(&wanting, &unseal()).unwrap();
     let request = certificate.staple_request().unwrap();
-    assert!(request.unwrap_err().contains("names no responder"));
+    assert!(request.unwrap_err().contains("no http:// OCSP responder"));
     let mut given = spec(&["a.test"]);
     given.ocsp_response = Some("AAAA".to_owned());
     let certificate = Certificate::read(&given, &unseal()).unwrap();
     let problems = certificate.status(certificate.facts.not_before_s).problems;
-    assert!(problems[0].starts_with("OCSP: the chain lacks who issued"), "{problems:?}");
+    assert!(
+        problems[0].starts_with("has an OCSP stapling error: the chain has no issuer certificate"),
+        "{problems:?}"
+    );
     assert!(certificate.key().ocsp.is_none(), "and it is used without");
 }

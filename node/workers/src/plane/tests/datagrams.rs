@@ -68,8 +68,8 @@ async fn what_one_worker_cannot_serve_is_for_the_others_until_it_can() {
     let udp = Indexed { worker: 0, short: Arc::clone(&short) };
     let mut site = Site::with_datagrams(|_| {}, Arc::new(udp));
     let applied = site.edit(&[pool(), server_of(Protocol::Udp, "a", address)]).await;
-    let told = "is not served by every worker: too little of everything";
-    assert!(applied.errors[0].ends_with(told), "{:?}", applied.errors);
+    let told = format!("not all workers are listening on {address}: too little of everything");
+    assert!(applied.errors[0].ends_with(&told), "{:?}", applied.errors);
     assert!(!applied.listeners[0].listening);
     for _ in 0..16 {
         assert_eq!(answering(address).await, 1);

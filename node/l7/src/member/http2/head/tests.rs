@@ -37,9 +37,9 @@ fn an_asterisk_is_a_target() {
 #[test]
 fn what_http2_cannot_say_is_said_so() {
     let fault = |head: &str| read(head).unwrap_err().0;
-    assert_eq!(fault("GET /<a> HTTP/1.1\r\nHost: a\r\n\r\n"), "its target");
-    assert_eq!(fault("GET / HTTP/1.1\r\nHost: a b\r\n\r\n"), "its host");
-    assert_eq!(fault("GET / HTTP/1.1\r\n\r\n"), "its host");
+    assert_eq!(fault("GET /<a> HTTP/1.1\r\nHost: a\r\n\r\n"), "invalid request target");
+    assert_eq!(fault("GET / HTTP/1.1\r\nHost: a b\r\n\r\n"), "missing or invalid host");
+    assert_eq!(fault("GET / HTTP/1.1\r\n\r\n"), "missing or invalid host");
 }
 
 fn write(

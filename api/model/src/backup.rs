@@ -12,12 +12,13 @@ use serde_json::{Map, Value, json};
 
 use crate::api::AccountRules;
 use crate::config::{AnyDraft, Config, Kind};
+use crate::message;
+use crate::message::Message;
 use crate::resource::ResourceRef;
 use crate::spec::certificate::Sealed;
 use crate::spec::node::NodeSpec;
 use crate::spec::pool::member_states::GivenStates;
 use crate::state::Snapshot;
-use crate::words::counted;
 
 /// The format of backups that this version writes, and the newest one that it reads.
 pub const BACKUP_FORMAT: u32 = 1;
@@ -126,23 +127,19 @@ pub struct BackupOrigin {
 }
 
 /// Why a document can't be restored.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BackupError {
     /// It is something else.
-    #[error("is no backup of Ballast: {0}")]
     Foreign(String),
     /// It has no such resource.
-    #[error("holds no {0}")]
     Missing(ResourceRef),
     /// This version can't read it.
-    #[error("was made by Ballast {version}, whose backups this version can't read: upgrade first")]
     Newer {
         /// The version that made it.
         version: String,
     },
     /// A resource can't be read.
-    #[error("holds {resource}, which this version can't read (Ballast {version} made it): {why}")]
     Unreadable {
         /// The resource.
         resource: String,
@@ -172,6 +169,54 @@ pub struct Restored {
     /// What is left out or restored differently, in sentences.
     pub notes: Vec<String>,
 }
+
+/// [`Restored`], with notes that have message keys.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Restoration {
+    /// Each resource, and whether its secrets have already been encrypted again.
+    pub drafts: Vec<(AnyDraft, bool)>,
+    /// What is skipped or restored differently.
+    pub notes: Vec<Message>,
+}
+
+impl BackupError {
+    /// The rest of a sentence whose subject is the file.
+    pub fn message(&self) -> Message {
+        match self {
+            Self::Foreign(cause) => {
+                message!("backup.foreign", "is not a Ballast backup: {cause}", cause)
+            }
+            Self::Missing(resource) => message!(
+                "backup.missing_resource",
+                "does not contain {resource}",
+                resource = Message::from(resource)
+            ),
+            Self::Newer { version } => message!(
+                "backup.newer",
+                "was created by Ballast {version}, whose backups this version cannot \
+                 read; upgrade first",
+                version
+            ),
+            Self::Unreadable { resource, version, why } => message!(
+                "backup.unreadable",
+                "contains {resource}, which this version cannot read (created by \
+                 Ballast {version}): {cause}",
+                resource,
+                version,
+                cause = why
+            ),
+        }
+    }
+}
+
+impl std::fmt::Display for BackupError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message().text)
+    }
+}
+
+impl std::error::Error for BackupError {}
 
 impl std::fmt::Debug for Backup {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -223,7 +268,7 @@ impl Backup {
             is_whole &= open_secrets(&mut document, &mut open);
             if !is_whole {
                 let named = ResourceRef { kind: resource.kind(), name: resource.name().to_owned() };
-                missing.push(format!("{named}: its secret can't be opened with the cluster's key"));
+                missing.push(format!("{named}: cannot decrypt its secret with the cluster key"));
             }
             document
         });
@@ -249,7 +294,7 @@ impl Backup {
     /// Where `document` is none, or a newer version made it.
     pub fn read(document: Value) -> Result<Self, BackupError> {
         let Some(format) = document.get("ballast_backup").and_then(Value::as_u64) else {
-            return Err(BackupError::Foreign("it does not say its format".to_owned()));
+            return Err(BackupError::Foreign("the format version is missing".to_owned()));
         };
         if format > u64::from(BACKUP_FORMAT) {
             let version = document.get("version").and_then(Value::as_str).unwrap_or("(unknown)");
@@ -298,15 +343,29 @@ impl Backup {
     /// # Errors
     /// Where a resource can't be read, or one that was chosen is not there.
     pub fn restore(
+        self,
+        config: &Config,
+        choice: &RestoreChoice,
+        seal: impl FnMut(&[u8], Option<Sealed>) -> Sealed,
+    ) -> Result<Restored, BackupError> {
+        let Restoration { drafts, notes } = self.restore_keyed(config, choice, seal)?;
+        Ok(Restored { drafts, notes: notes.into_iter().map(|note| note.text).collect() })
+    }
+
+    /// Like [`Self::restore`], but the notes have message keys.
+    ///
+    /// # Errors
+    /// Those of [`Self::restore`].
+    pub fn restore_keyed(
         mut self,
         config: &Config,
         choice: &RestoreChoice,
         mut seal: impl FnMut(&[u8], Option<Sealed>) -> Sealed,
-    ) -> Result<Restored, BackupError> {
+    ) -> Result<Restoration, BackupError> {
         if !choice.only.is_empty() {
             self.keep_only(&choice.only)?;
         }
-        let mut restored = Restored::default();
+        let mut restored = Restoration::default();
         let mut account_count = 0;
         for mut document in std::mem::take(&mut self.resources) {
             let name = self.name_of(&document)?;
@@ -317,7 +376,11 @@ impl Backup {
                     continue;
                 }
                 if existing.is_some() && is_own_account(&name, &choice.actor) {
-                    restored.notes.push(format!("{name} stays as it is: it is who restores"));
+                    restored.notes.push(message!(
+                        "backup.own_account",
+                        "{account} is not restored, because that account is running the restore",
+                        account = Message::from(&name)
+                    ));
                     continue;
                 }
             }
@@ -334,10 +397,19 @@ impl Backup {
             }
         }
         if account_count > 0 {
-            let accounts = counted(account_count, "account is", "accounts are");
-            restored.notes.push(format!(
-                "{accounts} left out: with_accounts also restores users, tokens and the like"
-            ));
+            restored.notes.push(match account_count {
+                1 => message!(
+                    "backup.one_account_skipped",
+                    "1 account is skipped; set with_accounts to also restore users, \
+                     tokens and identity providers"
+                ),
+                count => message!(
+                    "backup.accounts_skipped",
+                    "{count} accounts are skipped; set with_accounts to also restore \
+                     users, tokens and identity providers",
+                    count
+                ),
+            });
         }
         Ok(restored)
     }
@@ -350,7 +422,7 @@ impl Backup {
             None => Err(BackupError::Unreadable {
                 resource: format!("{kind}/{name}"),
                 version: self.version.clone(),
-                why: "its kind is not known".to_owned(),
+                why: "unknown resource kind".to_owned(),
             }),
         }
     }
@@ -377,11 +449,15 @@ fn is_own_account(resource: &ResourceRef, actor: &str) -> bool {
 }
 
 /// What `draft` comes to in a cluster whose nodes and members are others; none where it has no place there.
-fn fitted(mut draft: AnyDraft, config: &Config, notes: &mut Vec<String>) -> Option<AnyDraft> {
+fn fitted(mut draft: AnyDraft, config: &Config, notes: &mut Vec<Message>) -> Option<AnyDraft> {
     match &mut draft {
         AnyDraft::Node(draft) => {
             let Some(node) = config.nodes.get(&draft.name) else {
-                notes.push(format!("node {} is left out: no node has that name here", draft.name));
+                notes.push(message!(
+                    "backup.node_skipped",
+                    "{node} is skipped: this cluster has no node with that name",
+                    node = Message::resource(Kind::Node, &draft.name)
+                ));
                 return None;
             };
             // Who it is was set when it joined, and its devices are those of the machine that it is now.
@@ -401,12 +477,23 @@ fn fitted(mut draft: AnyDraft, config: &Config, notes: &mut Vec<String>) -> Opti
             let (here, gone): (Vec<_>, Vec<_>) =
                 std::mem::take(&mut draft.spec.nodes).into_iter().partition(is_here);
             if !gone.is_empty() {
-                let whose = if here.is_empty() { "every traffic node" } else { "the others" };
-                notes.push(format!(
-                    "traffic group {} goes to {whose}: there is no node {}",
-                    draft.name,
-                    gone.join(", ")
-                ));
+                let group = Message::resource(Kind::TrafficGroup, &draft.name);
+                let nodes = gone.join(", ");
+                notes.push(match here.is_empty() {
+                    true => message!(
+                        "backup.group_on_all_nodes",
+                        "{group} will run on every traffic node: this cluster has no node {nodes}",
+                        group,
+                        nodes
+                    ),
+                    false => message!(
+                        "backup.group_on_other_nodes",
+                        "{group} will run on its remaining nodes: this cluster has no node \
+                         {nodes}",
+                        group,
+                        nodes
+                    ),
+                });
             }
             draft.spec.nodes = here;
         }

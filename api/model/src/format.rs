@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::command::{CommandBody, Edit, EditAction, Rejection};
 use crate::config::{AnyDraft, Config, Kind};
+use crate::message;
 use crate::state::State;
 use crate::validate::FieldErrors;
 
@@ -257,7 +258,11 @@ impl State {
         let mut errors = FieldErrors::default();
         errors.here(
             "not_understood",
-            "the new node's version is too old for this cluster: install the one that the other nodes have",
+            message!(
+                "format.node_too_old",
+                "the new node's version is too old for this cluster; install the \
+                 version that the other nodes run"
+            ),
         );
         Err(Rejection::NotUnderstood { errors: errors.into_vec() })
     }
@@ -271,7 +276,11 @@ impl State {
         let mut errors = FieldErrors::default();
         errors.here(
             "not_understood",
-            format!("is not known to {names} yet: upgrade all nodes first"),
+            message!(
+                "format.not_supported",
+                "is not supported by {nodes} yet; upgrade all nodes first",
+                nodes = names
+            ),
         );
         Err(Rejection::NotUnderstood { errors: errors.into_vec() })
     }
@@ -297,7 +306,11 @@ impl State {
                     let found = document.pointer(&format!("/draft{}", added.pointer));
                     if let Some(value) = found.filter(|value| (added.is_used)(value)) {
                         errors.at(&added.pointer_in(value), "not_understood", || {
-                            format!("is not known to {names} yet: upgrade all nodes first")
+                            message!(
+                                "format.not_supported",
+                                "is not supported by {nodes} yet; upgrade all nodes first",
+                                nodes = names
+                            )
                         });
                     }
                 }

@@ -12,11 +12,16 @@ use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
+use crate::message;
+use crate::message::Message;
+
 mod given;
+mod mismatch;
 mod spaces;
 mod typed;
 
 pub use given::Given;
+pub(crate) use mismatch::{OBJECT_OR_BOOLEAN, invalid};
 pub use spaces::false_spaces;
 pub use typed::{read_as, read_draft, read_draft_fully};
 
@@ -35,11 +40,46 @@ pub struct JsonError {
     pub column: usize,
 }
 
+/// A [`JsonError`] with a message key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SyntaxError {
+    why: Message,
+    line: usize,
+    column: usize,
+}
+
+impl From<SyntaxError> for JsonError {
+    fn from(SyntaxError { why, line, column }: SyntaxError) -> Self {
+        Self { why: why.text, line, column }
+    }
+}
+
+impl From<SyntaxError> for Message {
+    fn from(SyntaxError { why, line, column }: SyntaxError) -> Self {
+        message!(
+            "json.syntax_error",
+            "line {line}, column {column}: {cause}",
+            line,
+            column,
+            cause = why
+        )
+    }
+}
+
 /// The text in `bytes`: UTF-8, or UTF-16 as PowerShell's `>` writes it, without the byte-order mark.
 ///
 /// # Errors
 /// Where it is in another encoding: which one can't be known, and a guess might change names.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, JsonError> {
+    Ok(decode_keyed(bytes)?)
+}
+
+/// Like [`decode`], but the error has a message key.
+///
+/// # Errors
+/// Those of [`decode`].
+pub fn decode_keyed(bytes: &[u8]) -> Result<Cow<'_, str>, SyntaxError> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes.as_chunks();
         let mut text = String::with_capacity(bytes.len() / 2);
@@ -47,18 +87,20 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, JsonError> {
             match c {
                 Ok('\u{feff}') if text.is_empty() => {}
                 Ok(c) => text.push(c),
-                Err(_) => return Err(JsonError::at(&text, text.len(), NOT_UTF_16)),
+                Err(_) => return Err(SyntaxError::at(&text, text.len(), invalid_utf16())),
             }
         }
         match rest {
             [] => Ok(Cow::Owned(text)),
-            _ => Err(JsonError::at(&text, text.len(), NOT_UTF_16)),
+            _ => Err(SyntaxError::at(&text, text.len(), invalid_utf16())),
         }
     };
     match bytes {
-        [0, 0, 0xfe, 0xff, ..] | [0xff, 0xfe, 0, 0, ..] => {
-            Err(JsonError::at("", 0, "the text is in UTF-32: save it as UTF-8"))
-        }
+        [0, 0, 0xfe, 0xff, ..] | [0xff, 0xfe, 0, 0, ..] => Err(SyntaxError::at(
+            "",
+            0,
+            message!("json.utf32", "UTF-32 is not supported; save the file as UTF-8"),
+        )),
         // Without a mark it is told by the first character, which is one of ASCII in JSON (RFC 4627 §3).
         [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes),
         [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes),
@@ -68,14 +110,24 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, JsonError> {
                 let (good, bad) = bytes.split_at(error.valid_up_to());
                 let good = String::from_utf8_lossy(good);
                 let byte = bad.first().copied().unwrap_or_default();
-                let why = format!("the byte 0x{byte:02x} is not UTF-8: save the text as UTF-8");
-                Err(JsonError::at(&good, good.len(), why))
+                let why = message!(
+                    "json.invalid_utf8",
+                    "byte {byte} is not valid UTF-8; save the file as UTF-8",
+                    byte = format!("0x{byte:02x}")
+                );
+                Err(SyntaxError::at(&good, good.len(), why))
             }
         },
     }
 }
 
-const NOT_UTF_16: &str = "the text begins as UTF-16 and does not go on so: save it as UTF-8";
+fn invalid_utf16() -> Message {
+    message!(
+        "json.invalid_utf16",
+        "the input begins as UTF-16 but is not valid UTF-16; save the file as \
+         UTF-8"
+    )
+}
 
 /// Reads a document from bytes; see [`decode`] and [`parse`].
 ///
@@ -90,6 +142,14 @@ pub fn read(bytes: &[u8]) -> Result<Value, JsonError> {
 /// # Errors
 /// Where it is no JSON, or a key stands twice in one object.
 pub fn parse(text: &str) -> Result<Value, JsonError> {
+    Ok(parse_keyed(text)?)
+}
+
+/// Like [`parse`], but the error has a message key.
+///
+/// # Errors
+/// Those of [`parse`].
+pub fn parse_keyed(text: &str) -> Result<Value, SyntaxError> {
     let place = RefCell::default();
     let mut reader = serde_json::Deserializer::from_str(text);
     let read = Tree { place: &place }.deserialize(&mut reader);
@@ -171,23 +231,13 @@ impl<'de> Visitor<'de> for Tree<'_> {
         let mut fields = Map::new();
         while let Some(key) = object.next_key::<String>()? {
             if fields.contains_key(&key) {
-                return Err(A::Error::custom(Twice(&key)));
+                self.place.borrow_mut().push(key);
+                return Err(A::Error::custom("duplicate key"));
             }
             let value = self.within(object.next_value_seed(self), || key.clone())?;
             fields.insert(key, value);
         }
         Ok(Value::Object(fields))
-    }
-}
-
-/// Says that a key stands twice; recognised by [`explained`].
-struct Twice<'a>(&'a str);
-
-const TWICE: &str = "stands twice";
-
-impl fmt::Display for Twice<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} {TWICE}", shown(self.0))
     }
 }
 
@@ -201,11 +251,14 @@ fn shown(text: &str) -> String {
 }
 
 /// What serde said, with the cause where that is another than it seems.
-fn explained(text: &str, error: &serde_json::Error, place: &[String]) -> JsonError {
+fn explained(text: &str, error: &serde_json::Error, place: &[String]) -> SyntaxError {
     let offset = offset(text, error.line(), error.column());
     let said = error.to_string();
     let said = said.rsplit_once(" at line ").map_or(said.as_str(), |(said, _)| said);
-    if said.ends_with(TWICE) {
+    // A duplicate key is the only data error that `Tree` raises. It is the innermost segment of the place.
+    if error.is_data()
+        && let Some((key, place)) = place.split_first()
+    {
         // The reader stands behind the key.
         let before = &text.as_bytes()[..offset];
         // Looked at for quotes alone: a key may be backslashes for a megabyte.
@@ -215,42 +268,61 @@ fn explained(text: &str, error: &serde_json::Error, place: &[String]) -> JsonErr
         let start = (0..before.len()).rev().find(is_quote).unwrap_or(offset);
         let object: String =
             place.iter().rev().map(|segment| format!("/{}", shown(segment))).collect();
-        let within = if object.is_empty() { object } else { format!(" in {object}") };
-        return JsonError::at(text, start, format!("{said}{within}; this is the second"));
+        let key = shown(key);
+        let why = match object.is_empty() {
+            true => message!("json.duplicate_key", "duplicate key {key:?}", key),
+            false => {
+                message!("json.duplicate_key_in", "duplicate key {key:?} in {object}", key, object)
+            }
+        };
+        return SyntaxError::at(text, start, why);
     }
-    JsonError::at(text, offset, cause(text, offset, said))
+    SyntaxError::at(text, offset, cause(text, offset, said))
 }
 
 /// Why the text can't be read from `offset` on.
-fn cause(text: &str, offset: usize, said: &str) -> String {
+fn cause(text: &str, offset: usize, said: &str) -> Message {
     let rest = &text[offset..];
     let start = text.trim_start();
     if start.is_empty() {
-        return "the text is empty".to_owned();
+        return message!("json.empty", "the input is empty");
     }
     if rest.starts_with("//") || rest.starts_with("/*") || rest.starts_with('#') {
-        return "comments are not taken, since JSON has none; a resource has its description"
-            .to_owned();
+        return message!(
+            "json.comment",
+            "JSON does not allow comments; use a resource's description field instead"
+        );
     }
     if !start.starts_with(['{', '[', '"']) {
         let start = shown(start);
-        return format!(
-            "the text begins with {start:?}, not with {{: YAML and others are not taken, only JSON"
+        return message!(
+            "json.not_json",
+            "expected a JSON object, but the input begins with {start:?}; YAML \
+             and other formats are not accepted",
+            start
         );
     }
     if rest.starts_with(['\'', '‘', '’', '“', '”', '„', '«']) {
-        return "texts stand in plain double quotes".to_owned();
+        return message!("json.wrong_quotes", "strings must be in straight double quotes");
     }
     let word = rest.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default();
     match said {
         "expected value" if !word.is_empty() => {
-            format!("{:?} is no value: texts stand in double quotes", shown(word))
+            message!(
+                "json.unquoted_string",
+                "{word:?} is not a valid value; strings must be in double quotes",
+                word = shown(word)
+            )
         }
-        "key must be a string" => "a key stands in double quotes".to_owned(),
-        "recursion limit exceeded" => "lists and objects are nested too deep".to_owned(),
-        "number out of range" => "the number is too large".to_owned(),
-        _ if said.starts_with("EOF ") => format!("{said}: the text is cut off"),
-        _ => said.to_owned(),
+        "key must be a string" => message!("json.unquoted_key", "keys must be in double quotes"),
+        "recursion limit exceeded" => {
+            message!("json.too_deep", "lists and objects are nested too deeply")
+        }
+        "number out of range" => message!("json.number_too_large", "the number is too large"),
+        _ if said.starts_with("EOF ") => {
+            message!("json.truncated", "the input is truncated ({cause})", cause = said)
+        }
+        _ => Message::verbatim(said),
     }
 }
 
@@ -261,13 +333,13 @@ fn offset(text: &str, line: usize, column: usize) -> usize {
     text.floor_char_boundary(offset)
 }
 
-impl JsonError {
+impl SyntaxError {
     /// A fault at `offset`, which is where a character of `text` begins, or its end.
-    fn at(text: &str, offset: usize, why: impl Into<String>) -> Self {
+    fn at(text: &str, offset: usize, why: Message) -> Self {
         let before = &text[..offset];
         let line_start = before.rfind('\n').map_or(0, |end| end + 1);
         Self {
-            why: why.into(),
+            why,
             line: before.matches('\n').count() + 1,
             column: before[line_start..].chars().count() + 1,
         }

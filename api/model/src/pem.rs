@@ -142,7 +142,7 @@ pub fn without_private_key(text: &str) -> Cow<'_, str> {
     };
     let mut marks = text.match_indices(KEY_MARK).map(|(at, mark)| at + mark.len());
     match marks.find(|end| is_key(&text[*end..])) {
-        Some(end) => Cow::Owned(format!("{} (the private key is not repeated)", &text[..end])),
+        Some(end) => Cow::Owned(format!("{} (private key redacted)", &text[..end])),
         None => Cow::Borrowed(text),
     }
 }

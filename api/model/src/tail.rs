@@ -79,7 +79,7 @@ impl StatusFilter {
 
 /// What is no filter of statuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("must be such as 503, 5xx, 400-499 or none")]
+#[error("must be a status code (503), a class (5xx), a range (400-499) or none")]
 pub struct NoStatus;
 
 impl FromStr for StatusFilter {

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Kind;
 use crate::limits::{
     DESCRIPTION_MAX_BYTES, FAULT_MAX_COUNT, LABEL_MAX_BYTES, LABEL_MAX_COUNT, NAME_MAX_CHARS,
     TIMEOUT_MAX_MS,
@@ -145,9 +146,41 @@ impl FieldErrors {
         max: T,
     ) {
         if value < min || value > max {
-            let message = format!("is {value}; the range is {min} to {max}");
+            let message = message!(
+                "field.out_of_range",
+                "must be between {min} and {max} (got {value})",
+                min,
+                max,
+                value
+            );
             self.push(segment, "out_of_range", message);
         }
+    }
+
+    /// Requires a list or map to have between `min` and `max` entries.
+    pub(crate) fn count(&mut self, segment: &str, count: usize, min: usize, max: usize) {
+        self.require((min..=max).contains(&count), segment, "out_of_range", || {
+            message!(
+                "field.count_out_of_range",
+                "must have between {min} and {max} entries (got {count})",
+                min,
+                max,
+                count
+            )
+        });
+    }
+
+    /// Requires a string to be between `min` and `max` bytes long.
+    pub(crate) fn length(&mut self, segment: &str, length: usize, min: usize, max: usize) {
+        self.require((min..=max).contains(&length), segment, "out_of_range", || {
+            message!(
+                "field.length_out_of_range",
+                "must be between {min} and {max} bytes long (got {length})",
+                min,
+                max,
+                length
+            )
+        });
     }
 
     /// Requires a timeout or interval of at least `min_ms` and at most a day.
@@ -179,6 +212,36 @@ impl FieldErrors {
     }
 }
 
+/// The error for a reference to a resource that does not exist, or that the caller may not see.
+pub fn unknown_reference(kind: Kind, name: &str) -> Message {
+    message!(
+        "field.unknown_reference",
+        "refers to {resource}, which does not exist",
+        resource = Message::resource(kind, name)
+    )
+}
+
+/// A message without parameters, for parsers whose public error type is `&'static str`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StaticMessage {
+    pub(crate) text: &'static str,
+    pub(crate) build: fn() -> Message,
+}
+
+impl StaticMessage {
+    pub(crate) fn message(self) -> Message {
+        (self.build)()
+    }
+}
+
+/// Builds a [`StaticMessage`] from an ID and a text.
+macro_rules! static_message {
+    ($id:literal, $text:literal $(,)?) => {
+        $crate::validate::StaticMessage { text: $text, build: || $crate::message! { $id, $text } }
+    };
+}
+pub(crate) use static_message;
+
 /// Checks a resource's name: 1 to 128 of letters, digits, `.`, `_`, `-`, starting with a letter or
 /// digit.
 pub fn name(errors: &mut FieldErrors, segment: &str, name: &str) {
@@ -189,9 +252,11 @@ pub fn name(errors: &mut FieldErrors, segment: &str, name: &str) {
         errors.push(
             segment,
             "invalid_name",
-            format!(
-                "must be 1 to {NAME_MAX_CHARS} letters, digits, '.', '_' or '-', and start with a \
-                 letter or digit"
+            message!(
+                "field.invalid_name",
+                "must be 1 to {max} letters, digits, '.', '_' or '-', and start with \
+                 a letter or digit",
+                max = NAME_MAX_CHARS
             ),
         );
     }
@@ -202,7 +267,11 @@ pub fn name(errors: &mut FieldErrors, segment: &str, name: &str) {
 pub fn not_mapped(errors: &mut FieldErrors, segment: impl Display, address: IpAddr) {
     let IpAddr::V6(ipv6) = address else { return };
     if let Some(ipv4) = ipv6.to_ipv4_mapped() {
-        let message = format!("is an IPv4 address written as IPv6; write {ipv4}");
+        let message = message!(
+            "field.ipv4_mapped",
+            "must not be an IPv4-mapped IPv6 address; use {ipv4}",
+            ipv4
+        );
         errors.push(segment, "invalid_address", message);
     }
 }
@@ -213,19 +282,21 @@ pub fn metadata<'a>(
     labels: impl ExactSizeIterator<Item = (&'a String, &'a String)>,
     description: &str,
 ) {
-    errors.range("labels", labels.len(), 0, LABEL_MAX_COUNT);
+    errors.count("labels", labels.len(), 0, LABEL_MAX_COUNT);
     errors.within("labels", |errors| {
         for (key, value) in labels {
             let fits = (1..=LABEL_MAX_BYTES).contains(&key.len()) && value.len() <= LABEL_MAX_BYTES;
             let plain = !key.chars().chain(value.chars()).any(char::is_control)
                 && !key.contains(['=', ',']);
             errors.require(fits && plain, key, "invalid_label", || {
-                format!(
-                    "a label's key is 1 to {LABEL_MAX_BYTES} bytes without '=' and ',', its value \
-                     at most {LABEL_MAX_BYTES}; neither holds control characters"
+                message!(
+                    "field.invalid_label",
+                    "must have a key of 1 to {max} bytes without '=' or ',', a value of \
+                     at most {max} bytes, and no control characters",
+                    max = LABEL_MAX_BYTES
                 )
             });
         }
     });
-    errors.range("description", description.len(), 0, DESCRIPTION_MAX_BYTES);
+    errors.length("description", description.len(), 0, DESCRIPTION_MAX_BYTES);
 }

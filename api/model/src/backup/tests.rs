@@ -103,9 +103,12 @@ fn what_names_nodes_fits_the_cluster_that_it_comes_to() {
             other => panic!("{other:?}"),
         }
     }
-    assert!(notes.contains("node n2 is left out"), "{notes}");
-    assert!(notes.contains("blue goes to the others: there is no node n2"), "{notes}");
-    assert!(notes.contains("2 accounts are left out"), "{notes}");
+    assert!(notes.contains("node n2 is skipped"), "{notes}");
+    assert!(
+        notes.contains("blue will run on its remaining nodes: this cluster has no node n2"),
+        "{notes}"
+    );
+    assert!(notes.contains("2 accounts are skipped"), "{notes}");
 }
 
 /// A certificate that a cluster got by itself, whose one byte makes the difference.
@@ -182,7 +185,7 @@ fn accounts_come_back_when_asked_for_but_never_that_of_who_restores() {
         _ => None,
     });
     assert_eq!(users.collect::<Vec<_>>(), [("eva", Some("hash of eva"))]);
-    assert!(notes.contains("users/admin stays as it is"), "{notes}");
+    assert!(notes.contains("user admin is not restored"), "{notes}");
 }
 
 #[test]
@@ -232,7 +235,7 @@ fn what_is_no_backup_or_too_new_is_told_apart() {
     unknown.resources[0]["draft"]["spec"]["gizmo"] = 1.into();
     let failed = unknown.restore(&Config::default(), &RestoreChoice::default(), seal);
     let why = failed.map(|_| ()).unwrap_err().to_string();
-    assert!(why.contains("gizmo") && why.contains("Ballast 1.0.0 made it"), "{why}");
+    assert!(why.contains("gizmo") && why.contains("created by Ballast 1.0.0"), "{why}");
 }
 
 impl BackupOrigin {

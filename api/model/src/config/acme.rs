@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use super::{Config, Kind};
 use crate::command::Edit;
+use crate::message;
+use crate::message::Message;
 use crate::resource::Draft;
 use crate::spec::acme_account::AcmeAccountSpec;
 use crate::spec::certificate::CertificateSpec;
-use crate::validate::FieldErrors;
+use crate::validate::{FieldErrors, StaticMessage};
 
 impl Config {
     /// Checks the names of a certificate against the challenge of its account.
@@ -21,9 +23,14 @@ impl Config {
         let Some(account) = self.acme_accounts.get(&source.account) else { return };
         let challenge = account.spec.challenge;
         for (i, name) in source.names.iter().enumerate() {
-            if let Err(why) = challenge.check_name(name) {
+            if let Some(why) = challenge.name_error(name).map(StaticMessage::message) {
                 errors.at(&format!("/spec/acme/names/{i}"), "not_allowed", || {
-                    format!("can't be shown to be yours by account {}: {why}", account.name)
+                    message!(
+                        "certificate.name_not_validatable",
+                        "cannot be validated by {account}: {cause}",
+                        account = Message::resource(Kind::AcmeAccount, &account.name),
+                        cause = why
+                    )
                 });
             }
         }
@@ -43,10 +50,15 @@ impl Config {
         for certificate in others {
             let source = certificate.spec.acme.iter().filter(|it| it.account == draft.name);
             let mut names = source.flat_map(|source| &source.names);
-            let fault = names.find_map(|name| draft.spec.challenge.check_name(name).err());
-            if let Some(why) = fault {
+            let fault = names.find_map(|name| draft.spec.challenge.name_error(name));
+            if let Some(why) = fault.map(StaticMessage::message) {
                 errors.at("/spec/challenge", "not_allowed", || {
-                    format!("is of no use for certificate {}: {why}", certificate.name)
+                    message!(
+                        "acme_account.challenge_unsuitable",
+                        "cannot validate {certificate}: {cause}",
+                        certificate = Message::resource(Kind::Certificate, &certificate.name),
+                        cause = why
+                    )
                 });
             }
         }

@@ -7,6 +7,18 @@ use crate::command::{Edit, EditAction, Rejection};
 use crate::resource::ResourceRef;
 
 impl Config {
+    /// Every resource that refers to `target`.
+    pub fn referrers(&self, target: &ResourceRef) -> Vec<ResourceRef> {
+        let mut found = Vec::new();
+        self.visit_references(|kind, name, reference| {
+            if reference.target == *target {
+                found.push(ResourceRef { kind, name: name.to_owned() });
+            }
+        });
+        found.dedup();
+        found
+    }
+
     /// Refuses to delete what others still name.
     pub(super) fn check_deleted(&self, deleted: &[ResourceRef]) -> Result<(), Rejection> {
         let gone: BTreeSet<_> =

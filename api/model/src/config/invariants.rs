@@ -14,14 +14,14 @@ impl Config {
         self.visit_references(|kind, name, reference| {
             if self.revision(reference.target.kind, &reference.target.name).is_none() {
                 let at = format!("{}/{name}{}", kind.plural(), reference.pointer);
-                broken.push(format!("{at} names {}, which does not exist", reference.target));
+                broken.push(format!("{at} refers to {}, which does not exist", reference.target));
             }
         });
         broken.extend(self.shared_listeners());
         let (mut vrids, mut floating) = (BTreeMap::new(), BTreeMap::new());
         for group in self.traffic_groups.iter() {
             if let Some(other) = vrids.insert(group.spec.virtual_router_id, &group.name) {
-                broken.push(format!("{other} and {} have one VRID", group.name));
+                broken.push(format!("{other} and {} have the same VRID", group.name));
             }
             for address in &group.spec.addresses {
                 if let Some(other) = floating.insert(address.address, &group.name) {

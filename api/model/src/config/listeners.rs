@@ -7,7 +7,10 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::{AnyDraft, Config};
 use crate::command::{Edit, EditAction, Rejection};
+use crate::config::Kind;
 use crate::limits::LISTENER_MAX_COUNT;
+use crate::message;
+use crate::message::Message;
 use crate::resource::Draft;
 use crate::spec::virtual_server::{ListenerSpan, Transport, VirtualServerSpec};
 use crate::validate::FieldErrors;
@@ -75,8 +78,8 @@ impl Config {
     pub(super) fn check_listener_count(&self) -> Result<(), Rejection> {
         let counts = self.virtual_servers.iter().map(|server| server.spec.listener_cost());
         if counts.sum::<usize>() > LISTENER_MAX_COUNT {
-            let what = "listening addresses and ports".to_owned();
-            return Err(Rejection::TooMany { what, max: LISTENER_MAX_COUNT });
+            let what = message!("rejection.limit_listeners", "listening addresses and ports");
+            return Err(Rejection::too_many(what, LISTENER_MAX_COUNT));
         }
         Ok(())
     }
@@ -109,14 +112,13 @@ impl Config {
     /// Refuses what `edits` made of this where it breaks the rule of nodes before format 3, for which virtual servers
     /// that are disabled count, too.
     pub(crate) fn check_disabled_listeners(&self, edits: &[Edit]) -> Result<(), Rejection> {
-        let why = "; while a node is of an older version, disabled ones count";
         let mut errors = FieldErrors::default();
         let mut owners = None;
         for edit in edits {
             let EditAction::Put { draft, .. } = &edit.action else { continue };
             let AnyDraft::VirtualServer(draft) = draft.as_ref() else { continue };
             let owners = owners.get_or_insert_with(|| self.owners(|_| true));
-            errors.of(edit.resource(), |errors| push_conflicts(draft, owners, errors, why));
+            errors.of(edit.resource(), |errors| push_conflicts(draft, owners, errors, true));
         }
         match errors.is_empty() {
             true => Ok(()),
@@ -131,7 +133,7 @@ pub(super) fn check(
     errors: &mut FieldErrors,
 ) {
     if draft.spec.enabled {
-        push_conflicts(draft, owners, errors, "");
+        push_conflicts(draft, owners, errors, false);
     }
 }
 
@@ -140,7 +142,7 @@ fn push_conflicts(
     draft: &Draft<VirtualServerSpec>,
     owners: &ListenerOwners<'_>,
     errors: &mut FieldErrors,
-    why: &str,
+    includes_disabled: bool,
 ) {
     let mut conflicts = BTreeMap::<&str, (SocketAddr, usize)>::new();
     for (transport, span) in draft.spec.socket_spans() {
@@ -151,11 +153,32 @@ fn push_conflicts(
     }
     for (other, (listener, count)) in conflicts {
         errors.at("/spec/addresses", "listener_conflict", || {
-            let more = match count {
-                1 => String::new(),
-                count => format!(" and {} more", count - 1),
+            let server = Message::resource(Kind::VirtualServer, other);
+            let conflict = match count - 1 {
+                0 => message!(
+                    "virtual_server.listener_conflict",
+                    "conflicts with {server}, which already listens on {listener}",
+                    server,
+                    listener
+                ),
+                more => message!(
+                    "virtual_server.listeners_conflict",
+                    "conflicts with {server}, which already listens on {listener} and \
+                     {more} more",
+                    server,
+                    listener,
+                    more
+                ),
             };
-            format!("virtual server {other} listens on {listener}{more} already{why}")
+            match includes_disabled {
+                true => message!(
+                    "virtual_server.disabled_listener_conflict",
+                    "{conflict}; disabled virtual servers also conflict until all nodes \
+                     are upgraded",
+                    conflict
+                ),
+                false => conflict,
+            }
         });
     }
 }

@@ -10,6 +10,8 @@ use super::{Config, Kind};
 use crate::NodeRole;
 use crate::command::{Edit, EditAction, Rejection};
 use crate::limits::PACKET_NETWORK_MAX_COUNT;
+use crate::message;
+use crate::message::Message;
 use crate::resource::{Draft, Resource};
 use crate::spec::pool::consistent_hash::HashKey;
 use crate::spec::pool::dns::AddressFamily;
@@ -19,7 +21,7 @@ use crate::spec::virtual_server::{Mode, Transport, VirtualServerSpec};
 use crate::validate::FieldErrors;
 
 /// Something of a pool that a mode can't keep: its field, and why in a sentence.
-type Fault = (&'static str, String);
+type Fault = (&'static str, Message);
 
 /// Virtual servers whose packets the kernel forwards, by their pools.
 pub(super) type PoolUsers<'a> = BTreeMap<&'a str, Vec<&'a Resource<VirtualServerSpec>>>;
@@ -36,7 +38,13 @@ impl Config {
             let Some(pool) = self.pools.get(name) else { continue };
             for (_, why) in faults(spec, &pool.spec) {
                 errors.at(&pointer, "mode_conflict", || {
-                    format!("pool {name} does not go with mode {}: {why}", spec.mode.as_str())
+                    message!(
+                        "virtual_server.pool_incompatible",
+                        "refers to {pool}, which is incompatible with mode {mode}: {cause}",
+                        pool = Message::resource(Kind::Pool, name),
+                        mode = spec.mode.as_str(),
+                        cause = why
+                    )
                 });
             }
         }
@@ -67,20 +75,33 @@ impl Config {
                     is_new.then(|| (member.name(), *owner))
                 });
                 let Some((member, (kind, owner))) = found else { continue };
-                let why = match kind {
-                    Kind::Node => format!(
-                        "member {member} is an address of node {owner}, and a traffic node can't be a member in mode {mode}; move the service to another host, or use mode proxy"
-                    ),
-                    _ => format!(
-                        "member {member} is an address of traffic group {owner}, and a traffic node can't be a member in mode {mode}; move the service to another host, or use mode proxy"
-                    ),
-                };
+                let why = message!(
+                    "pool.member_is_node",
+                    "member {member} is an address of {owner}, and a traffic node cannot \
+                     be a member in mode {mode}; move the service to another host, or use \
+                     mode proxy",
+                    member,
+                    owner = Message::resource(kind, owner),
+                    mode
+                );
                 errors.of(edit.resource(), |errors| match of_server {
                     Some(_) => errors.at(&pointer, "mode_conflict", || {
-                        format!("pool {name} does not go with mode {mode}: {why}")
+                        message!(
+                            "virtual_server.pool_incompatible",
+                            "refers to {pool}, which is incompatible with mode {mode}: {cause}",
+                            pool = Message::resource(Kind::Pool, name),
+                            mode,
+                            cause = why
+                        )
                     }),
                     None => errors.at("/spec/members", "mode_conflict", || {
-                        format!("virtual server {} has mode {mode}: {why}", server.name)
+                        message!(
+                            "pool.server_incompatible",
+                            "is incompatible with {server} in mode {mode}: {cause}",
+                            server = Message::resource(Kind::VirtualServer, &server.name),
+                            mode,
+                            cause = why
+                        )
                     }),
                 });
             }
@@ -130,9 +151,12 @@ impl Config {
             let mut own = own.filter_map(|address| address.parse::<SocketAddr>().ok());
             if let Some(address) = own.find(takes) {
                 errors.at("/spec/addresses", "address_conflict", || {
-                    format!(
-                        "node {} itself is reached at {address}: leave that port out, or take an address of a traffic group",
-                        node.name
+                    message!(
+                        "virtual_server.node_listener_conflict",
+                        "conflicts with {node}, which listens on {address}; exclude that \
+                         port, or use a floating address",
+                        node = Message::resource(Kind::Node, &node.name),
+                        address
                     )
                 });
             }
@@ -142,9 +166,12 @@ impl Config {
                 if is_own(*address) {
                     let pointer = format!("/spec/packets/source_addresses/{i}");
                     errors.at(&pointer, "address_conflict", || {
-                        format!(
-                            "{address} is node {}'s own, which needs its ports itself: take an address of a traffic group",
-                            node.name
+                        message!(
+                            "virtual_server.source_is_node_address",
+                            "must not be {address}, an address of {node}, which needs its ports \
+                             itself; use a floating address",
+                            address,
+                            node = Message::resource(Kind::Node, &node.name)
                         )
                     });
                 }
@@ -173,8 +200,11 @@ impl Config {
             names.iter().copied().step_by(step).map(&network_count)
         });
         if counts.sum::<usize>() > PACKET_NETWORK_MAX_COUNT {
-            let what = "networks in the regions of virtual servers' packets".to_owned();
-            return Err(Rejection::TooMany { what, max: PACKET_NETWORK_MAX_COUNT });
+            let what = message!(
+                "rejection.limit_networks",
+                "networks in the regions that kernel-mode virtual servers use"
+            );
+            return Err(Rejection::too_many(what, PACKET_NETWORK_MAX_COUNT));
         }
         Ok(())
     }
@@ -189,7 +219,13 @@ pub(super) fn check_pool(draft: &Draft<PoolSpec>, users: &PoolUsers<'_>, errors:
             if told.insert(field) {
                 let mode = server.spec.mode.as_str();
                 errors.at(&format!("/spec/{field}"), "mode_conflict", || {
-                    format!("virtual server {} has mode {mode}: {why}", server.name)
+                    message!(
+                        "pool.server_incompatible",
+                        "is incompatible with {server} in mode {mode}: {cause}",
+                        server = Message::resource(Kind::VirtualServer, &server.name),
+                        mode,
+                        cause = why
+                    )
                 });
             }
         }
@@ -209,18 +245,36 @@ fn faults(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Fault> {
             | Algorithm::ConsistentHash
     ) {
         let algorithm = algorithm.as_str();
-        faults.push(("algorithm", format!("{algorithm} is only available in mode proxy; use round_robin, least_connections, random, source_hash or consistent_hash")));
+        faults.push((
+            "algorithm",
+            message!(
+                "pool.algorithm_needs_proxy",
+                "{algorithm} is only available in mode proxy; use round_robin, \
+                 least_connections, random, source_hash or consistent_hash",
+                algorithm
+            ),
+        ));
     }
     if let Some(hash) = &pool.consistent_hash {
         if hash.key != HashKey::SourceAddress {
             faults.push((
                 "consistent_hash",
-                "the key stands in requests, which the kernel does not read; take source_address"
-                    .to_owned(),
+                message!(
+                    "pool.hash_key_needs_proxy",
+                    "kernel modes do not parse requests, so the hash key must be \
+                     source_address"
+                ),
             ));
         }
         if hash.load_excess_percent.is_some() {
-            faults.push(("consistent_hash", "load_excess_percent goes by what members are busy with, which the kernel does not know; leave it out".to_owned()));
+            faults.push((
+                "consistent_hash",
+                message!(
+                    "pool.bounded_load_needs_proxy",
+                    "load_excess_percent depends on member load, which kernel modes do \
+                     not track; remove it"
+                ),
+            ));
         }
     }
     let needing_streams = [
@@ -232,7 +286,15 @@ fn faults(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Fault> {
         ("adaptive_concurrency", pool.adaptive_concurrency.is_some()),
     ];
     for (field, _) in needing_streams.into_iter().filter(|(_, is_set)| *is_set) {
-        faults.push((field, format!("{field} needs connections of the node's own to members; leave it out, or give the virtual server another pool")));
+        faults.push((
+            field,
+            message!(
+                "pool.field_needs_proxy",
+                "{field} requires proxied connections to members; remove it, or give \
+                 the virtual server another pool",
+                field
+            ),
+        ));
     }
     faults.extend(family_fault(server, pool));
     faults.extend(port_fault(server, pool));
@@ -278,8 +340,12 @@ fn family_fault(server: &VirtualServerSpec, pool: &PoolSpec) -> Option<Fault> {
     let family = if address.is_ipv4() { "IPv4" } else { "IPv6" };
     Some((
         "members",
-        format!(
-            "clients come to {address}, and no member has an {family} address; add one, or take mode tunnel"
+        message!(
+            "pool.no_member_of_family",
+            "no member has an {family} address to serve {address}; add one, or \
+             use mode tunnel",
+            family,
+            address
         ),
     ))
 }
@@ -292,8 +358,14 @@ fn port_fault(server: &VirtualServerSpec, pool: &PoolSpec) -> Option<Fault> {
     }
     let mode = server.mode.as_str();
     let why = |name: &str| {
-        format!(
-            "{name} serves another port than {port}, and mode {mode} leaves ports as they are; correct its port, or set translate_port of the virtual server to false"
+        message!(
+            "pool.member_port_differs",
+            "member {name} does not use port {port}, and mode {mode} cannot \
+             translate ports; change its port, or set translate_port to false on \
+             the virtual server",
+            name,
+            port,
+            mode
         )
     };
     if let Some(member) = pool.members.iter().find(|member| member.port != port) {

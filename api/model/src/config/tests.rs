@@ -1,6 +1,7 @@
 use std::net::SocketAddr;
 
 use super::*;
+use crate::command::{Edit, Precondition, Rejection};
 use crate::limits::LISTENER_MAX_COUNT;
 use crate::spec::pool::MemberSpec;
 use crate::spec::virtual_server::Protocol;
@@ -79,7 +80,12 @@ fn of_virtual_servers_on_one_address_one_can_be_enabled() {
     let Err(Rejection::Invalid { errors }) = config.edited(&[is("green", true)], 2, 0) else {
         panic!("two are enabled")
     };
-    assert_eq!(errors[0].message, "virtual server blue listens on 10.0.0.9:80 already");
+    assert_eq!(
+        errors[0].message,
+        "conflicts with virtual server blue, which already listens on 10.0.0.9:80"
+    );
+    let named = errors[0].to_message().resources();
+    assert_eq!(named, [ResourceRef { kind: Kind::VirtualServer, name: "blue".to_owned() }]);
     for swap in [[is("green", true), is("blue", false)], [is("blue", false), is("green", true)]] {
         let swapped = config.edited(&swap, 2, 0).unwrap();
         assert!(swapped.virtual_servers.get("green").unwrap().spec.enabled);

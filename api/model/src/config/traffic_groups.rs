@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use super::Config;
 use super::table::Stamp;
+use crate::config::Kind;
+use crate::message;
+use crate::message::Message;
 use crate::resource::{Draft, Resource};
 use crate::spec::node::{NodeRole, NodeSpec};
 use crate::spec::traffic_group::{AdvertTransport, TrafficGroupSpec};
@@ -46,13 +49,23 @@ impl Config {
         for other in self.traffic_groups.iter().filter(|other| other.name != draft.name) {
             if other.spec.virtual_router_id == spec.virtual_router_id {
                 errors.at("/spec/virtual_router_id", "vrid_conflict", || {
-                    format!("traffic group {} has VRID {}", other.name, spec.virtual_router_id)
+                    message!(
+                        "traffic_group.vrid_conflict",
+                        "conflicts with {group}, which already uses VRID {vrid}",
+                        group = Message::resource(Kind::TrafficGroup, &other.name),
+                        vrid = spec.virtual_router_id
+                    )
                 });
             }
             for (i, address) in spec.addresses.iter().map(|a| a.address).enumerate() {
                 if other.spec.addresses.iter().any(|a| a.address == address) {
                     errors.at(&format!("/spec/addresses/{i}"), "address_conflict", || {
-                        format!("traffic group {} has {address} already", other.name)
+                        message!(
+                            "traffic_group.address_conflict",
+                            "conflicts with {group}, which already uses {address}",
+                            group = Message::resource(Kind::TrafficGroup, &other.name),
+                            address
+                        )
                     });
                 }
             }
@@ -60,7 +73,11 @@ impl Config {
         for (i, name) in spec.nodes.iter().enumerate() {
             if self.nodes.get(name).is_some_and(|node| node.spec.role == NodeRole::Witness) {
                 errors.at(&format!("/spec/nodes/{i}"), "not_allowed", || {
-                    format!("node {name} is a witness, which owns no address")
+                    message!(
+                        "traffic_group.node_is_witness",
+                        "refers to {node}, which is a witness and cannot own floating addresses",
+                        node = Message::resource(Kind::Node, name)
+                    )
                 });
             }
         }
@@ -86,7 +103,12 @@ impl Config {
             let mut owners = own.iter().filter(|(_, own)| own.iter().any(|(_, ip)| *ip == address));
             if let Some((node, _)) = owners.next() {
                 errors.at(&format!("/spec/addresses/{i}"), "address_conflict", || {
-                    format!("{address} is node {}'s own and can't float", node.name)
+                    message!(
+                        "traffic_group.address_of_node",
+                        "cannot be a floating address: {address} belongs to {node}",
+                        address,
+                        node = Message::resource(Kind::Node, &node.name)
+                    )
                 });
             }
         }
@@ -107,7 +129,12 @@ impl Config {
             let group = groups.find(|group| group.spec.has_address(address) && !had(address));
             if let Some(group) = group {
                 errors.at(&pointer, "address_conflict", || {
-                    format!("has {address}, which floats with traffic group {}", group.name)
+                    message!(
+                        "node.address_is_floating",
+                        "must not use {address}, which is a floating address of {group}",
+                        address,
+                        group = Message::resource(Kind::TrafficGroup, &group.name)
+                    )
                 });
             }
         }
@@ -116,9 +143,11 @@ impl Config {
     fn check_unicast(&self, spec: &TrafficGroupSpec, errors: &mut FieldErrors) {
         let Some(network) = &spec.network else {
             errors.at("/spec/network", "required", || {
-                "must be named for unicast advertisements: every node's `interfaces` then say \
-                 its address there"
-                    .to_owned()
+                message!(
+                    "traffic_group.network_required",
+                    "is required for unicast advertisements; each node's `interfaces` \
+                     must list its address on this network"
+                )
             });
             return;
         };
@@ -128,10 +157,12 @@ impl Config {
         for node in self.nodes.iter().filter(runs) {
             if !spec.has_unicast_addresses(&node.spec) {
                 errors.at("/spec/transport", "missing_interface", || {
-                    format!(
-                        "node {} names no address on network {network} in its `interfaces`; \
-                         unicast advertisements need one for each address family",
-                        node.name
+                    message!(
+                        "traffic_group.node_lacks_interface",
+                        "cannot be unicast: {node} needs an address on network {network} in \
+                         its `interfaces` for each address family",
+                        node = Message::resource(Kind::Node, &node.name),
+                        network
                     )
                 });
             }
@@ -158,11 +189,12 @@ impl Config {
         });
         if let Some(group) = lost {
             errors.at("/spec/interfaces", "missing_interface", || {
-                format!(
-                    "traffic group {} advertises by unicast: name an address on network {} for \
-                     each of its address families",
-                    group.name,
-                    group.spec.network.as_deref().unwrap_or_default()
+                message!(
+                    "node.interface_required",
+                    "must include an address on network {network} for each address family \
+                     of {group}, which uses unicast advertisements",
+                    network = group.spec.network.as_deref().unwrap_or_default(),
+                    group = Message::resource(Kind::TrafficGroup, &group.name)
                 )
             });
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::OPERATIONS;
 use crate::command::{Edit, EditAction};
 use crate::config::{AnyDraft, Kind};
+use crate::message;
 use crate::spec::pool::{Algorithm, PoolSpec};
 use crate::spec::virtual_server::VirtualServerSpec;
 use crate::state::State;
@@ -54,7 +55,13 @@ impl State {
         for ((resource, pointer), mode) in refused {
             errors.of(resource, |errors| {
                 errors.at(pointer, "not_understood", || {
-                    format!("least_connections in mode {mode} is not known to {names} yet: upgrade all nodes first")
+                    message!(
+                        "format.least_connections_not_supported",
+                        "enables least_connections in mode {mode}, which is not supported by \
+                         {nodes} yet; upgrade all nodes first",
+                        mode,
+                        nodes = names
+                    )
                 });
             });
         }

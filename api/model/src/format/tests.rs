@@ -36,7 +36,7 @@ fn what_a_member_does_not_know_is_refused_with_the_members_to_upgrade() {
         Ok(()) => String::new(),
     };
     let told =
-        |names| format!("/spec/members is not known to {names} yet: upgrade all nodes first");
+        |names| format!("/spec/members is not supported by {names} yet; upgrade all nodes first");
     assert_eq!(refused(&state), told("lb1, lb2"));
     let with = |formats| Cluster { formats: BTreeMap::from(formats), ..Cluster::default() }.into();
     state.cluster = with([(1, 1), (2, 0)]);
@@ -103,7 +103,7 @@ fn least_connections_in_a_kernel_mode_waits_for_all_nodes() {
         let cluster = Cluster { formats, ..Cluster::default() }.into();
         match (State { config, cluster, ..State::default() }).check_known(edits, ADDED) {
             Err(Rejection::NotUnderstood { errors }) => {
-                assert!(errors[0].message.contains("not known to lb2 yet"), "{errors:?}");
+                assert!(errors[0].message.contains("not supported by lb2 yet"), "{errors:?}");
                 errors.into_iter().map(|error| error.pointer).collect()
             }
             other => other.map(|()| String::new()).unwrap(),

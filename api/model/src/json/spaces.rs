@@ -14,8 +14,10 @@ pub fn false_spaces(text: &str) -> Vec<JsonError> {
             '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
             _ => "a special space character",
         };
-        let why =
-            format!("{what} (U+{:04X}) is not read as a space: replace it with one", u32::from(c));
+        let why = format!(
+            "{what} (U+{:04X}) is not valid whitespace; replace it with a regular space",
+            u32::from(c)
+        );
         Some(JsonError { why, line, column })
     });
     found.take(LINE_MAX_COUNT).collect()

@@ -33,32 +33,23 @@ fn a_document_is_the_same_in_every_encoding_that_programs_save_it_in() {
 fn texts_in_other_encodings_are_refused_with_what_to_do() {
     let latin1 = b"{\n \"name\": \"Gr\xfc\xdfe\"}";
     let said = read(latin1).unwrap_err().to_string();
-    assert_eq!(said, "line 2 column 13: the byte 0xfc is not UTF-8: save the text as UTF-8");
+    assert_eq!(said, "line 2 column 13: byte 0xfc is not valid UTF-8; save the file as UTF-8");
     let mut cut = utf16("\u{feff}{}", u16::to_le_bytes);
     cut.pop();
-    assert!(read(&cut).unwrap_err().why.contains("save it as UTF-8"));
+    assert!(read(&cut).unwrap_err().why.contains("save the file as UTF-8"));
     assert!(read(b"\xff\xfe\0\0{\0\0\0}\0\0\0").unwrap_err().why.contains("UTF-32"));
 }
 
 #[test]
 fn a_key_that_stands_twice_is_refused_at_any_depth_with_the_place_of_the_second() {
     for (text, said) in [
-        (
-            "{\"pools\": [],\n \"pools\": []}",
-            "line 2 column 2: \"pools\" stands twice; this is the second",
-        ),
+        ("{\"pools\": [],\n \"pools\": []}", "line 2 column 2: duplicate key \"pools\""),
         (
             "{\"pools\": [{}, {\"spec\": {\"a\": 1, \"ü\": 2, \"a\": 1}}]}",
-            "line 1 column 42: \"a\" stands twice in /pools/1/spec; this is the second",
+            "line 1 column 42: duplicate key \"a\" in /pools/1/spec",
         ),
-        (
-            "{\"a\\\"\": 1, \"a\\u0022\": 1}",
-            "line 1 column 12: \"a\\\"\" stands twice; this is the second",
-        ),
-        (
-            "[{\"\": 1, \"\": {\"\": 1}}]",
-            "line 1 column 10: \"\" stands twice in /0; this is the second",
-        ),
+        ("{\"a\\\"\": 1, \"a\\u0022\": 1}", "line 1 column 12: duplicate key \"a\\\"\""),
+        ("[{\"\": 1, \"\": {\"\": 1}}]", "line 1 column 10: duplicate key \"\" in /0"),
     ] {
         assert_eq!(refused(text), said);
     }
@@ -70,20 +61,20 @@ fn a_key_that_stands_twice_is_refused_at_any_depth_with_the_place_of_the_second(
 #[test]
 fn what_is_no_json_is_called_by_its_name() {
     for (text, why) in [
-        ("", "the text is empty"),
-        (" \n", "the text is empty"),
-        ("{ // the shop\n}", "comments are not taken"),
-        ("{\"a\": 1, /* b */ \"b\": 2}", "comments are not taken"),
-        ("{\"a\": 1 # b\n}", "comments are not taken"),
-        ("# the shop\npools:\n- name: web\n", "comments are not taken"),
-        ("pools:\n- name: web\n", "begins with \"pools:\", not with {: YAML"),
+        ("", "the input is empty"),
+        (" \n", "the input is empty"),
+        ("{ // the shop\n}", "JSON does not allow comments"),
+        ("{\"a\": 1, /* b */ \"b\": 2}", "JSON does not allow comments"),
+        ("{\"a\": 1 # b\n}", "JSON does not allow comments"),
+        ("# the shop\npools:\n- name: web\n", "JSON does not allow comments"),
+        ("pools:\n- name: web\n", "begins with \"pools:\"; YAML"),
         ("---\npools: []\n", "YAML"),
-        ("{pools: []}", "a key stands in double quotes"),
-        ("{'pools': []}", "texts stand in plain double quotes"),
-        ("{“pools”: []}", "texts stand in plain double quotes"),
-        ("{\"weight\": NaN}", "\"NaN\" is no value"),
-        ("{\"enabled\": True}", "\"True\" is no value"),
-        ("{\"pools\": [", "cut off"),
+        ("{pools: []}", "keys must be in double quotes"),
+        ("{'pools': []}", "strings must be in straight double quotes"),
+        ("{“pools”: []}", "strings must be in straight double quotes"),
+        ("{\"weight\": NaN}", "\"NaN\" is not a valid value"),
+        ("{\"enabled\": True}", "\"True\" is not a valid value"),
+        ("{\"pools\": [", "is truncated"),
         ("{\"pools\": [],}", "trailing comma"),
         ("{} {}", "trailing characters"),
     ] {
@@ -189,7 +180,7 @@ fn null_is_not_given_wherever_a_field_may_be_left_out() {
 fn a_long_key_that_stands_twice_takes_no_longer_than_any() {
     let key = "\\\\".repeat(8_000_000);
     let error = parse(&format!("{{\"{key}\":1,\"{key}\":1}}")).unwrap_err();
-    assert!(error.why.contains(TWICE), "{error}");
+    assert!(error.why.contains("duplicate key"), "{error}");
 }
 
 proptest::proptest! {
@@ -199,7 +190,7 @@ proptest::proptest! {
         let _is_no_panic = read(&bytes);
         match (parse(&text), serde_json::from_str::<Value>(&text)) {
             (Ok(read), Ok(expected)) => assert_eq!(read, expected),
-            (Err(error), Ok(_)) => assert!(error.why.contains(TWICE), "{text:?}: {error}"),
+            (Err(error), Ok(_)) => assert!(error.why.contains("duplicate key"), "{text:?}: {error}"),
             (Ok(_), Err(error)) => panic!("{text:?}: {error}"),
             (Err(_), Err(_)) => {}
         }

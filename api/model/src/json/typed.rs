@@ -4,10 +4,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_path_to_error::{Deserializer as Tracked, Path, Segment, Track};
 
-use super::Given;
+use super::{Given, mismatch};
 use crate::config::{AnyDraft, Kind};
+use crate::message;
 use crate::spec::pool::member_states::GivenStates;
-use crate::validate::{FieldError, FieldErrors};
+use crate::validate::FieldError;
 
 /// Most type errors that are looked for in one resource; it is read once for each.
 const ERROR_MAX_COUNT: usize = 20;
@@ -34,8 +35,11 @@ pub fn read_draft(kind: Kind, value: Value, pointer: &str) -> Result<AnyDraft, F
     if let AnyDraft::Pool(pool) = &mut draft {
         if pool.spec.given_states.is_some() {
             let pointer = format!("{pointer}/spec/given_states");
-            let (code, message) = ("unknown_field".to_owned(), "is not known".to_owned());
-            return Err(FieldError { pointer, code, message, message_key: None, resource: None });
+            return Err(FieldError::new(
+                pointer,
+                "unknown_field",
+                message!("json.unknown_field", "is not a known field"),
+            ));
         }
         pool.spec.given_states = given_states;
     }
@@ -103,7 +107,6 @@ fn shifted(pointer: String, (list, position): &(String, usize)) -> String {
 
 /// The pointer of a field that serde could not read, with what it said.
 fn type_fault(prefix: &str, path: &Path, said: &str) -> FieldError {
-    let mut errors = FieldErrors::default();
     let mut pointer = prefix.to_owned();
     for segment in path {
         let segment = match segment {
@@ -115,55 +118,8 @@ fn type_fault(prefix: &str, path: &Path, said: &str) -> FieldError {
         pointer.push('/');
         pointer.push_str(&segment);
     }
-    let (code, mut message) = plainly(said);
-    if message.ends_with(ONE_KEY) && pointer.contains("/when") {
-        message += "; several conditions are one as {\"all\": [...]}";
-    }
-    if pointer.contains("/spec/ports/") && said.starts_with("invalid type: string") {
-        message += "; a range stands in port_ranges, as \"8000-8010\"";
-    }
-    errors.at(&pointer, code, || message);
-    // What was just pushed.
-    errors.into_vec().swap_remove(0)
-}
-
-/// What is expected of a choice between forms.
-const ONE_KEY: &str = "an object with one key";
-
-/// What serde said, with a code, and in words of JSON where it speaks of Rust's types.
-fn plainly(said: &str) -> (&'static str, String) {
-    let code = match said {
-        _ if said.starts_with("unknown field") => "unknown_field",
-        _ if said.starts_with("missing field") => "required",
-        _ if said.starts_with("unknown variant") => "unknown_value",
-        "invalid IP address syntax" => {
-            return ("invalid_type", "must be an IP address, such as 192.0.2.10".to_owned());
-        }
-        _ => "invalid_type",
-    };
-    let Some((found, expected)) = said.rsplit_once(", expected ") else {
-        return (code, said.to_owned());
-    };
-    let max = match expected {
-        "u8" => Some(u8::MAX.into()),
-        "u16" => Some(u16::MAX.into()),
-        "u32" => Some(u32::MAX),
-        _ => None,
-    };
-    if let (Some(max), Some(number)) = (max, found.strip_prefix("invalid value: integer `")) {
-        let number = number.trim_end_matches('`');
-        return ("out_of_range", format!("is {number}; the range is 0 to {max}"));
-    }
-    let expected = match expected {
-        "u8" | "u16" | "u32" | "u64" | "usize" | "i8" | "i64" => "a whole number",
-        "a sequence" => "a list",
-        "a map" => "an object",
-        "map with a single key" => ONE_KEY,
-        "struct Draft" => "an object with name and spec",
-        _ if expected.starts_with("struct ") => "an object",
-        _ => expected,
-    };
-    (code, format!("{found}, expected {expected}"))
+    let (code, message) = mismatch::explain(said, &pointer);
+    FieldError::new(pointer, code, message)
 }
 
 #[cfg(test)]

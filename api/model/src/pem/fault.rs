@@ -1,69 +1,49 @@
 //! What is wrong with a text that ought to be PEM, and what to do.
 
+use std::fmt;
+
 use base64::Engine as _;
 
 use super::{BASE64, Content, significant};
+use crate::message;
+use crate::message::Message;
 
 /// Why a text can't be read as PEM: the rest of a sentence that begins with the field's name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PemFault {
     /// A BEGIN line without its last dashes.
-    #[error("has a BEGIN line without five dashes (-) at its end; give the file as it is")]
     BeginLine,
     /// A block without its end.
-    #[error("is cut off: the line \"-----END {label}-----\" is missing; give the whole file")]
     CutOff {
         /// The block's label.
         label: &'static str,
     },
     /// A block that is no base64.
-    #[error(
-        "is damaged between its BEGIN {label} and END {label} lines, where only base64 may stand; give the \
-         file as it is"
-    )]
     Damaged {
         /// The block's label.
         label: &'static str,
     },
     /// A block that lacks lines.
-    #[error("lacks lines between BEGIN {label} and END {label}; give the file as it is")]
     Incomplete {
         /// The block's label.
         label: &'static str,
     },
     /// DER, which is binary.
-    #[error("is DER, the binary form; `{}` makes PEM of it", conversion(*wanted))]
     Der {
         /// What was to stand there.
         wanted: Content,
     },
     /// PKCS #12, which is binary.
-    #[error(
-        "is PKCS #12 (.p12, .pfx), which is binary; `openssl pkcs12 -in FILE -nodes -out site.pem` makes PEM \
-         of it, with certificates and key"
-    )]
     Pkcs12,
     /// Base64 alone.
-    #[error("is base64 without the BEGIN and END lines around it; give the whole file")]
     Unmarked,
     /// Other dashes than PEM has.
-    #[error(
-        "has BEGIN and END lines without five plain dashes (-) on each side; give the file as it is"
-    )]
     Dashes,
     /// A private key with a passphrase.
-    #[error(
-        "is encrypted: take the passphrase off with `openssl pkey -in key.pem -out plain.pem` and declare \
-         the result; it is sealed before it is stored"
-    )]
     Encrypted,
     /// A private key as OpenSSH writes it.
-    #[error(
-        "is a key in OpenSSH's own form; `ssh-keygen -p -N '' -m pkcs8 -f COPY` makes PKCS #8 of a copy of it"
-    )]
     Openssh,
     /// There are blocks, or none at all, but not what was to stand there.
-    #[error("holds no {}{}", name(*wanted), instead(*found))]
     Lacks {
         /// What was to stand there.
         wanted: Content,
@@ -72,7 +52,83 @@ pub enum PemFault {
     },
 }
 
+impl fmt::Display for PemFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.message().fmt(f)
+    }
+}
+
+impl std::error::Error for PemFault {}
+
 impl PemFault {
+    /// The message of the field error.
+    pub fn message(&self) -> Message {
+        match *self {
+            Self::BeginLine => message!(
+                "pem.begin_line",
+                "has a BEGIN line that does not end with five dashes (-); provide the \
+                 file unmodified"
+            ),
+            Self::CutOff { label } => message!(
+                "pem.truncated",
+                "is truncated: the line \"-----END {label}-----\" is missing; provide \
+                 the whole file",
+                label
+            ),
+            Self::Damaged { label } => message!(
+                "pem.damaged",
+                "has invalid base64 between BEGIN {label} and END {label}; provide \
+                 the file unmodified",
+                label
+            ),
+            Self::Incomplete { label } => message!(
+                "pem.incomplete",
+                "is missing lines between BEGIN {label} and END {label}; provide the \
+                 file unmodified",
+                label
+            ),
+            Self::Der { wanted } => message!(
+                "pem.der",
+                "is DER, not PEM; convert it with `{command}`",
+                command = conversion(wanted)
+            ),
+            Self::Pkcs12 => message!(
+                "pem.pkcs12",
+                "is PKCS #12 (.p12, .pfx), not PEM; convert its certificates and key \
+                 with `openssl pkcs12 -in FILE -nodes -out site.pem`"
+            ),
+            Self::Unmarked => message!(
+                "pem.unmarked",
+                "is base64 without the BEGIN and END lines; provide the whole file"
+            ),
+            Self::Dashes => message!(
+                "pem.dashes",
+                "has BEGIN and END lines without five plain dashes (-) on each side; \
+                 provide the file unmodified"
+            ),
+            Self::Encrypted => message!(
+                "pem.encrypted",
+                "is encrypted; remove the passphrase with `openssl pkey -in key.pem \
+                 -out plain.pem` and provide the result, which Ballast encrypts at \
+                 rest"
+            ),
+            Self::Openssh => message!(
+                "pem.openssh",
+                "is in OpenSSH format; convert a copy to PKCS #8 with `ssh-keygen -p \
+                 -N '' -m pkcs8 -f COPY`"
+            ),
+            Self::Lacks { wanted, found } => match instead(found) {
+                Some(found) => message!(
+                    "pem.wrong_content",
+                    "contains no {wanted}; found {found}",
+                    wanted = name(wanted),
+                    found
+                ),
+                None => message!("pem.missing", "contains no {wanted}", wanted = name(wanted)),
+            },
+        }
+    }
+
     /// Its code in the API.
     pub fn code(&self) -> &'static str {
         match self {
@@ -131,29 +187,39 @@ fn conversion(wanted: Content) -> &'static str {
 }
 
 /// What is missing, in words.
-fn name(wanted: Content) -> &'static str {
+fn name(wanted: Content) -> Message {
     match wanted {
-        Content::RevocationList => "list of revoked certificates (\"BEGIN X509 CRL\")",
-        Content::OcspResponse => "answer of OCSP",
-        Content::PrivateKey => "private key that is understood (PKCS #8, PKCS #1 or SEC 1)",
-        _ => "certificate (\"BEGIN CERTIFICATE\")",
+        Content::RevocationList => {
+            message!("pem.wanted_crl", "certificate revocation list (\"BEGIN X509 CRL\")")
+        }
+        Content::OcspResponse => message!("pem.wanted_ocsp", "OCSP response"),
+        Content::PrivateKey => {
+            message!("pem.wanted_key", "supported private key (PKCS #8, PKCS #1 or SEC 1)")
+        }
+        _ => message!("pem.wanted_certificate", "certificate (\"BEGIN CERTIFICATE\")"),
     }
 }
 
 /// What is there instead, and what to do.
-fn instead(found: Content) -> &'static str {
-    match found {
-        Content::Certificate => ", but a certificate",
-        Content::RevocationList => ", but a list of revoked certificates",
-        Content::OcspResponse => ", but an answer of OCSP",
-        Content::PrivateKey | Content::EncryptedKey | Content::OpensshKey => ", but a private key",
-        Content::PublicKey => ", but a public key",
-        Content::Request => {
-            ", but a request for one (CSR): the authority answers it with the certificate"
+fn instead(found: Content) -> Option<Message> {
+    Some(match found {
+        Content::Certificate => message!("pem.found_certificate", "a certificate"),
+        Content::RevocationList => message!("pem.found_crl", "a certificate revocation list"),
+        Content::OcspResponse => message!("pem.found_ocsp", "an OCSP response"),
+        Content::PrivateKey | Content::EncryptedKey | Content::OpensshKey => {
+            message!("pem.found_private_key", "a private key")
         }
-        Content::Pkcs7 => {
-            ", but PKCS #7: `openssl pkcs7 -print_certs -in FILE -out chain.pem` takes certificates out of it"
-        }
-        Content::Other => "",
-    }
+        Content::PublicKey => message!("pem.found_public_key", "a public key"),
+        Content::Request => message!(
+            "pem.found_csr",
+            "a certificate signing request (CSR); submit it to a CA to get the \
+             certificate"
+        ),
+        Content::Pkcs7 => message!(
+            "pem.found_pkcs7",
+            "PKCS #7; extract the certificates with `openssl pkcs7 -print_certs \
+             -in FILE -out chain.pem`"
+        ),
+        Content::Other => return None,
+    })
 }

@@ -79,8 +79,16 @@ fn what_is_no_pem_is_told_with_its_cause() {
     let pkcs_12 = [0x30, 0x82, 0x0a, 0x59, 0x02, 0x01, 0x03, 0x30, 0x82, 0x0a, 0x1f, 0x06];
     let short: String = leaf.lines().enumerate().filter(|(i, _)| *i != 2).map(|(_, l)| l).collect();
     for (text, wanted, told) in [
-        (binary(&certificate), Content::Certificate, "is DER, the binary form; `openssl x509 "),
-        (binary(&certificate), Content::RevocationList, "is DER, the binary form; `openssl crl "),
+        (
+            binary(&certificate),
+            Content::Certificate,
+            "is DER, not PEM; convert it with `openssl x509 ",
+        ),
+        (
+            binary(&certificate),
+            Content::RevocationList,
+            "is DER, not PEM; convert it with `openssl crl ",
+        ),
         (binary(&pkcs_12), Content::PrivateKey, "is PKCS #12"),
         (general_purpose::STANDARD.encode(pkcs_12), Content::Certificate, "is PKCS #12"),
         (general_purpose::STANDARD.encode(der(90)), Content::Certificate, "is base64 without"),
@@ -91,10 +99,10 @@ fn what_is_no_pem_is_told_with_its_cause() {
             Content::Certificate,
             "END CERTIFICATE-----\" is missing",
         ),
-        (leaf.replace("BwcH", "B,cH"), Content::Certificate, "is damaged between"),
-        (short, Content::Certificate, "lacks lines between"),
-        (leaf.clone(), Content::PrivateKey, "but a certificate"),
-        (key.clone(), Content::Certificate, "but a private key"),
+        (leaf.replace("BwcH", "B,cH"), Content::Certificate, "has invalid base64 between"),
+        (short, Content::Certificate, "is missing lines between"),
+        (leaf.clone(), Content::PrivateKey, "found a certificate"),
+        (key.clone(), Content::Certificate, "found a private key"),
         (key.replace("PRIVATE", "ENCRYPTED PRIVATE"), Content::PrivateKey, "is encrypted"),
         (
             key.replace("KEY-----\nM", "KEY-----\nProc-Type: 4,ENCRYPTED\n\nM"),
@@ -104,8 +112,8 @@ fn what_is_no_pem_is_told_with_its_cause() {
         (key.replace("PRIVATE", "OPENSSH PRIVATE"), Content::PrivateKey, "ssh-keygen"),
         (leaf.replace("CERTIFICATE", "CERTIFICATE REQUEST"), Content::Certificate, "(CSR)"),
         (leaf.replace("CERTIFICATE", "PKCS7"), Content::Certificate, "openssl pkcs7"),
-        (String::new(), Content::Certificate, "holds no certificate"),
-        ("site.pem".to_owned(), Content::Certificate, "holds no certificate"),
+        (String::new(), Content::Certificate, "contains no certificate"),
+        ("site.pem".to_owned(), Content::Certificate, "contains no certificate"),
     ] {
         let said = fault(&text, wanted);
         assert!(said.contains(told), "{said:?} does not say {told:?} of {text:?}");

@@ -9,12 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Kind;
 use crate::limits::{ACME_CONTACT_MAX_COUNT, ACME_PROPAGATION_MAX_S, ACME_TEXT_MAX_BYTES};
+use crate::message;
 use crate::pem::Content;
 use crate::resource::Spec;
 use crate::spec::certificate::Sealed;
 use crate::spec::identity_provider::has_host;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
-use crate::validate::FieldErrors;
+use crate::validate::{FieldErrors, StaticMessage, static_message};
 
 /// An account with an ACME certificate authority (CA), such as Let's Encrypt, for automatic certificates.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -120,15 +121,22 @@ impl ChallengeType {
     /// # Errors
     /// Why not.
     pub fn check_name(self, name: &str) -> Result<(), &'static str> {
+        self.name_error(name).map_or(Ok(()), |error| Err(error.text))
+    }
+
+    /// Why this challenge cannot validate `name`, if it cannot.
+    pub(crate) fn name_error(self, name: &str) -> Option<StaticMessage> {
         match self {
             // RFC 8738 §7.
-            Self::Dns01 if name.parse::<std::net::IpAddr>().is_ok() => {
-                Err("an IP address needs http-01 or tls-alpn-01")
-            }
-            Self::Http01 | Self::TlsAlpn01 if name.starts_with("*.") => {
-                Err("a name with *. needs an account with the challenge dns-01")
-            }
-            Self::Dns01 | Self::Http01 | Self::TlsAlpn01 => Ok(()),
+            Self::Dns01 if name.parse::<std::net::IpAddr>().is_ok() => Some(static_message!(
+                "acme_account.address_needs_http",
+                "an IP address requires the http-01 or tls-alpn-01 challenge"
+            )),
+            Self::Http01 | Self::TlsAlpn01 if name.starts_with("*.") => Some(static_message!(
+                "acme_account.wildcard_needs_dns",
+                "a wildcard name requires an account with the dns-01 challenge"
+            )),
+            Self::Dns01 | Self::Http01 | Self::TlsAlpn01 => None,
         }
     }
 }
@@ -178,18 +186,24 @@ impl AcmeAccountSpec {
 
     fn validate_external(&self, errors: &mut FieldErrors) {
         let Some(external) = &self.external_account else { return };
-        errors.range("key_id", external.key_id.len(), 1, ACME_TEXT_MAX_BYTES);
+        errors.length("key_id", external.key_id.len(), 1, ACME_TEXT_MAX_BYTES);
         let Some(key) = &external.hmac_key else {
             return errors.require(self.secrets_sealed.is_some(), "hmac_key", "required", || {
-                "is needed for a new external account, and where directory_url changes".to_owned()
+                message!(
+                    "acme_account.hmac_key_required",
+                    "is required for a new external account, and when directory_url changes"
+                )
             });
         };
         // Authorities give it with or without padding.
         let digits = key.trim_end_matches('=');
         let is_base64url = digits.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b));
-        errors.range("hmac_key", digits.len(), 1, ACME_TEXT_MAX_BYTES);
+        errors.length("hmac_key", digits.len(), 1, ACME_TEXT_MAX_BYTES);
         errors.require(is_base64url && digits.len() % 4 != 1, "hmac_key", "invalid_key", || {
-            "must be base64url: letters, digits, - and _, as the authority shows it".to_owned()
+            message!(
+                "acme_account.invalid_hmac_key",
+                "must be base64url (letters, digits, - and _), as provided by the CA"
+            )
         });
     }
 }
@@ -214,13 +228,22 @@ impl Spec for AcmeAccountSpec {
             is_directory_url(&self.directory_url),
             "directory_url",
             "invalid_url",
-            || "must be https://host[:port]/path, without user, query and fragment".to_owned(),
+            || {
+                message!(
+                    "acme_account.invalid_directory_url",
+                    "must be a URL of the form https://host[:port]/path, without \
+                     credentials, query or fragment"
+                )
+            },
         );
-        errors.range("contacts", self.contacts.len(), 0, ACME_CONTACT_MAX_COUNT);
+        errors.count("contacts", self.contacts.len(), 0, ACME_CONTACT_MAX_COUNT);
         errors.within("contacts", |errors| {
             for (i, contact) in self.contacts.iter().enumerate().take(ACME_CONTACT_MAX_COUNT) {
                 errors.require(is_mail_address(contact), i, "invalid_address", || {
-                    "must be one mail address, such as admin@example.com".to_owned()
+                    message!(
+                        "acme_account.invalid_contact",
+                        "must be a single email address, such as admin@example.com"
+                    )
                 });
             }
         });
@@ -234,10 +257,23 @@ impl Spec for AcmeAccountSpec {
                 errors.range("propagation_s", dns.propagation_s, 0, ACME_PROPAGATION_MAX_S);
             }),
             (None, ChallengeType::Dns01) => {
-                let message = "dns-01 needs dns.hook, a program that enters records into DNS";
+                let message = message!(
+                    "acme_account.dns_required",
+                    "is required for the dns-01 challenge; set dns.hook to a program that \
+                     creates the DNS records"
+                );
                 errors.push("dns", "required", message);
             }
-            (Some(_), _) => errors.push("dns", "not_allowed", "is for the challenge dns-01"),
+            (Some(_), _) => errors.push(
+                "dns",
+                "not_allowed",
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "challenge",
+                    value = "dns-01"
+                ),
+            ),
             (None, _) => {}
         }
     }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{Kind, Reference};
 use crate::limits::{OCSP_RESPONSE_MAX_BYTES, PEM_MAX_BYTES};
+use crate::message;
 use crate::pem::{self, Content};
 use crate::resource::Spec;
 use crate::spec::tls::validate_pem;
@@ -203,22 +204,41 @@ impl Spec for CertificateSpec {
         if !self.chain_pem.is_empty() {
             validate_pem(errors, "chain_pem", &self.chain_pem, Content::Certificate);
         } else if self.acme.is_none() {
-            let message = "is needed, unless acme says from whom the cluster gets the certificate";
+            let message = message!(
+                "field.required_unless",
+                "is required unless {field} is set",
+                field = "acme"
+            );
             errors.push("chain_pem", "required", message);
         }
         if let Some(response) = &self.ocsp_response {
-            errors.range("ocsp_response", response.len(), 1, OCSP_RESPONSE_MAX_BYTES);
+            errors.length("ocsp_response", response.len(), 1, OCSP_RESPONSE_MAX_BYTES);
             errors.require(
                 !pem::holds_private_key(response),
                 "ocsp_response",
                 "secret_key",
-                || "holds a private key, which everybody could read here".to_owned(),
+                || {
+                    message!(
+                        "pem.private_key_exposed",
+                        "must not contain a private key, because anyone who can read the \
+                         configuration can read this field"
+                    )
+                },
             );
             errors.require(!self.ocsp_fetch, "ocsp_response", "not_allowed", || {
-                "is of no use where ocsp_fetch is true".to_owned()
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "ocsp_fetch",
+                    value = false
+                )
             });
             errors.require(self.acme.is_none(), "ocsp_response", "not_allowed", || {
-                "would not fit the next certificate that comes from acme.account; take ocsp_fetch".to_owned()
+                message!(
+                    "certificate.ocsp_response_with_acme",
+                    "must not be set together with acme, because it would not match a \
+                     renewed certificate; use ocsp_fetch"
+                )
             });
         }
         errors.range("expiry_warning_days", self.expiry_warning_days, 0, 3_650);
@@ -227,15 +247,23 @@ impl Spec for CertificateSpec {
                 self.private_key_pem.is_none(),
                 "private_key_pem",
                 "not_allowed",
-                || "is made by the cluster, as acme is given".to_owned(),
+                || {
+                    message!(
+                        "certificate.key_with_acme",
+                        "must not be set together with acme; the cluster generates the key"
+                    )
+                },
             );
         } else if let Some(key) = &self.private_key_pem {
-            errors.range("private_key_pem", key.len(), 1, PEM_MAX_BYTES);
+            errors.length("private_key_pem", key.len(), 1, PEM_MAX_BYTES);
             if let Err(fault) = pem::read(key, Content::PrivateKey) {
-                errors.push("private_key_pem", fault.code(), fault.to_string());
+                errors.push("private_key_pem", fault.code(), fault.message());
             }
         } else if self.private_key_sealed.is_none() {
-            let message = "a new certificate needs its private key, which exports don't hold";
+            let message = message!(
+                "certificate.key_required",
+                "is required for a new certificate; exports do not include private keys"
+            );
             errors.push("private_key_pem", "required", message);
         }
     }

@@ -13,6 +13,7 @@ use crate::diagnostic::IdentityProblem;
 use crate::limits::{
     GROUP_ROLE_MAX_COUNT, IDENTITY_TEXT_MAX_BYTES, SIGN_IN_LIFETIME_MAX_S, SIGN_IN_LIFETIME_MIN_S,
 };
+use crate::message;
 use crate::resource::Spec;
 use crate::spec::certificate::Sealed;
 use crate::spec::scope::Scope;
@@ -199,27 +200,45 @@ impl Spec for IdentityProviderSpec {
         match (&self.oidc, &self.ldap) {
             (Some(oidc), None) => errors.within("oidc", |errors| oidc.validate(errors)),
             (None, Some(ldap)) => errors.within("ldap", |errors| ldap.validate(errors)),
-            (None, None) => errors.push("oidc", "required", "oidc or ldap must be given"),
+            (None, None) => errors.push(
+                "oidc",
+                "required",
+                message!(
+                    "field.required_unless",
+                    "is required unless {field} is set",
+                    field = "ldap"
+                ),
+            ),
             (Some(_), Some(_)) => {
-                errors.push("ldap", "not_allowed", "either oidc or ldap, not both");
+                errors.push(
+                    "ldap",
+                    "not_allowed",
+                    message!(
+                        "field.mutually_exclusive",
+                        "must not be set together with {field}",
+                        field = "oidc"
+                    ),
+                );
             }
         }
-        errors.range("title", self.title.len(), 0, IDENTITY_TEXT_MAX_BYTES);
+        errors.length("title", self.title.len(), 0, IDENTITY_TEXT_MAX_BYTES);
         if let Some(secret) = &self.secret {
-            errors.range("secret", secret.len(), 1, IDENTITY_TEXT_MAX_BYTES);
+            errors.length("secret", secret.len(), 1, IDENTITY_TEXT_MAX_BYTES);
         }
         let has_secret = self.secret.is_some() || self.secret_sealed.is_some();
         let needs_secret = self.ldap.as_ref().is_some_and(|ldap| ldap.bind_dn.is_some());
         errors.require(has_secret || !needs_secret, "secret", "required", || {
-            "the password of bind_dn is needed, also where the one that is there would be sent to other servers \
-             from now on"
-                .to_owned()
+            message!(
+                "identity_provider.secret_required",
+                "is required as the password of bind_dn; enter it again after adding \
+                 servers or changing bind_dn or the TLS settings"
+            )
         });
-        errors.range("group_roles", self.group_roles.len(), 0, GROUP_ROLE_MAX_COUNT);
+        errors.count("group_roles", self.group_roles.len(), 0, GROUP_ROLE_MAX_COUNT);
         errors.within("group_roles", |errors| {
             for (i, given) in self.group_roles.iter().enumerate().take(GROUP_ROLE_MAX_COUNT) {
                 errors.within(i, |errors| {
-                    errors.range("group", given.group.len(), 1, IDENTITY_TEXT_MAX_BYTES);
+                    errors.length("group", given.group.len(), 1, IDENTITY_TEXT_MAX_BYTES);
                     given.scope.validate(given.role == Role::Admin, errors);
                 });
             }
@@ -272,9 +291,15 @@ pub(super) fn validate_url(
         && !url.contains(['?', '#', '@', '\\', '"', '<', '>']);
     let fits = is_plain && has_host(authority) && (may_have_path || path.is_empty());
     errors.require(fits, segment, "invalid_url", || match may_have_path {
-        true => "must be https://host[:port][/path], or http://, without user, query and fragment"
-            .to_owned(),
-        false => "must be https://host[:port], or http://, and nothing more".to_owned(),
+        true => message!(
+            "identity_provider.invalid_url",
+            "must be a URL of the form http[s]://host[:port][/path], without \
+             credentials, query or fragment"
+        ),
+        false => message!(
+            "identity_provider.invalid_origin",
+            "must be a URL of the form http[s]://host[:port], without a path"
+        ),
     });
 }
 

@@ -11,6 +11,7 @@ use crate::limits::{
     JWKS_KEY_MAX_COUNT, JWKS_MAX_BYTES, JWKS_MAX_DEPTH, JWKS_REFRESH_MAX_S, JWKS_REFRESH_MIN_S,
     JWT_CLOCK_SKEW_MAX_S, JWT_LIST_MAX_COUNT, JWT_TEXT_MAX_BYTES,
 };
+use crate::message;
 use crate::pem::{self, Content};
 use crate::resource::Spec;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
@@ -161,34 +162,54 @@ impl Spec for JwtProviderSpec {
         match (&self.jwks, &self.jwks_url) {
             (Some(jwks), None) => validate_jwks(errors, jwks),
             (None, Some(url)) => validate_url(errors, url),
-            (None, None) => errors.push("jwks", "required", "jwks or jwks_url must be given"),
+            (None, None) => errors.push(
+                "jwks",
+                "required",
+                message!(
+                    "field.required_unless",
+                    "is required unless {field} is set",
+                    field = "jwks_url"
+                ),
+            ),
             (Some(_), Some(_)) => {
-                errors.push("jwks_url", "not_allowed", "either jwks or jwks_url, not both");
+                errors.push(
+                    "jwks_url",
+                    "not_allowed",
+                    message!(
+                        "field.mutually_exclusive",
+                        "must not be set together with {field}",
+                        field = "jwks"
+                    ),
+                );
             }
         }
         if let Some(pem) = &self.ca_pem {
             let is_https = self.jwks_url.as_deref().is_some_and(|url| url.starts_with("https://"));
             errors.require(is_https, "ca_pem", "not_allowed", || {
-                "is for keys that are fetched by https".to_owned()
+                message!(
+                    "field.requires_https",
+                    "is only allowed when {field} is an https URL",
+                    field = "jwks_url"
+                )
             });
             validate_ca_pem(errors, "ca_pem", pem);
         }
         errors.range("refresh_s", self.refresh_s, JWKS_REFRESH_MIN_S, JWKS_REFRESH_MAX_S);
         if let Some(issuer) = &self.issuer {
-            errors.range("issuer", issuer.len(), 1, JWT_TEXT_MAX_BYTES);
+            errors.length("issuer", issuer.len(), 1, JWT_TEXT_MAX_BYTES);
         }
-        errors.range("audiences", self.audiences.len(), 0, JWT_LIST_MAX_COUNT);
+        errors.count("audiences", self.audiences.len(), 0, JWT_LIST_MAX_COUNT);
         errors.within("audiences", |errors| {
             for (i, audience) in self.audiences.iter().enumerate().take(JWT_LIST_MAX_COUNT) {
-                errors.range(&i.to_string(), audience.len(), 1, JWT_TEXT_MAX_BYTES);
+                errors.length(&i.to_string(), audience.len(), 1, JWT_TEXT_MAX_BYTES);
             }
         });
-        errors.range("algorithms", self.algorithms.len(), 1, JWT_LIST_MAX_COUNT);
+        errors.count("algorithms", self.algorithms.len(), 1, JWT_LIST_MAX_COUNT);
         let mut seen = BTreeSet::new();
         errors.within("algorithms", |errors| {
             for (i, algorithm) in self.algorithms.iter().enumerate().take(JWT_LIST_MAX_COUNT) {
                 errors.require(seen.insert(algorithm), i, "duplicate", || {
-                    "stands in the list already".to_owned()
+                    message!("field.duplicate", "is a duplicate of an earlier entry")
                 });
             }
         });
@@ -202,34 +223,58 @@ fn keys(jwks: Option<&Value>) -> Option<&[Value]> {
 
 fn validate_jwks(errors: &mut FieldErrors, jwks: &Value) {
     if is_deeper_than(JWKS_MAX_DEPTH, jwks) {
-        let message = format!("is nested deeper than {JWKS_MAX_DEPTH} levels");
+        let message = message!(
+            "field.too_deep",
+            "must not be nested more than {max} levels deep",
+            max = JWKS_MAX_DEPTH
+        );
         return errors.push("jwks", "out_of_range", message);
     }
     let text = jwks.to_string();
-    errors.range("jwks", text.len(), 0, JWKS_MAX_BYTES);
+    errors.length("jwks", text.len(), 0, JWKS_MAX_BYTES);
     errors.require(!pem::holds_private_key(&text), "jwks", "secret_key", || {
-        "holds a private key; only public keys may stand here".to_owned()
+        message!(
+            "jwt_provider.secret_key",
+            "must not contain a private or symmetric key; only public keys are \
+             allowed"
+        )
     });
     let Some(keys) = keys(Some(jwks)) else {
-        return errors.push("jwks", "invalid_jwks", "must be {\"keys\": [...]} (RFC 7517 §5)");
+        return errors.push(
+            "jwks",
+            "invalid_jwks",
+            message!(
+                "jwt_provider.invalid_jwks",
+                "must be a JWK Set: an object with a \"keys\" list (RFC 7517 §5)"
+            ),
+        );
     };
     errors.within("jwks", |errors| {
-        errors.range("keys", keys.len(), 1, JWKS_KEY_MAX_COUNT);
+        errors.count("keys", keys.len(), 1, JWKS_KEY_MAX_COUNT);
         // Of a secret key it is said where it stands.
         let has_any = keys.iter().any(|key| is_usable(key) || secret_part(key).is_some());
         errors.require(has_any || keys.is_empty(), "keys", "invalid_jwks", || {
-            "hold none that can be used: RSA with n and e, EC on P-256 or P-384 with x and y, or OKP \
-             on Ed25519 with x (RFC 7518 §6, RFC 8037)"
-                .to_owned()
+            message!(
+                "jwt_provider.no_usable_key",
+                "must include a supported key: RSA with n and e, EC on P-256 or P-384 \
+                 with x and y, or OKP on Ed25519 with x (RFC 7518 §6, RFC 8037)"
+            )
         });
         errors.within("keys", |errors| {
             for (i, key) in keys.iter().enumerate().take(JWKS_KEY_MAX_COUNT) {
                 let is_key = key.get("kty").is_some_and(Value::is_string);
                 errors.require(is_key, i, "invalid_jwks", || {
-                    "must be a key with \"kty\" (RFC 7517 §4.1)".to_owned()
+                    message!(
+                        "jwt_provider.invalid_key",
+                        "must be a key with \"kty\" (RFC 7517 §4.1)"
+                    )
                 });
                 errors.require(secret_part(key).is_none(), i, "secret_key", || {
-                    "is or holds a secret key; only public keys may stand here".to_owned()
+                    message!(
+                        "jwt_provider.secret_key",
+                        "must not contain a private or symmetric key; only public keys are \
+                         allowed"
+                    )
                 });
             }
         });
@@ -274,7 +319,11 @@ fn validate_url(errors: &mut FieldErrors, url: &str) {
     let port = authority.and_then(|authority| authority.rsplit(']').next()?.split_once(':'));
     let has_port = port.is_none_or(|(_, port)| port.parse::<u16>().is_ok_and(|port| port > 0));
     errors.require(is_plain && has_host && has_port, "jwks_url", "invalid_url", || {
-        "must be https://host[:port]/path, or http://, without user and fragment".to_owned()
+        message!(
+            "jwt_provider.invalid_url",
+            "must be a URL of the form http[s]://host[:port]/path, without \
+             credentials or fragment"
+        )
     });
 }
 

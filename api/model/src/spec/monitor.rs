@@ -6,9 +6,11 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::config::Kind;
+use crate::json;
 use crate::limits::PROBE_INTERVAL_MIN_MS;
+use crate::message;
 use crate::resource::Spec;
-use crate::validate::FieldErrors;
+use crate::validate::{FieldErrors, StaticMessage, static_message};
 
 pub mod agent;
 pub mod grpc;
@@ -166,13 +168,22 @@ impl FromStr for StatusRange {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::read(text).map_err(|error| error.text)
+    }
+}
+
+impl StatusRange {
+    fn read(text: &str) -> Result<Self, StaticMessage> {
         let (first, last) = text.split_once('-').unwrap_or((text, text));
         let code = |text: &str| text.trim().parse::<u16>().ok();
         match (code(first), code(last)) {
             (Some(first), Some(last)) if 100 <= first && first <= last && last <= 599 => {
                 Ok(Self { first, last })
             }
-            _ => Err("is no status code or range of them, such as \"200\" or \"200-299\""),
+            _ => Err(static_message!(
+                "monitor.invalid_status",
+                "must be a status code or range, such as \"200\" or \"200-299\""
+            )),
         }
     }
 }
@@ -195,7 +206,7 @@ impl<'de> Deserialize<'de> for StatusRange {
             Written::Code(code) => code.to_string(),
             Written::Text(text) => text,
         };
-        text.parse().map_err(serde::de::Error::custom)
+        Self::read(&text).map_err(|error| json::invalid(error.message()))
     }
 }
 
@@ -225,7 +236,11 @@ impl Spec for MonitorSpec {
         errors.timeout_ms("interval_ms", self.interval_ms, PROBE_INTERVAL_MIN_MS);
         errors.timeout_ms("timeout_ms", self.timeout_ms, 10);
         errors.require(self.timeout_ms <= self.interval_ms, "timeout_ms", "out_of_range", || {
-            format!("is longer than interval_ms ({} ms)", self.interval_ms)
+            message!(
+                "monitor.timeout_exceeds_interval",
+                "must not exceed interval_ms ({interval_ms} ms)",
+                interval_ms = self.interval_ms
+            )
         });
         errors.range("rise", self.rise, 1, 100);
         errors.range("fall", self.fall, 1, 100);
@@ -234,7 +249,11 @@ impl Spec for MonitorSpec {
         }
         let needs_port = self.kind == MonitorKind::Agent && self.port.is_none();
         errors.require(!needs_port, "port", "required", || {
-            "is needed for type \"agent\": where the agent listens".to_owned()
+            message!(
+                "monitor.agent_port_required",
+                "is required for type \"agent\"; set it to the port that the agent \
+                 listens on"
+            )
         });
         self.validate_of(errors, MonitorKind::Agent, self.agent.as_ref(), AgentProbe::validate);
         self.validate_of(errors, MonitorKind::Grpc, self.grpc.as_ref(), GrpcProbe::validate);
@@ -256,7 +275,12 @@ impl MonitorSpec {
         let Some(probe) = probe else { return };
         let name = kind.as_str();
         errors.require(self.kind == kind, name, "not_allowed", || {
-            format!("is for type \"{name}\" only")
+            message!(
+                "field.requires_value",
+                "is only allowed when {field} is {value}",
+                field = "type",
+                value = name
+            )
         });
         errors.within(name, |errors| validate(probe, errors));
     }
@@ -266,26 +290,32 @@ impl HttpProbe {
     fn validate(&self, errors: &mut FieldErrors) {
         let known = ["GET", "HEAD", "OPTIONS"].contains(&self.method.as_str());
         errors.require(known, "method", "invalid_method", || {
-            "must be GET, HEAD or OPTIONS".to_owned()
+            message!("monitor.invalid_method", "must be GET, HEAD or OPTIONS")
         });
         let path_ok = self.path.starts_with('/')
             && self.path.len() <= 4_096
             && self.path.bytes().all(|b| b.is_ascii_graphic());
         errors.require(path_ok, "path", "invalid_path", || {
-            "must start with '/' and hold visible ASCII only, at most 4096 bytes".to_owned()
+            message!(
+                "monitor.invalid_path",
+                "must start with '/' and contain at most 4096 visible ASCII characters"
+            )
         });
         if let Some(host) = &self.host {
             let host_ok =
                 (1..=255).contains(&host.len()) && host.bytes().all(|b| b.is_ascii_graphic());
             errors.require(host_ok, "host", "invalid_host", || {
-                "must be 1 to 255 visible ASCII characters".to_owned()
+                message!("monitor.invalid_host", "must be 1 to 255 visible ASCII characters")
             });
         }
-        errors.range("expect_status", self.expect_status.len(), 1, 64);
+        errors.count("expect_status", self.expect_status.len(), 1, 64);
         if let Some(body) = &self.expect_body {
-            errors.range("expect_body", body.len(), 1, 4_096);
+            errors.length("expect_body", body.len(), 1, 4_096);
             errors.require(self.method != "HEAD", "expect_body", "not_allowed", || {
-                "no answer to HEAD has a body: use GET".to_owned()
+                message!(
+                    "monitor.body_with_head",
+                    "cannot be used with HEAD, because the response has no body; use GET"
+                )
             });
         }
     }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Kind;
 use crate::limits::INTERFACE_MAX_COUNT;
+use crate::message;
 use crate::resource::Spec;
 use crate::validate::{self, FieldErrors};
 
@@ -161,13 +162,13 @@ impl Spec for NodeSpec {
 
     fn validate(&self, errors: &mut FieldErrors) {
         errors.require(self.node_id != 0, "node_id", "out_of_range", || {
-            "is 0; nodes are numbered from 1".to_owned()
+            message!("node.invalid_id", "must be at least 1 (got 0)")
         });
         errors.require(!self.cluster_address.is_empty(), "cluster_address", "required", || {
-            "is empty".to_owned()
+            message!("field.required", "is required")
         });
         errors.range("capacity", self.capacity, 1, 100_000);
-        errors.range("interfaces", self.interfaces.len(), 0, INTERFACE_MAX_COUNT);
+        errors.count("interfaces", self.interfaces.len(), 0, INTERFACE_MAX_COUNT);
         let mut networks = BTreeSet::new();
         errors.within("interfaces", |errors| {
             for (i, interface) in self.interfaces.iter().enumerate() {
@@ -175,7 +176,10 @@ impl Spec for NodeSpec {
                     interface.validate(errors);
                     let is_new = networks.insert(&interface.network);
                     errors.require(is_new, "network", "duplicate", || {
-                        "has a device in the list already".to_owned()
+                        message!(
+                            "node.duplicate_network",
+                            "is a duplicate: this network already has an interface"
+                        )
                     });
                 });
             }
@@ -191,12 +195,19 @@ impl NodeInterface {
             && !matches!(self.device.as_str(), "." | "..")
             && !self.device.contains(|c: char| c == '/' || c == ':' || c.is_whitespace());
         errors.require(fits, "device", "invalid_device", || {
-            "must be the name of a network device: 1 to 15 characters without '/', ':' and spaces"
-                .to_owned()
+            message!(
+                "node.invalid_device",
+                "must be a network interface name: 1 to 15 characters without '/', \
+                 ':' or spaces"
+            )
         });
         let is_link_local = self.ipv6.is_none_or(|address| address.is_unicast_link_local());
         errors.require(is_link_local, "ipv6", "invalid_address", || {
-            "must be link-local: VRRP for IPv6 speaks from there (RFC 9568 §5.1.2.1)".to_owned()
+            message!(
+                "node.ipv6_not_link_local",
+                "must be a link-local address, which VRRP for IPv6 uses as its source \
+                 (RFC 9568 §5.1.2.1)"
+            )
         });
     }
 }

@@ -15,6 +15,7 @@ use crate::limits::{
     POLICY_LIST_MAX_COUNT, POLICY_RATE_LIMIT_MAX_COUNT, POLICY_REGEX_TOTAL_MAX_COST,
     POLICY_RULE_MAX_COUNT,
 };
+use crate::message;
 use crate::resource::Spec;
 use crate::validate::{self, FieldErrors};
 
@@ -169,7 +170,7 @@ impl Spec for PolicySpec {
     const KIND: Kind = Kind::Policy;
 
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("rules", self.rules.len(), 0, POLICY_RULE_MAX_COUNT);
+        errors.count("rules", self.rules.len(), 0, POLICY_RULE_MAX_COUNT);
         let mut names = BTreeSet::new();
         let mut regex_cost = 0_usize;
         errors.within("rules", |errors| {
@@ -180,7 +181,11 @@ impl Spec for PolicySpec {
                 errors.within(i, |errors| {
                     rule.validate(errors);
                     errors.require(names.insert(&rule.name), "name", "duplicate", || {
-                        format!("rule {} stands above", rule.name)
+                        message!(
+                            "policy.duplicate_rule",
+                            "is a duplicate: rule {name} is already listed",
+                            name = rule.name
+                        )
                     });
                     regex_cost = regex_cost.saturating_add(rule.regex_cost());
                 });
@@ -191,9 +196,11 @@ impl Spec for PolicySpec {
             "rules",
             "regex_too_large",
             || {
-                format!(
-                    "the regular expressions together have a size of {regex_cost}; at most \
-                     {POLICY_REGEX_TOTAL_MAX_COST} is allowed"
+                message!(
+                    "policy.regexes_too_large",
+                    "must not exceed a total regular expression size of {max} (got {size})",
+                    max = POLICY_REGEX_TOTAL_MAX_COST,
+                    size = regex_cost
                 )
             },
         );
@@ -257,13 +264,13 @@ impl PolicyRule {
         if let Some(when) = &self.when {
             errors.within("when", |errors| when.validate(errors));
         }
-        errors.range("deny_regions", self.deny_regions.len(), 0, POLICY_LIST_MAX_COUNT);
+        errors.count("deny_regions", self.deny_regions.len(), 0, POLICY_LIST_MAX_COUNT);
         errors.within("deny_regions", |errors| {
             for (i, name) in self.deny_regions.iter().enumerate().take(POLICY_LIST_MAX_COUNT) {
                 validate::name(errors, &i.to_string(), name);
             }
         });
-        errors.range("rate_limits", self.rate_limits.len(), 0, POLICY_RATE_LIMIT_MAX_COUNT);
+        errors.count("rate_limits", self.rate_limits.len(), 0, POLICY_RATE_LIMIT_MAX_COUNT);
         errors.within("rate_limits", |errors| {
             for (i, limit) in self.rate_limits.iter().enumerate() {
                 errors.within(i, |errors| limit.validate(errors));

@@ -4,13 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::config::{Kind, Reference};
-use crate::limits::{
-    MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX, POOL_MEMBER_MAX_COUNT, POOL_MONITOR_MAX_COUNT,
-};
+use crate::json;
+use crate::limits::{POOL_MEMBER_MAX_COUNT, POOL_MONITOR_MAX_COUNT};
+use crate::message;
 use crate::resource::Spec;
 use crate::validate::FieldErrors;
 
@@ -27,11 +26,12 @@ pub mod proxy_protocol;
 pub mod queue;
 pub mod retry;
 pub mod tls;
+mod validation;
 
 use adaptive_concurrency::AdaptiveConcurrency;
 use circuit_breaker::CircuitBreaker;
 use consistent_hash::ConsistentHash;
-use dns::{DNS_MEMBER_MAX_COUNT, DnsMember};
+use dns::DnsMember;
 use http2::{MemberProtocol, PoolHttp2};
 use member_down::OnMemberDown;
 use member_states::{GivenStates, MemberStates};
@@ -355,8 +355,8 @@ impl Spec for PoolSpec {
     }
 
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("monitors", self.monitors.len(), 0, POOL_MONITOR_MAX_COUNT);
-        errors.range("members", self.members.len(), 0, POOL_MEMBER_MAX_COUNT);
+        errors.count("monitors", self.monitors.len(), 0, POOL_MONITOR_MAX_COUNT);
+        errors.count("members", self.members.len(), 0, POOL_MEMBER_MAX_COUNT);
         errors.timeout_ms("connect_timeout_ms", self.connect_timeout_ms, 10);
         errors.range("idle_connection_max_count", self.idle_connection_max_count, 0, 4_096);
         let shares = self.protocol == MemberProtocol::Http2;
@@ -364,27 +364,48 @@ impl Spec for PoolSpec {
             !shares || self.send_proxy_protocol.is_none(),
             "send_proxy_protocol",
             "not_allowed",
-            || "names one client, and clients share connections of protocol http2".to_owned(),
+            || {
+                message!(
+                    "pool.proxy_protocol_with_http2",
+                    "cannot be used with protocol http2: the PROXY header identifies one \
+                     client, but clients share HTTP/2 connections"
+                )
+            },
         );
         errors.require(
             self.send_proxy_protocol.is_some() || self.proxy_protocol_datagrams.is_default(),
             "proxy_protocol_datagrams",
             "not_allowed",
-            || "is for pools with send_proxy_protocol only".to_owned(),
+            || {
+                message!(
+                    "field.requires_field",
+                    "is only allowed when {field} is set",
+                    field = "send_proxy_protocol"
+                )
+            },
         );
         errors.timeout_ms("idle_connection_timeout_ms", self.idle_connection_timeout_ms, 100);
         if let Some(hash) = &self.consistent_hash {
             let applies = self.algorithm == Algorithm::ConsistentHash;
             errors.require(applies, "consistent_hash", "not_allowed", || {
-                "is for algorithm \"consistent_hash\" only".to_owned()
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "algorithm",
+                    value = "consistent_hash"
+                )
             });
             errors.within("consistent_hash", |errors| {
                 hash.validate(errors);
                 let table_size = hash.table_size as usize;
                 let member_count = self.member_max_count();
                 errors.require(member_count <= table_size, "table_size", "out_of_range", || {
-                    format!(
-                        "is {table_size}, less than there may be members, which are {member_count}"
+                    message!(
+                        "pool.hash_table_too_small",
+                        "must be at least {member_count}, the number of members that the pool \
+                         can have (got {table_size})",
+                        member_count,
+                        table_size
                     )
                 });
             });
@@ -420,10 +441,21 @@ impl Spec for PoolSpec {
                     }
                     let name = member.name().into_owned();
                     if !names.insert(name.clone()) {
-                        errors.push("name", "duplicate", format!("member {name} stands above"));
+                        errors.push(
+                            "name",
+                            "duplicate",
+                            message!(
+                                "pool.duplicate_member",
+                                "is a duplicate: member {name} is already listed",
+                                name
+                            ),
+                        );
                     } else if !addresses.insert((member.address, member.port)) {
                         // Whoever takes it out of service would take out one of the two.
-                        let text = "is that of a member above, with the same port".to_owned();
+                        let text = message!(
+                            "pool.duplicate_address",
+                            "is a duplicate: another member has the same address and port"
+                        );
                         errors.push("address", "duplicate", text);
                     }
                 });
@@ -451,103 +483,18 @@ impl Spec for PoolSpec {
     }
 }
 
-impl PoolSpec {
-    /// False where no two members have one name or address, which is quick to see where addresses are their names.
-    fn may_have_twins(&self) -> bool {
-        if self.members.iter().any(|member| member.name.is_some()) {
-            return true;
-        }
-        let mut addresses: Vec<_> = self.members.iter().map(|it| (it.address, it.port)).collect();
-        addresses.sort_unstable();
-        addresses.windows(2).any(|pair| pair[0] == pair[1])
-    }
-
-    /// Most members that take new sessions: those declared, and as many as names may bring.
-    pub fn member_max_count(&self) -> usize {
-        let of_name = |dns: &DnsMember| dns.address_max_count as usize;
-        self.members.len() + self.dns_members.iter().map(of_name).sum::<usize>()
-    }
-
-    /// Checks the members that are named by host name.
-    fn validate_dns(&self, errors: &mut FieldErrors) {
-        errors.range("dns_members", self.dns_members.len(), 0, DNS_MEMBER_MAX_COUNT);
-        let member_count = self.member_max_count();
-        errors.require(
-            self.dns_members.is_empty() || member_count <= POOL_MEMBER_MAX_COUNT,
-            "dns_members",
-            "out_of_range",
-            || {
-                format!(
-                    "may bring the pool to {member_count} members, by address_max_count; \
-                     {POOL_MEMBER_MAX_COUNT} are allowed"
-                )
-            },
-        );
-        let mut names = BTreeSet::new();
-        errors.within("dns_members", |errors| {
-            for (i, dns) in self.dns_members.iter().enumerate() {
-                errors.within(i, |errors| {
-                    dns.validate(errors);
-                    if !names.insert((dns.host.to_ascii_lowercase(), dns.port)) {
-                        let text = format!("{} stands above with the same port", dns.host);
-                        errors.push("host", "duplicate", text);
-                    }
-                });
-            }
-        });
-    }
-
-    /// Checks what decides which members can serve.
-    fn validate_health(&self, errors: &mut FieldErrors) {
-        if let Some(count) = self.priority_min_members {
-            errors.range("priority_min_members", count as usize, 1, POOL_MEMBER_MAX_COUNT);
-        }
-        errors.range("slow_start_s", self.slow_start_s, 0, 3_600);
-        if let Some(percent) = self.panic_threshold_percent {
-            errors.range("panic_threshold_percent", percent, 1, 100);
-        }
-        if let Some(ejection) = &self.outlier_ejection {
-            errors.within("outlier_ejection", |errors| ejection.validate(errors));
-        }
-    }
-}
-
 fn is_zero(number: &u32) -> bool {
     *number == 0
 }
 
-impl MemberSpec {
-    fn validate(&self, errors: &mut FieldErrors) {
-        if let Some(name) = &self.name
-            && *name != self.socket_address().to_string()
-        {
-            crate::validate::name(errors, "name", name);
-        }
-        errors.range("port", self.port, 1, u16::MAX);
-        errors.range("weight", self.weight, 0, MEMBER_WEIGHT_MAX);
-        if let Some(limit) = self.connection_limit {
-            errors.range("connection_limit", limit, 1, MEMBER_CONNECTION_LIMIT_MAX);
-        }
-        let usable = !self.address.is_unspecified() && !self.address.is_multicast();
-        errors.require(usable, "address", "invalid_address", || {
-            format!("{} is no address of one host", self.address)
-        });
-        let drains = self.admin_state == AdminState::Draining;
-        errors.require(
-            drains || self.drain_until_ms.is_none(),
-            "drain_until_ms",
-            "not_allowed",
-            || "is for admin_state \"draining\" only".to_owned(),
-        );
-    }
-}
-
 fn member_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<IpAddr, D::Error> {
     IpAddr::deserialize(deserializer).map_err(|_| {
-        D::Error::custom(
-            "must be an IP address without a port, which goes in \"port\"; host names go in dns_members, as \
-             {\"host\": \"app1.internal\", \"port\": 80}",
-        )
+        json::invalid(message!(
+            "pool.invalid_member_address",
+            "must be an IP address without a port; set the port in \"port\", and \
+             list hostnames in dns_members, as {{\"host\": \"app1.internal\", \
+             \"port\": 80}}"
+        ))
     })
 }
 

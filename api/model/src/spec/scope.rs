@@ -7,7 +7,10 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::json;
 use crate::limits::SCOPE_MAX_COUNT;
+use crate::message;
+use crate::message::Message;
 use crate::resource::Labels;
 use crate::validate::FieldErrors;
 
@@ -40,11 +43,25 @@ impl FromStr for LabelSelector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::read(text).map_err(|error| error.text)
+    }
+}
+
+impl LabelSelector {
+    /// Like [`str::parse`], but the error has a message key.
+    ///
+    /// # Errors
+    /// Why `text` is not valid.
+    pub fn read(text: &str) -> Result<Self, Message> {
         match text.split_once('=') {
             Some((key, value)) if !key.is_empty() => {
                 Ok(Self { key: key.to_owned(), value: value.to_owned() })
             }
-            _ => Err(format!("{text:?} is no label such as \"team=web\"")),
+            _ => Err(message!(
+                "field.invalid_selector",
+                "must be a label selector such as \"team=web\" (got {text:?})",
+                text
+            )),
         }
     }
 }
@@ -57,7 +74,7 @@ impl Serialize for LabelSelector {
 
 impl<'de> Deserialize<'de> for LabelSelector {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        Self::read(&String::deserialize(deserializer)?).map_err(json::invalid)
     }
 }
 
@@ -97,14 +114,22 @@ impl Scope {
     }
 
     pub(crate) fn validate(&self, is_administrator: bool, errors: &mut FieldErrors) {
-        errors.range("scope", self.0.len(), 0, SCOPE_MAX_COUNT);
+        errors.count("scope", self.0.len(), 0, SCOPE_MAX_COUNT);
         errors.require(self.is_unlimited() || !is_administrator, "scope", "not_allowed", || {
-            "can't limit an administrator, who makes users and nodes: give the role editor or less"
-                .to_owned()
+            message!(
+                "user.scoped_admin",
+                "cannot be set for role admin, which manages users and nodes; use \
+                 role editor or lower"
+            )
         });
         let shares = |selector: &LabelSelector| selector.key == SHARED_LABEL;
         errors.require(!self.0.iter().any(shares), "scope", "not_allowed", || {
-            format!("can't name the label {SHARED_LABEL:?}, which marks what all may refer to")
+            message!(
+                "user.scope_shared_label",
+                "must not use the label {label:?}, which marks resources that all \
+                 accounts may refer to",
+                label = SHARED_LABEL
+            )
         });
     }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 pub mod suite;
 
 use crate::limits::{CA_CERTIFICATE_MAX_COUNT, PEM_MAX_BYTES};
+use crate::message;
 use crate::pem::{self, Content, Pem};
 use crate::validate::FieldErrors;
 
@@ -33,7 +34,12 @@ impl TlsVersion {
 /// Checks that `min` is not above `max`.
 pub(crate) fn validate_versions(errors: &mut FieldErrors, min: TlsVersion, max: TlsVersion) {
     errors.require(min <= max, "min_version", "out_of_range", || {
-        format!("is {}, above max_version, which is {}", min.as_str(), max.as_str())
+        message!(
+            "field.min_version_too_high",
+            "must not exceed max_version, which is {max} (got {min})",
+            max = max.as_str(),
+            min = min.as_str()
+        )
     });
 }
 
@@ -41,7 +47,12 @@ pub(crate) fn validate_versions(errors: &mut FieldErrors, min: TlsVersion, max: 
 pub(crate) fn validate_ca_pem(errors: &mut FieldErrors, segment: &str, text: &str) {
     let Some(count) = validate_pem(errors, segment, text, Content::Certificate) else { return };
     errors.require(count <= CA_CERTIFICATE_MAX_COUNT, segment, "out_of_range", || {
-        format!("holds {count} certificates; {CA_CERTIFICATE_MAX_COUNT} are allowed")
+        message!(
+            "pem.too_many_certificates",
+            "must not contain more than {max} certificates (got {count})",
+            max = CA_CERTIFICATE_MAX_COUNT,
+            count
+        )
     });
 }
 
@@ -52,16 +63,24 @@ pub(crate) fn validate_pem(
     text: &str,
     wanted: Content,
 ) -> Option<usize> {
-    errors.range(segment, text.len(), 1, PEM_MAX_BYTES);
+    errors.length(segment, text.len(), 1, PEM_MAX_BYTES);
     let read = pem::read(text, wanted);
     if pem::holds_private_key(text) || read.as_ref().is_ok_and(Pem::holds_key) {
-        errors.push(segment, "secret_key", "holds a private key, which everybody could read here");
+        errors.push(
+            segment,
+            "secret_key",
+            message!(
+                "pem.private_key_exposed",
+                "must not contain a private key, because anyone who can read the \
+                 configuration can read this field"
+            ),
+        );
         return None;
     }
     match read {
         Ok(pem) => Some(pem.count()),
         Err(fault) => {
-            errors.push(segment, fault.code(), fault.to_string());
+            errors.push(segment, fault.code(), fault.message());
             None
         }
     }

@@ -82,7 +82,7 @@ impl Spec for TokenSpec {
     fn validate(&self, errors: &mut FieldErrors) {
         self.scope.validate(self.role == Role::Admin, errors);
         let network_count = self.allowed_networks.len();
-        errors.range("allowed_networks", network_count, 0, TOKEN_NETWORK_MAX_COUNT);
+        errors.count("allowed_networks", network_count, 0, TOKEN_NETWORK_MAX_COUNT);
     }
 
     fn inherit(&mut self, previous: &Self) {

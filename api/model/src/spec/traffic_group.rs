@@ -12,6 +12,7 @@ use crate::limits::{
     ADVERT_INTERVAL_MAX_MS, ADVERT_INTERVAL_MIN_MS, FAILBACK_DELAY_MAX_S, FOREIGN_ROUTER_MAX_COUNT,
     GROUP_NODE_MAX_COUNT, TRACKED_MAX_COUNT, VIRTUAL_ADDRESS_MAX_COUNT,
 };
+use crate::message;
 use crate::resource::Spec;
 use crate::validate::{self, FieldErrors};
 
@@ -295,7 +296,7 @@ impl Spec for TrafficGroupSpec {
     fn validate(&self, errors: &mut FieldErrors) {
         errors.range("virtual_router_id", self.virtual_router_id, 1, 255);
         self.validate_addresses(errors);
-        errors.range("nodes", self.nodes.len(), 0, GROUP_NODE_MAX_COUNT);
+        errors.count("nodes", self.nodes.len(), 0, GROUP_NODE_MAX_COUNT);
         without_repeats(errors, "nodes", &self.nodes);
         errors.range("load_factor", self.load_factor, 1, 1_000);
         let interval = self.advert_interval_ms;
@@ -306,12 +307,20 @@ impl Spec for TrafficGroupSpec {
             ADVERT_INTERVAL_MAX_MS,
         );
         errors.require(interval.is_multiple_of(10), "advert_interval_ms", "not_a_multiple", || {
-            format!("is {interval}; VRRP counts in steps of 10 ms")
+            message!(
+                "traffic_group.interval_not_multiple",
+                "must be a multiple of 10 ms, the resolution of VRRP (got {interval})",
+                interval
+            )
         });
-        errors.range("foreign_routers", self.foreign_routers.len(), 0, FOREIGN_ROUTER_MAX_COUNT);
+        errors.count("foreign_routers", self.foreign_routers.len(), 0, FOREIGN_ROUTER_MAX_COUNT);
         let may_sign = self.signing != Signing::On || self.foreign_routers.is_empty();
         errors.require(may_sign, "signing", "not_allowed", || {
-            "must not be on while foreign_routers are named: they can't sign".to_owned()
+            message!(
+                "traffic_group.signing_with_foreign_routers",
+                "must not be on when foreign_routers is set, because those routers \
+                 cannot sign advertisements"
+            )
         });
         errors.within("failback", |errors| {
             errors.range("delay_s", self.failback.delay_s, 0, FAILBACK_DELAY_MAX_S);
@@ -336,7 +345,7 @@ impl Spec for TrafficGroupSpec {
 
 impl TrafficGroupSpec {
     fn validate_addresses(&self, errors: &mut FieldErrors) {
-        errors.range("addresses", self.addresses.len(), 1, VIRTUAL_ADDRESS_MAX_COUNT);
+        errors.count("addresses", self.addresses.len(), 1, VIRTUAL_ADDRESS_MAX_COUNT);
         let addresses: Vec<_> =
             self.addresses.iter().map(|virtual_ip| virtual_ip.address).collect();
         without_repeats(errors, "addresses", &addresses);
@@ -354,7 +363,11 @@ impl VirtualAddress {
         let floats = !ip.is_multicast() && !ip.is_unspecified() && !ip.is_loopback();
         let link_local = matches!(ip, IpAddr::V6(v6) if v6.is_unicast_link_local());
         errors.require(floats && !link_local, "address", "invalid_address", || {
-            format!("is {ip}; a floating address is a unicast one that others can reach")
+            message!(
+                "traffic_group.invalid_address",
+                "must be a unicast address that is not loopback or link-local (got {ip})",
+                ip
+            )
         });
         validate::not_mapped(errors, "address", ip);
         let max = if ip.is_ipv4() { 32 } else { 128 };
@@ -367,9 +380,9 @@ impl VirtualAddress {
 
 impl Tracking {
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("gateways", self.gateways.len(), 0, TRACKED_MAX_COUNT);
-        errors.range("pools", self.pools.len(), 0, TRACKED_MAX_COUNT);
-        errors.range("networks", self.networks.len(), 0, TRACKED_MAX_COUNT);
+        errors.count("gateways", self.gateways.len(), 0, TRACKED_MAX_COUNT);
+        errors.count("pools", self.pools.len(), 0, TRACKED_MAX_COUNT);
+        errors.count("networks", self.networks.len(), 0, TRACKED_MAX_COUNT);
         errors.within("gateways", |errors| {
             for (i, gateway) in self.gateways.iter().enumerate() {
                 errors.within(i, |errors| errors.range("weight", gateway.weight, 1, 100));
@@ -399,7 +412,7 @@ fn without_repeats<T: Ord>(errors: &mut FieldErrors, segment: &str, list: &[T]) 
     errors.within(segment, |errors| {
         for (i, item) in list.iter().enumerate() {
             errors.require(seen.insert(item), i, "duplicate", || {
-                "stands in the list already".to_owned()
+                message!("field.duplicate", "is a duplicate of an earlier entry")
             });
         }
     });

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Kind;
+use crate::message;
 use crate::resource::Spec;
 use crate::spec::certificate::Sealed;
 use crate::spec::scope::Scope;
@@ -121,13 +122,22 @@ impl Spec for UserSpec {
             let fits = password.chars().count() >= PASSWORD_MIN_CHARS
                 && password.len() <= PASSWORD_MAX_BYTES;
             errors.require(fits, "password", "weak_password", || {
-                format!("must have {PASSWORD_MIN_CHARS} characters to {PASSWORD_MAX_BYTES} bytes")
+                message!(
+                    "user.password_length",
+                    "must be at least {min} characters and at most {max} bytes long",
+                    min = PASSWORD_MIN_CHARS,
+                    max = PASSWORD_MAX_BYTES
+                )
             });
             if let Some(fault) = guessable::fault(password).filter(|_| fits) {
                 errors.push("password", "guessable_password", fault);
             }
         } else if self.password_hash.is_none() {
-            errors.push("password", "required", "a new user needs a password");
+            errors.push(
+                "password",
+                "required",
+                message!("user.password_required", "is required for a new user"),
+            );
         }
     }
 

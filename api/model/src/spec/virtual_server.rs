@@ -13,9 +13,8 @@ use super::pool::queue::validate_priority;
 use super::yes;
 use crate::Cidr;
 use crate::config::{Kind, Reference};
-use crate::limits::{
-    ADDRESS_MAX_COUNT, CERTIFICATE_MAX_COUNT, SERVER_POLICY_MAX_COUNT, TRUSTED_SOURCE_MAX_COUNT,
-};
+use crate::limits::{ADDRESS_MAX_COUNT, CERTIFICATE_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
+use crate::message;
 use crate::resource::Spec;
 use crate::validate::{self, FieldErrors};
 
@@ -23,6 +22,7 @@ mod access_log;
 mod buffering;
 mod error_page;
 mod half_close;
+mod http;
 mod https;
 mod limits;
 mod min_rate;
@@ -414,7 +414,7 @@ impl Spec for VirtualServerSpec {
         errors.within("addresses", |errors| {
             for (i, address) in self.addresses.iter().enumerate() {
                 errors.require(!address.is_multicast(), i, "invalid_address", || {
-                    "is a multicast address; a virtual server listens on unicast ones".to_owned()
+                    message!("virtual_server.multicast_address", "must not be a multicast address")
                 });
                 validate::not_mapped(errors, i, *address);
             }
@@ -422,34 +422,49 @@ impl Spec for VirtualServerSpec {
         self.validate_ports(errors);
         self.validate_mode(errors);
         errors.require(!self.pool.is_empty(), "pool", "required", || {
-            "names no pool; every virtual server needs one".to_owned()
+            message!("field.required", "is required")
         });
         if !self.policies.is_empty() {
             list_without_repeats(errors, "policies", &self.policies, SERVER_POLICY_MAX_COUNT);
             errors.require(self.protocol.is_http(), "policies", "not_allowed", || {
-                "policies need protocol http or https".to_owned()
+                message!(
+                    "virtual_server.requires_http",
+                    "is only allowed when protocol is http or https"
+                )
             });
         }
         if self.protocol.ends_tls() {
             let names = &self.certificates;
             if names.is_empty() {
                 let protocol = self.protocol.as_str();
-                let message =
-                    format!("protocol {protocol} needs the name of a certificate at least");
+                let message = message!(
+                    "virtual_server.certificate_required",
+                    "must list at least one certificate for protocol {protocol}",
+                    protocol
+                );
                 errors.push("certificates", "required", message);
             } else {
                 list_without_repeats(errors, "certificates", names, CERTIFICATE_MAX_COUNT);
             }
         } else {
             errors.require(self.certificates.is_empty(), "certificates", "not_allowed", || {
-                format!("protocol {} takes no certificates", self.protocol.as_str())
+                message!(
+                    "virtual_server.not_for_protocol",
+                    "is not allowed with protocol {protocol}",
+                    protocol = self.protocol.as_str()
+                )
             });
         }
         errors.within("persistence", |errors| {
             let needs_http = self.persistence.needs_http();
             errors.require(!needs_http || self.protocol.is_http(), "type", "not_allowed", || {
                 let kind = self.persistence.as_str();
-                format!("persistence {kind} needs protocol http or https; \"source\" does not")
+                message!(
+                    "virtual_server.persistence_needs_http",
+                    "cannot be {kind} unless protocol is http or https; use \"source\" \
+                     instead",
+                    kind
+                )
             });
             self.persistence.validate(errors);
         });
@@ -459,14 +474,21 @@ impl Spec for VirtualServerSpec {
         validate_priority(errors, self.queue_priority);
         let waits = self.protocol.transport() == Transport::Tcp;
         errors.require(waits || self.queue_priority == 0, "queue_priority", "not_allowed", || {
-            "means nothing for datagrams, which do not wait".to_owned()
+            message!(
+                "virtual_server.queue_with_udp",
+                "is not allowed with protocol udp, because datagrams are not queued"
+            )
         });
         errors.within("source_limits", |errors| self.source_limits.validate(errors));
         errors.within("http", |errors| self.http.validate(errors, self.protocol));
         errors.within("tcp", |errors| self.tcp.validate(errors));
         if let Some(tls) = &self.tls {
             errors.require(self.protocol.ends_tls(), "tls", "not_allowed", || {
-                format!("protocol {} has no TLS", self.protocol.as_str())
+                message!(
+                    "virtual_server.not_for_protocol",
+                    "is not allowed with protocol {protocol}",
+                    protocol = self.protocol.as_str()
+                )
             });
             errors.within("tls", |errors| tls.validate(errors, self.protocol));
         }
@@ -474,14 +496,22 @@ impl Spec for VirtualServerSpec {
         if let Some(passthrough) = &self.tls_passthrough {
             let fits = self.protocol == Protocol::TlsPassthrough;
             errors.require(fits, "tls_passthrough", "not_allowed", || {
-                format!("protocol {} opens no ClientHello", self.protocol.as_str())
+                message!(
+                    "virtual_server.not_for_protocol",
+                    "is not allowed with protocol {protocol}",
+                    protocol = self.protocol.as_str()
+                )
             });
             errors.within("tls_passthrough", |errors| passthrough.validate(errors));
         }
         if let Some(accept) = &self.accept_proxy_protocol {
             let fits = self.protocol.transport() == Transport::Tcp;
             errors.require(fits, "accept_proxy_protocol", "not_allowed", || {
-                "is for streams only".to_owned()
+                message!(
+                    "virtual_server.not_for_protocol",
+                    "is not allowed with protocol {protocol}",
+                    protocol = self.protocol.as_str()
+                )
             });
             errors.within("accept_proxy_protocol", |errors| accept.validate(errors));
         }
@@ -504,57 +534,21 @@ impl Spec for VirtualServerSpec {
     }
 }
 
-impl HttpSettings {
-    /// Whether a proxy in front with that address is believed in what it says of its clients.
-    pub fn trusts_proxy(&self, address: IpAddr) -> bool {
-        self.trusted_proxies.iter().any(|network| network.contains(address))
-    }
-
-    fn validate(&self, errors: &mut FieldErrors, protocol: Protocol) {
-        let proxy_count = self.trusted_proxies.len();
-        errors.range("trusted_proxies", proxy_count, 0, TRUSTED_SOURCE_MAX_COUNT);
-        errors.timeout_ms("header_timeout_ms", self.header_timeout_ms, 100);
-        errors.timeout_ms("keep_alive_timeout_ms", self.keep_alive_timeout_ms, 100);
-        errors.timeout_ms("body_idle_timeout_ms", self.body_idle_timeout_ms, 100);
-        if let Some(timeout_ms) = self.response_idle_timeout_ms {
-            errors.timeout_ms("response_idle_timeout_ms", timeout_ms, 100);
-        }
-        min_rate::validate(errors, self);
-        errors.timeout_ms("response_timeout_ms", self.response_timeout_ms, 100);
-        errors.timeout_ms("tunnel_idle_timeout_ms", self.tunnel_idle_timeout_ms, 100);
-        errors.range("header_max_bytes", self.header_max_bytes, 1_024, 1_048_576);
-        errors.range("header_max_count", self.header_max_count, 8, 1_024);
-        errors.range("uri_max_bytes", self.uri_max_bytes, 64, self.header_max_bytes.max(64));
-        errors.within("buffering", |errors| self.buffering.validate(errors));
-        errors.within("http2_limits", |errors| self.http2_limits.validate(errors));
-        upgrade::validate(errors, &self.upgrades);
-        errors.within("access_log", |errors| self.access_log.validate(errors));
-        errors.within("tracing", |errors| self.tracing.validate(errors));
-        error_page::validate(errors, &self.error_pages);
-        if let Some(force) = &self.force_https {
-            errors.require(protocol == Protocol::Http, "force_https", "not_allowed", || {
-                "is for protocol http: nobody else comes without TLS".to_owned()
-            });
-            errors.within("force_https", |errors| force.validate(errors));
-        }
-        if let Some(hsts) = &self.hsts {
-            errors.require(protocol == Protocol::Https, "hsts", "not_allowed", || {
-                "is for protocol https: clients believe it over TLS only (RFC 6797 §7.2)".to_owned()
-            });
-            errors.within("hsts", |errors| hsts.validate(errors));
-        }
-    }
-}
-
 fn list_without_repeats<T: Ord>(errors: &mut FieldErrors, segment: &str, list: &[T], max: usize) {
     errors.require((1..=max).contains(&list.len()), segment, "out_of_range", || {
-        format!("has {} entries; it must have 1 to {max}", list.len())
+        message!(
+            "field.count_out_of_range",
+            "must have between {min} and {max} entries (got {count})",
+            min = 1,
+            max,
+            count = list.len()
+        )
     });
     let mut seen = BTreeSet::new();
     errors.within(segment, |errors| {
         for (i, item) in list.iter().enumerate() {
             errors.require(seen.insert(item), i, "duplicate", || {
-                "stands in the list already".to_owned()
+                message!("field.duplicate", "is a duplicate of an earlier entry")
             });
         }
     });

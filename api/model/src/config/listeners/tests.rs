@@ -39,24 +39,30 @@ fn ranges_that_meet_are_told_with_the_first_port_that_both_want() {
     let config = Config::default().edited(&edits, 1, 0).unwrap();
     let cases: [(&[u16], &[&str], &[&str]); 5] = [
         (&[81], &["444-999"], &[]),
-        (&[80], &[], &["virtual server low listens on 192.0.2.1:80 already"]),
+        (&[80], &[], &["conflicts with virtual server low, which already listens on 192.0.2.1:80"]),
         (
             &[],
             &["1-999"],
             &[
-                "virtual server high listens on 192.0.2.1:443 already",
-                "virtual server low listens on 192.0.2.1:80 already",
+                "conflicts with virtual server high, which already listens on 192.0.2.1:443",
+                "conflicts with virtual server low, which already listens on 192.0.2.1:80",
             ],
         ),
         (
             &[],
             &["1999-2001"],
             &[
-                "virtual server high listens on 192.0.2.1:2000 and 1 more already",
-                "virtual server low listens on 192.0.2.1:1999 already",
+                "conflicts with virtual server high, which already listens on 192.0.2.1:2000 and 1 more",
+                "conflicts with virtual server low, which already listens on 192.0.2.1:1999",
             ],
         ),
-        (&[80], &["1998-1999"], &["virtual server low listens on 192.0.2.1:80 and 2 more already"]),
+        (
+            &[80],
+            &["1998-1999"],
+            &[
+                "conflicts with virtual server low, which already listens on 192.0.2.1:80 and 2 more",
+            ],
+        ),
     ];
     for (ports, ranges, expected) in cases {
         let edit = server("new", "192.0.2.1", ports, ranges);
@@ -68,7 +74,7 @@ fn ranges_that_meet_are_told_with_the_first_port_that_both_want() {
     let all = server("all", "192.0.2.3", &[], &["1-65535"]);
     let config = config.edited(&[all], 3, 0).unwrap();
     let told = refusals(&config, &[server("new", "192.0.2.3", &[9], &[])]);
-    assert_eq!(told, ["virtual server all listens on 192.0.2.3:9 already"]);
+    assert_eq!(told, ["conflicts with virtual server all, which already listens on 192.0.2.3:9"]);
 }
 
 #[test]

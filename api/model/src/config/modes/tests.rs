@@ -61,9 +61,10 @@ fn a_pool_that_a_mode_cant_keep_is_refused_from_both_sides() {
         let of_pool = faults(&config, &[pool(fields.clone())]);
         let [(pointer, message)] = of_pool.try_into().unwrap();
         assert_eq!(pointer, format!("/spec/{field}"), "{fields}");
-        let why = message.strip_prefix("virtual server v has mode nat: ").unwrap();
+        let why =
+            message.strip_prefix("is incompatible with virtual server v in mode nat: ").unwrap();
         let of_server = faults(&empty, &[pool(fields), server(json!({}))]);
-        let expected = format!("pool p does not go with mode nat: {why}");
+        let expected = format!("refers to pool p, which is incompatible with mode nat: {why}");
         assert_eq!(of_server, [("/spec/pool".to_owned(), expected)]);
     }
     for algorithm in

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{ACME_NAME_MAX_COUNT, ACME_TEXT_MAX_BYTES};
+use crate::message;
 use crate::spec::tls::is_server_name;
 use crate::validate::FieldErrors;
 
@@ -158,20 +159,27 @@ impl AcmeSource {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         crate::validate::name(errors, "account", &self.account);
         if let Some(profile) = &self.profile {
-            errors.range("profile", profile.len(), 1, ACME_TEXT_MAX_BYTES);
+            errors.length("profile", profile.len(), 1, ACME_TEXT_MAX_BYTES);
         }
-        errors.range("names", self.names.len(), 1, ACME_NAME_MAX_COUNT);
+        errors.count("names", self.names.len(), 1, ACME_NAME_MAX_COUNT);
         errors.within("names", |errors| {
             let mut seen = BTreeSet::new();
             for (i, name) in self.names.iter().enumerate().take(ACME_NAME_MAX_COUNT) {
                 errors.require(is_name(name), i, "invalid_name", || {
-                    format!(
-                        "{name:?} is no name such as example.com or *.example.com, and no IP address; write \
-                         letters beyond a to z as xn--…"
+                    message!(
+                        "certificate.invalid_name",
+                        "must be an IP address or a DNS name such as example.com or \
+                         *.example.com (got {name:?}); use Punycode (xn--…) for international \
+                         names",
+                        name
                     )
                 });
                 errors.require(seen.insert(name), i, "duplicate", || {
-                    format!("{name} stands there twice")
+                    message!(
+                        "field.duplicate_value",
+                        "is a duplicate: {value} is already listed",
+                        value = name
+                    )
                 });
             }
         });

@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+use crate::validate::{StaticMessage, static_message};
+
 /// Deepest nesting of filters.
 const DEPTH_MAX: usize = 16;
 
@@ -74,9 +76,20 @@ impl Filter {
     /// # Errors
     /// It is none.
     pub fn parse(text: &str) -> Result<Self, FilterError> {
+        Self::read(text).map_err(|SyntaxError { at, why }| FilterError { at, why: why.text })
+    }
+
+    pub(super) fn read(text: &str) -> Result<Self, SyntaxError> {
         let mut reader = Reader { text, at: 0 };
         let filter = reader.filter(0)?;
-        if reader.at == text.len() { Ok(filter) } else { Err(reader.fault("more follows its end")) }
+        if reader.at == text.len() {
+            Ok(filter)
+        } else {
+            Err(reader.fault(static_message!(
+                "identity_provider.filter_trailing",
+                "unexpected text after the filter"
+            )))
+        }
     }
 
     /// The same with each name in braces replaced by its value.
@@ -142,21 +155,27 @@ pub fn escaped_for_dn(value: &str) -> String {
     escaped
 }
 
+/// A [`FilterError`] with its message key.
+pub(super) struct SyntaxError {
+    pub(super) at: usize,
+    pub(super) why: StaticMessage,
+}
+
 struct Reader<'a> {
     text: &'a str,
     at: usize,
 }
 
 impl Reader<'_> {
-    fn fault(&self, why: &'static str) -> FilterError {
-        FilterError { at: self.at, why }
+    fn fault(&self, why: StaticMessage) -> SyntaxError {
+        SyntaxError { at: self.at, why }
     }
 
     fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    fn expect(&mut self, byte: u8, why: &'static str) -> Result<(), FilterError> {
+    fn expect(&mut self, byte: u8, why: StaticMessage) -> Result<(), SyntaxError> {
         if self.peek() != Some(byte) {
             return Err(self.fault(why));
         }
@@ -164,11 +183,17 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn filter(&mut self, depth: usize) -> Result<Filter, FilterError> {
+    fn filter(&mut self, depth: usize) -> Result<Filter, SyntaxError> {
         if depth > DEPTH_MAX {
-            return Err(self.fault("it is nested too deeply"));
+            return Err(self.fault(static_message!(
+                "identity_provider.filter_too_deep",
+                "nesting is too deep"
+            )));
         }
-        self.expect(b'(', "a filter begins with (")?;
+        self.expect(
+            b'(',
+            static_message!("identity_provider.filter_expected_open", "expected '('"),
+        )?;
         let filter = match self.peek() {
             Some(b'&') => Filter::And(self.list(depth)?),
             Some(b'|') => Filter::Or(self.list(depth)?),
@@ -178,24 +203,37 @@ impl Reader<'_> {
             }
             _ => self.item()?,
         };
-        self.expect(b')', "a ) is missing")?;
+        self.expect(
+            b')',
+            static_message!("identity_provider.filter_expected_close", "expected ')'"),
+        )?;
         Ok(filter)
     }
 
-    fn list(&mut self, depth: usize) -> Result<Vec<Filter>, FilterError> {
+    fn list(&mut self, depth: usize) -> Result<Vec<Filter>, SyntaxError> {
         self.at += 1;
         let mut filters = Vec::new();
         while self.peek() == Some(b'(') {
             filters.push(self.filter(depth + 1)?);
         }
-        if filters.is_empty() { Err(self.fault("a filter is missing")) } else { Ok(filters) }
+        if filters.is_empty() {
+            Err(self.fault(static_message!(
+                "identity_provider.filter_expected_filter",
+                "expected a filter"
+            )))
+        } else {
+            Ok(filters)
+        }
     }
 
-    fn item(&mut self) -> Result<Filter, FilterError> {
+    fn item(&mut self) -> Result<Filter, SyntaxError> {
         let rest = &self.text[self.at..];
         let Some(length) = rest.find(['=', '(', ')']).filter(|at| rest.as_bytes()[*at] == b'=')
         else {
-            return Err(self.fault("an attribute with = is missing"));
+            return Err(self.fault(static_message!(
+                "identity_provider.filter_expected_attribute",
+                "expected an attribute followed by '='"
+            )));
         };
         let left = &rest[..length];
         let (attribute, sign) = match left.as_bytes().last() {
@@ -207,7 +245,10 @@ impl Reader<'_> {
         if !attribute.chars().all(|c| is_name(c) || (is_extensible && c == ':'))
             || (attribute.is_empty() && !is_extensible)
         {
-            return Err(self.fault("this is no name of an attribute"));
+            return Err(self.fault(static_message!(
+                "identity_provider.filter_invalid_attribute",
+                "invalid attribute name"
+            )));
         }
         self.at += length + 1;
         let parts = self.values()?;
@@ -221,7 +262,10 @@ impl Reader<'_> {
         match <[String; 1]>::try_from(parts) {
             Ok([value]) if is_extensible => self.extensible(&attribute, value),
             Ok([value]) => Ok(Filter::Compare(how, attribute, value)),
-            Err(_) if !sign.is_empty() => Err(self.fault("* has no meaning here; write \\2a")),
+            Err(_) if !sign.is_empty() => Err(self.fault(static_message!(
+                "identity_provider.filter_wildcard",
+                "unexpected wildcard (escape * as \\2a)"
+            ))),
             Err(parts) if parts.iter().all(String::is_empty) => Ok(Filter::Present(attribute)),
             Err(mut parts) => {
                 // There was a * at least, so that there are two parts.
@@ -234,7 +278,7 @@ impl Reader<'_> {
     }
 
     /// `attribute:dn:rule`, with parts left out.
-    fn extensible(&self, left: &str, value: String) -> Result<Filter, FilterError> {
+    fn extensible(&self, left: &str, value: String) -> Result<Filter, SyntaxError> {
         let mut parts = left.split(':');
         let attribute = parts.next().unwrap_or_default().to_owned();
         let mut rest: Vec<&str> = parts.collect();
@@ -249,19 +293,25 @@ impl Reader<'_> {
             [rule] if !rule.is_empty() => {
                 Ok(Filter::Extensible { rule: (*rule).to_owned(), attribute, value, names_count })
             }
-            _ => Err(self.fault("this is no rule with an attribute")),
+            _ => Err(self.fault(static_message!(
+                "identity_provider.filter_invalid_match",
+                "invalid extensible match"
+            ))),
         }
     }
 
     /// The texts between asterisks, up to the closing parenthesis.
-    fn values(&mut self) -> Result<Vec<String>, FilterError> {
+    fn values(&mut self) -> Result<Vec<String>, SyntaxError> {
         let mut parts = Vec::new();
         let mut part = Vec::new();
         loop {
             match self.peek() {
                 None | Some(b')') => break,
                 Some(b'(' | 0) => {
-                    return Err(self.fault("this must be written as \\ and two digits"));
+                    return Err(self.fault(static_message!(
+                        "identity_provider.filter_unescaped",
+                        "unescaped character (use \\ and two hexadecimal digits)"
+                    )));
                 }
                 Some(b'*') => parts.push(std::mem::take(&mut part)),
                 Some(b'\\') => {
@@ -270,7 +320,10 @@ impl Reader<'_> {
                     let digits = digits.filter(|two| two.bytes().all(|b| b.is_ascii_hexdigit()));
                     let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
                     let Some(byte) = byte else {
-                        return Err(self.fault("\\ needs two hexadecimal digits"));
+                        return Err(self.fault(static_message!(
+                            "identity_provider.filter_invalid_escape",
+                            "expected two hexadecimal digits after \\"
+                        )));
                     };
                     part.push(byte);
                     self.at += 2;
@@ -281,7 +334,12 @@ impl Reader<'_> {
         }
         parts.push(part);
         let texts: Result<_, _> = parts.into_iter().map(String::from_utf8).collect();
-        texts.map_err(|_| self.fault("the value is no UTF-8"))
+        texts.map_err(|_| {
+            self.fault(static_message!(
+                "identity_provider.filter_invalid_utf8",
+                "invalid UTF-8 in the value"
+            ))
+        })
     }
 }
 

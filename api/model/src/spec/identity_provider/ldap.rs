@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::dn::Dn;
-use super::filter::{Filter, FilterError};
+use super::filter::{Filter, SyntaxError};
 use super::has_host;
 use crate::limits::{
     IDENTITY_TEXT_MAX_BYTES, LDAP_SERVER_MAX_COUNT, LDAP_TIMEOUT_MAX_MS, LDAP_TIMEOUT_MIN_MS,
 };
+use crate::message;
 use crate::pem::Content;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
 use crate::validate::FieldErrors;
@@ -115,14 +116,17 @@ impl LdapSettings {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("servers", self.servers.len(), 1, LDAP_SERVER_MAX_COUNT);
+        errors.count("servers", self.servers.len(), 1, LDAP_SERVER_MAX_COUNT);
         errors.within("servers", |errors| {
             for (i, server) in self.servers.iter().enumerate().take(LDAP_SERVER_MAX_COUNT) {
                 let rest =
                     server.strip_prefix("ldaps://").or_else(|| server.strip_prefix("ldap://"));
                 let fits = server.len() <= IDENTITY_TEXT_MAX_BYTES && rest.is_some_and(has_host);
                 errors.require(fits, i, "invalid_url", || {
-                    "must be ldaps://host[:port] or ldap://host[:port], and nothing more".to_owned()
+                    message!(
+                        "identity_provider.invalid_ldap_url",
+                        "must be ldaps://host[:port] or ldap://host[:port], without a path"
+                    )
                 });
             }
         });
@@ -132,15 +136,35 @@ impl LdapSettings {
         match (&self.user_dn, &self.user_base) {
             (Some(template), None) => {
                 errors.require(template.contains(USERNAME), "user_dn", "invalid_value", || {
-                    format!("must hold {USERNAME}, where the name goes that somebody types")
+                    message!(
+                        "identity_provider.placeholder_required",
+                        "must contain the placeholder {placeholder}",
+                        placeholder = USERNAME
+                    )
                 });
             }
             (None, Some(_)) => {}
             (None, None) => {
-                errors.push("user_base", "required", "user_base or user_dn must be given");
+                errors.push(
+                    "user_base",
+                    "required",
+                    message!(
+                        "field.required_unless",
+                        "is required unless {field} is set",
+                        field = "user_dn"
+                    ),
+                );
             }
             (Some(_), Some(_)) => {
-                errors.push("user_dn", "not_allowed", "either user_base or user_dn, not both");
+                errors.push(
+                    "user_dn",
+                    "not_allowed",
+                    message!(
+                        "field.mutually_exclusive",
+                        "must not be set together with {field}",
+                        field = "user_base"
+                    ),
+                );
             }
         }
         for (segment, text) in [
@@ -150,14 +174,20 @@ impl LdapSettings {
             ("group_base", &self.group_base),
         ] {
             if let Some(text) = text {
-                errors.range(segment, text.len(), 1, IDENTITY_TEXT_MAX_BYTES);
+                errors.length(segment, text.len(), 1, IDENTITY_TEXT_MAX_BYTES);
             }
         }
         errors.require(
             self.group_base.is_some() || !self.nested_groups,
             "nested_groups",
             "not_allowed",
-            || "needs group_base, below which the groups are".to_owned(),
+            || {
+                message!(
+                    "field.requires_field",
+                    "is only allowed when {field} is set",
+                    field = "group_base"
+                )
+            },
         );
         validate_filter(errors, "user_filter", &self.user_filter, &[USERNAME]);
         validate_filter(errors, "group_filter", &self.group_filter, &[DN, USERNAME]);
@@ -172,20 +202,37 @@ pub(super) fn is_short_name(group: &str) -> bool {
 
 /// Checks a filter, and that it depends on who signs in: one that does not would find anybody.
 fn validate_filter(errors: &mut FieldErrors, segment: &str, text: &str, needed: &[&str]) {
-    errors.range(segment, text.len(), 1, IDENTITY_TEXT_MAX_BYTES);
-    match Filter::parse(text) {
-        Err(FilterError { at, why }) => {
+    errors.length(segment, text.len(), 1, IDENTITY_TEXT_MAX_BYTES);
+    match Filter::read(text) {
+        Err(SyntaxError { at, why }) => {
             errors.push(
                 segment,
                 "invalid_filter",
-                format!("can't be read at byte {at}: {why} (RFC 4515)"),
+                message!(
+                    "identity_provider.invalid_filter",
+                    "is not a valid LDAP filter (RFC 4515): {cause} at byte {at}",
+                    cause = why.message(),
+                    at
+                ),
             );
         }
         Ok(_) => errors.require(
             needed.iter().any(|name| text.contains(name)),
             segment,
             "invalid_filter",
-            || format!("must hold {}", needed.join(" or ")),
+            || match needed {
+                [first, second] => message!(
+                    "identity_provider.either_placeholder_required",
+                    "must contain the placeholder {first} or {second}",
+                    first,
+                    second
+                ),
+                _ => message!(
+                    "identity_provider.placeholder_required",
+                    "must contain the placeholder {placeholder}",
+                    placeholder = needed.join(", ")
+                ),
+            },
         ),
     }
 }

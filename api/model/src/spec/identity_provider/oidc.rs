@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::validate_url;
 use crate::limits::{IDENTITY_LIST_MAX_COUNT, IDENTITY_TEXT_MAX_BYTES};
+use crate::message;
 use crate::pem::Content;
 use crate::spec::jwt_provider::JwtAlgorithm;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
@@ -90,26 +91,33 @@ impl OidcSettings {
         validate_url(errors, "issuer", &self.issuer, true);
         validate_url(errors, "public_url", &self.public_url, false);
         let max = IDENTITY_TEXT_MAX_BYTES;
-        errors.range("client_id", self.client_id.len(), 1, max);
-        errors.range("username_claim", self.username_claim.len(), 1, max);
-        errors.range("groups_claim", self.groups_claim.len(), 1, max);
+        errors.length("client_id", self.client_id.len(), 1, max);
+        errors.length("username_claim", self.username_claim.len(), 1, max);
+        errors.length("groups_claim", self.groups_claim.len(), 1, max);
         if let Some(pem) = &self.ca_pem {
             errors.require(self.issuer.starts_with("https://"), "ca_pem", "not_allowed", || {
-                "is for an issuer with https".to_owned()
+                message!(
+                    "field.requires_https",
+                    "is only allowed when {field} is an https URL",
+                    field = "issuer"
+                )
             });
             validate_ca_pem(errors, "ca_pem", pem);
         }
-        errors.range("scopes", self.scopes.len(), 0, IDENTITY_LIST_MAX_COUNT);
+        errors.count("scopes", self.scopes.len(), 0, IDENTITY_LIST_MAX_COUNT);
         errors.within("scopes", |errors| {
             for (i, scope) in self.scopes.iter().enumerate().take(IDENTITY_LIST_MAX_COUNT) {
                 // RFC 6749 §3.3.
                 let is_scope = (1..=max).contains(&scope.len())
                     && scope.bytes().all(|b| b.is_ascii_graphic() && b != b'"' && b != b'\\');
                 errors.require(is_scope, i, "invalid_value", || {
-                    "must be one scope, without blanks and quotes".to_owned()
+                    message!(
+                        "identity_provider.invalid_scope",
+                        "must be a single scope, without spaces or quotes"
+                    )
                 });
             }
         });
-        errors.range("algorithms", self.algorithms.len(), 1, IDENTITY_LIST_MAX_COUNT);
+        errors.count("algorithms", self.algorithms.len(), 1, IDENTITY_LIST_MAX_COUNT);
     }
 }

@@ -31,7 +31,7 @@ pub struct AgentProbe {
 impl AgentProbe {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         if let Some(text) = &self.send {
-            errors.range("send", text.len(), 1, AGENT_SEND_MAX_BYTES);
+            errors.length("send", text.len(), 1, AGENT_SEND_MAX_BYTES);
         }
     }
 }

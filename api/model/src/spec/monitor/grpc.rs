@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// Longest name of a service, in bytes.
@@ -27,14 +28,14 @@ pub struct GrpcProbe {
 impl GrpcProbe {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         let is_visible = |text: &str| text.bytes().all(|b| b.is_ascii_graphic());
-        errors.range("service", self.service.len(), 0, GRPC_SERVICE_MAX_BYTES);
+        errors.length("service", self.service.len(), 0, GRPC_SERVICE_MAX_BYTES);
         errors.require(is_visible(&self.service), "service", "invalid_service", || {
-            "must hold visible ASCII only".to_owned()
+            message!("field.not_visible_ascii", "must contain only visible ASCII characters")
         });
         if let Some(host) = &self.host {
             let host_ok = (1..=255).contains(&host.len()) && is_visible(host);
             errors.require(host_ok, "host", "invalid_host", || {
-                "must be 1 to 255 visible ASCII characters".to_owned()
+                message!("monitor.invalid_host", "must be 1 to 255 visible ASCII characters")
             });
         }
     }

@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::spec::tls::is_server_name;
 use crate::validate::FieldErrors;
 
@@ -34,7 +35,10 @@ impl TlsProbe {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         if let Some(name) = &self.server_name {
             errors.require(is_server_name(name), "server_name", "invalid_server_name", || {
-                "must be a DNS name without a final dot, or an IP address".to_owned()
+                message!(
+                    "field.invalid_server_name",
+                    "must be an IP address or a DNS name without a trailing dot"
+                )
             });
         }
         for (segment, days) in [("warn_days", self.warn_days), ("fail_days", self.fail_days)] {
@@ -44,7 +48,12 @@ impl TlsProbe {
         }
         if let (Some(warn), Some(fail)) = (self.warn_days, self.fail_days) {
             errors.require(warn > fail, "warn_days", "out_of_range", || {
-                format!("is {warn}, not above fail_days, which is {fail}: nobody would be warned")
+                message!(
+                    "monitor.warn_days_too_low",
+                    "must be greater than fail_days, which is {fail} (got {warn})",
+                    fail,
+                    warn
+                )
             });
         }
     }

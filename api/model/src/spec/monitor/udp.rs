@@ -4,9 +4,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::spec::policy::syntax::Regex;
 use crate::spec::yes;
-use crate::validate::FieldErrors;
+use crate::validate::{FieldErrors, StaticMessage, static_message};
 
 /// Largest datagram that is sent, in bytes: what an Ethernet frame takes.
 pub const UDP_PROBE_MAX_BYTES: usize = 1_472;
@@ -47,7 +48,7 @@ impl UdpProbe {
     pub fn payload(&self) -> Result<Vec<u8>, &'static str> {
         match (&self.send, &self.send_hex) {
             (Some(text), _) => Ok(text.as_bytes().to_vec()),
-            (None, Some(hex)) => from_hex(hex),
+            (None, Some(hex)) => from_hex(hex).map_err(|error| error.text),
             (None, None) => Ok(Vec::new()),
         }
     }
@@ -55,10 +56,14 @@ impl UdpProbe {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         let both = self.send.is_some() && self.send_hex.is_some();
         errors.require(!both, "send_hex", "not_allowed", || {
-            "stands beside send; one of them says what is sent".to_owned()
+            message!(
+                "field.mutually_exclusive",
+                "must not be set together with {field}",
+                field = "send"
+            )
         });
         if let Some(text) = &self.send {
-            errors.range("send", text.len(), 0, UDP_PROBE_MAX_BYTES);
+            errors.length("send", text.len(), 0, UDP_PROBE_MAX_BYTES);
         }
         if let Some(hex) = &self.send_hex {
             match from_hex(hex) {
@@ -67,27 +72,34 @@ impl UdpProbe {
                         bytes.len() <= UDP_PROBE_MAX_BYTES,
                         "send_hex",
                         "out_of_range",
-                        || format!("has more than {UDP_PROBE_MAX_BYTES} bytes"),
+                        || {
+                            message!(
+                                "field.too_long",
+                                "must not exceed {max} bytes",
+                                max = UDP_PROBE_MAX_BYTES
+                            )
+                        },
                     );
                 }
-                Err(why) => errors.push("send_hex", "invalid_hex", why),
+                Err(why) => errors.push("send_hex", "invalid_hex", why.message()),
             }
         }
         if let Some(pattern) = &self.expect
-            && let Err(why) = Regex::parse(pattern)
+            && let Err(why) = Regex::read(pattern)
         {
             errors.push("expect", "invalid_regex", why);
         }
     }
 }
 
-fn from_hex(text: &str) -> Result<Vec<u8>, &'static str> {
+fn from_hex(text: &str) -> Result<Vec<u8>, StaticMessage> {
     let is_between = |c: &char| c.is_ascii_whitespace() || *c == ':';
     let digits = text.chars().filter(|c| !is_between(c)).map(|c| c.to_digit(16));
     let digits: Option<Vec<u32>> = digits.collect();
-    let digits = digits.ok_or("holds something other than hexadecimal digits")?;
+    let digits = digits
+        .ok_or(static_message!("monitor.invalid_hex", "must contain only hexadecimal digits"))?;
     if !digits.len().is_multiple_of(2) {
-        return Err("has an odd number of digits");
+        return Err(static_message!("monitor.odd_hex", "must have an even number of digits"));
     }
     // Each digit is below 16, so that two make a byte.
     Ok(digits.chunks_exact(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect())

@@ -6,7 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::rewrite::Redirect;
 use super::syntax;
+use crate::config::Kind;
 use crate::limits::{POLICY_BODY_MAX_BYTES, POLICY_SPLIT_MAX_COUNT};
+use crate::message;
+use crate::message::Message;
 use crate::validate::FieldErrors;
 
 /// The action of a rule, such as `{"pool": "web"}` or `"continue"`.
@@ -112,9 +115,13 @@ impl Respond {
 
     fn validate(&self, errors: &mut FieldErrors) {
         errors.range("status", self.status, 200, 599);
-        errors.range("body", self.body.len(), 0, POLICY_BODY_MAX_BYTES);
+        errors.length("body", self.body.len(), 0, POLICY_BODY_MAX_BYTES);
         errors.require(self.has_body() || self.body.is_empty(), "body", "not_allowed", || {
-            format!("an answer of status {} has none", self.status)
+            message!(
+                "policy.body_not_allowed",
+                "must be empty for status {status}",
+                status = self.status
+            )
         });
         validate_content_type(errors, &self.content_type);
     }
@@ -123,13 +130,16 @@ impl Respond {
 pub(crate) fn validate_content_type(errors: &mut FieldErrors, content_type: &str) {
     let named = syntax::is_media_type(content_type);
     errors.require(named, "content_type", "invalid_content_type", || {
-        "must be a media type such as \"text/html; charset=utf-8\"".to_owned()
+        message!(
+            "field.invalid_media_type",
+            "must be a media type such as \"text/html; charset=utf-8\""
+        )
     });
 }
 
 impl Split {
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("pools", self.pools.len(), 1, POLICY_SPLIT_MAX_COUNT);
+        errors.count("pools", self.pools.len(), 1, POLICY_SPLIT_MAX_COUNT);
         let mut names = BTreeSet::new();
         errors.within("pools", |errors| {
             for (i, share) in self.pools.iter().enumerate().take(POLICY_SPLIT_MAX_COUNT) {
@@ -137,14 +147,18 @@ impl Split {
                     pool(errors, &share.pool);
                     errors.range("percent", share.percent, 0, 100);
                     errors.require(names.insert(&share.pool), "pool", "duplicate", || {
-                        format!("pool {} stands above", share.pool)
+                        message!(
+                            "field.duplicate_value",
+                            "is a duplicate: {value} is already listed",
+                            value = Message::resource(Kind::Pool, &share.pool)
+                        )
                     });
                 });
             }
         });
         let sum: usize = self.pools.iter().map(|share| usize::from(share.percent)).sum();
         errors.require(sum == 100, "pools", "not_100_percent", || {
-            format!("the shares add up to {sum} percent; they must to 100")
+            message!("policy.split_not_100_percent", "must add up to 100 percent (got {sum})", sum)
         });
         match &self.stable_by {
             None | Some(StableBy::Source) => {}
@@ -160,7 +174,9 @@ impl Split {
 
 /// That a pool is named at all; whether it is there is a matter of references.
 pub(super) fn pool(errors: &mut FieldErrors, name: &str) {
-    errors.require(!name.is_empty(), "pool", "required", || "names no pool".to_owned());
+    errors.require(!name.is_empty(), "pool", "required", || {
+        message!("field.required", "is required")
+    });
 }
 
 fn default_content_type() -> String {

@@ -7,7 +7,10 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::config::Kind;
+use crate::json;
 use crate::limits::REGION_CIDR_MAX_COUNT;
+use crate::message;
+use crate::message::Message;
 use crate::resource::Spec;
 use crate::validate::FieldErrors;
 
@@ -25,18 +28,33 @@ impl Cidr {
     /// # Errors
     /// A prefix length above 32 or 128, or an address with bits beyond it.
     pub fn new(address: IpAddr, prefix_length: u8) -> Result<Self, String> {
+        Self::checked(address, prefix_length).map_err(|error| error.text)
+    }
+
+    fn checked(address: IpAddr, prefix_length: u8) -> Result<Self, Message> {
         let max = if address.is_ipv4() { 32 } else { 128 };
         if prefix_length > max {
-            return Err(format!("has a prefix length of {prefix_length}; the range is 0 to {max}"));
+            return Err(message!(
+                "field.cidr_prefix_too_long",
+                "must have a prefix length between 0 and {max} (got {prefix_length})",
+                max,
+                prefix_length
+            ));
         }
         let network = masked(address, prefix_length);
         if network != address {
-            return Err(format!(
-                "has bits beyond its prefix; did you mean {network}/{prefix_length}?"
+            return Err(message!(
+                "field.cidr_host_bits",
+                "has host bits set; did you mean {network}/{prefix_length}?",
+                network,
+                prefix_length
             ));
         }
         if address.to_canonical() != address && prefix_length < 96 {
-            return Err("holds IPv6-mapped addresses and others; write them apart".to_owned());
+            return Err(message!(
+                "field.cidr_partly_mapped",
+                "covers both IPv4-mapped and other IPv6 addresses; list them separately"
+            ));
         }
         let mapped = address.to_canonical() != address;
         let prefix_length = if mapped { prefix_length - 96 } else { prefix_length };
@@ -71,7 +89,24 @@ impl FromStr for Cidr {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let wrong = || format!("{text:?} is no network such as \"192.0.2.0/24\"");
+        Self::read(text).map_err(|error| error.text)
+    }
+}
+
+impl Cidr {
+    /// Like [`str::parse`], but the error has a message key.
+    ///
+    /// # Errors
+    /// Why `text` is not valid.
+    pub fn read(text: &str) -> Result<Self, Message> {
+        let wrong = || {
+            message!(
+                "field.invalid_cidr",
+                "must be a network in CIDR notation, such as \"192.0.2.0/24\" (got \
+                 {text:?})",
+                text
+            )
+        };
         let (address, length) = match text.split_once('/') {
             Some((address, length)) => {
                 let digits = length.bytes().all(|b| b.is_ascii_digit());
@@ -81,7 +116,8 @@ impl FromStr for Cidr {
         };
         let address: IpAddr = address.parse().map_err(|_| wrong())?;
         let length = length.unwrap_or(if address.is_ipv4() { 32 } else { 128 });
-        Self::new(address, length).map_err(|why| format!("{text:?} {why}"))
+        Self::checked(address, length)
+            .map_err(|why| message!("field.invalid_text", "{text:?} {cause}", text, cause = why))
     }
 }
 
@@ -93,7 +129,7 @@ impl Serialize for Cidr {
 
 impl<'de> Deserialize<'de> for Cidr {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        Self::read(&String::deserialize(deserializer)?).map_err(json::invalid)
     }
 }
 
@@ -166,8 +202,8 @@ impl Spec for RegionSpec {
     const KIND: Kind = Kind::Region;
 
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("cidrs", self.cidrs.len(), 0, REGION_CIDR_MAX_COUNT);
-        errors.range("temporary", self.temporary.len(), 0, REGION_CIDR_MAX_COUNT);
+        errors.count("cidrs", self.cidrs.len(), 0, REGION_CIDR_MAX_COUNT);
+        errors.count("temporary", self.temporary.len(), 0, REGION_CIDR_MAX_COUNT);
     }
 }
 

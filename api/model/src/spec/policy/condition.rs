@@ -8,6 +8,7 @@ use crate::limits::{
     POLICY_CONDITION_MAX_COUNT, POLICY_CONDITION_MAX_DEPTH, POLICY_LIST_MAX_COUNT,
     POLICY_TEXT_MAX_BYTES,
 };
+use crate::message;
 use crate::validate::{self, FieldErrors};
 
 /// A condition on a request, such as `{"host": ["example.com"]}` or `{"all": [...]}`. A list of hosts, methods, media
@@ -133,11 +134,17 @@ impl FieldMatch {
     fn validate(&self, errors: &mut FieldErrors) {
         let given = [&self.equals, &self.prefix, &self.regex];
         if given.iter().filter(|value| value.is_some()).count() > 1 {
-            errors.here("not_allowed", "takes one of equals, prefix and regex");
+            errors.here(
+                "not_allowed",
+                message!(
+                    "policy.several_matchers",
+                    "must set at most one of equals, prefix and regex"
+                ),
+            );
         }
         for (segment, value) in [("equals", &self.equals), ("prefix", &self.prefix)] {
             if let Some(value) = value {
-                errors.range(segment, value.len(), 0, POLICY_TEXT_MAX_BYTES);
+                errors.length(segment, value.len(), 0, POLICY_TEXT_MAX_BYTES);
             }
         }
         if let Some(regex) = &self.regex {
@@ -198,9 +205,11 @@ impl Condition {
         let mut count = 0;
         self.validate_nested(errors, 1, &mut count);
         if count > POLICY_CONDITION_MAX_COUNT {
-            let message = format!(
-                "has more than {POLICY_CONDITION_MAX_COUNT} conditions; lists of hosts, methods and \
-                 networks count as one"
+            let message = message!(
+                "policy.too_many_conditions",
+                "must not have more than {max} conditions; a list of hosts, methods \
+                 or networks counts as one",
+                max = POLICY_CONDITION_MAX_COUNT
             );
             errors.here("out_of_range", message);
         }
@@ -212,7 +221,11 @@ impl Condition {
             return;
         }
         if depth > POLICY_CONDITION_MAX_DEPTH {
-            let message = format!("is nested deeper than {POLICY_CONDITION_MAX_DEPTH} levels");
+            let message = message!(
+                "field.too_deep",
+                "must not be nested more than {max} levels deep",
+                max = POLICY_CONDITION_MAX_DEPTH
+            );
             errors.here("out_of_range", message);
             return;
         }
@@ -240,14 +253,14 @@ impl Condition {
                 field.validate(errors);
             }),
             Self::Query(field) => errors.within("query", |errors| {
-                errors.range("name", field.name.len(), 1, POLICY_TEXT_MAX_BYTES);
+                errors.length("name", field.name.len(), 1, POLICY_TEXT_MAX_BYTES);
                 field.validate(errors);
             }),
             Self::ContentType(types) => {
                 list(errors, "content_type", types, syntax::media_range);
             }
             Self::Source(networks) => {
-                errors.range("source", networks.len(), 1, POLICY_LIST_MAX_COUNT);
+                errors.count("source", networks.len(), 1, POLICY_LIST_MAX_COUNT);
             }
             Self::Region(names) => list(errors, "region", names, validate::name),
             Self::All(_) | Self::Any(_) | Self::Not(_) => {}
@@ -289,7 +302,7 @@ fn list(
     texts: &[String],
     check: impl Fn(&mut FieldErrors, &str, &str),
 ) {
-    errors.range(segment, texts.len(), 1, POLICY_LIST_MAX_COUNT);
+    errors.count(segment, texts.len(), 1, POLICY_LIST_MAX_COUNT);
     errors.within(segment, |errors| {
         for (i, text) in texts.iter().enumerate().take(POLICY_LIST_MAX_COUNT) {
             check(errors, &i.to_string(), text);

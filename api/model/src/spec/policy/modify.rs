@@ -11,6 +11,7 @@ use crate::limits::{
     POLICY_CLAIM_MAX_COUNT, POLICY_HEADER_EDIT_MAX_COUNT, POLICY_KEY_PART_MAX_COUNT,
     POLICY_RATE_INTERVAL_MAX_S, POLICY_RATE_MAX_COUNT, POLICY_TEXT_MAX_BYTES,
 };
+use crate::message;
 use crate::validate::{self, FieldErrors};
 
 /// Header changes, applied in the order `remove`, `set`, `add`.
@@ -40,14 +41,14 @@ impl HeaderEdits {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("remove", self.remove.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
+        errors.count("remove", self.remove.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
         errors.within("remove", |errors| {
             for (i, name) in self.remove.iter().enumerate().take(POLICY_HEADER_EDIT_MAX_COUNT) {
                 syntax::editable_field(errors, &i.to_string(), name);
             }
         });
         for (segment, fields) in [("set", &self.set), ("add", &self.add)] {
-            errors.range(segment, fields.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
+            errors.count(segment, fields.len(), 0, POLICY_HEADER_EDIT_MAX_COUNT);
             errors.within(segment, |errors| {
                 for (name, value) in fields.iter().take(POLICY_HEADER_EDIT_MAX_COUNT) {
                     syntax::editable_field(errors, name, name);
@@ -170,17 +171,19 @@ impl RateLimit {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("key", self.key.len(), 1, POLICY_KEY_PART_MAX_COUNT);
+        errors.count("key", self.key.len(), 1, POLICY_KEY_PART_MAX_COUNT);
         errors.within("key", |errors| {
             for (i, part) in self.key.iter().enumerate().take(POLICY_KEY_PART_MAX_COUNT) {
                 let repeats = self.key[..i].contains(part);
-                errors.require(!repeats, i, "duplicate", || "stands in the key already".to_owned());
+                errors.require(!repeats, i, "duplicate", || {
+                    message!("field.duplicate", "is a duplicate of an earlier entry")
+                });
                 errors.within(i, |errors| match part {
                     KeyPart::Address | KeyPart::Host | KeyPart::Path => {}
                     KeyPart::Header(name) => syntax::field_name(errors, "header", name),
                     KeyPart::Cookie(name) => syntax::cookie_name(errors, "cookie", name),
                     KeyPart::Claim(name) => {
-                        errors.range("claim", name.len(), 1, POLICY_TEXT_MAX_BYTES);
+                        errors.length("claim", name.len(), 1, POLICY_TEXT_MAX_BYTES);
                     }
                 });
             }
@@ -239,22 +242,31 @@ impl RequireJwt {
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         validate::name(errors, "provider", &self.provider);
-        errors.range("claims", self.claims.len(), 0, POLICY_CLAIM_MAX_COUNT);
+        errors.count("claims", self.claims.len(), 0, POLICY_CLAIM_MAX_COUNT);
         errors.within("claims", |errors| {
             for (name, wanted) in self.claims.iter().take(POLICY_CLAIM_MAX_COUNT) {
                 let (ClaimMatch::Equals(value) | ClaimMatch::Contains(value)) = wanted;
-                let short = !matches!(value, ClaimValue::Text(t) if t.len() > POLICY_TEXT_MAX_BYTES);
+                let short =
+                    !matches!(value, ClaimValue::Text(t) if t.len() > POLICY_TEXT_MAX_BYTES);
                 let named = !name.is_empty() && name.len() <= POLICY_TEXT_MAX_BYTES;
                 errors.require(named && short, name, "invalid_claim", || {
-                    format!("name and value have at most {POLICY_TEXT_MAX_BYTES} bytes, the name at least one")
+                    message!(
+                        "policy.invalid_claim",
+                        "must have a name of 1 to {max} bytes and a value of at most {max} bytes",
+                        max = POLICY_TEXT_MAX_BYTES
+                    )
                 });
             }
         });
-        errors.range("scopes", self.scopes.len(), 0, POLICY_CLAIM_MAX_COUNT);
+        errors.count("scopes", self.scopes.len(), 0, POLICY_CLAIM_MAX_COUNT);
         errors.within("scopes", |errors| {
             for (i, scope) in self.scopes.iter().enumerate().take(POLICY_CLAIM_MAX_COUNT) {
                 errors.require(syntax::is_scope(scope), i, "invalid_scope", || {
-                    "must be 1 to 256 visible ASCII characters without '\"' and '\\'".to_owned()
+                    message!(
+                        "policy.invalid_scope",
+                        "must be 1 to 256 visible ASCII characters without double quotes or \
+                         backslashes"
+                    )
                 });
             }
         });

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::syntax::{self, Regex};
 use super::template::{Place, Template};
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// An HTTP redirect. Omitted parts of the URL are taken from the request; at least one part must change.
@@ -148,7 +149,11 @@ impl Redirect {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         let known = [301, 302, 303, 307, 308].contains(&self.status);
         errors.require(known, "status", "out_of_range", || {
-            format!("is {}; a redirect has 301, 302, 303, 307 or 308", self.status)
+            message!(
+                "policy.invalid_redirect_status",
+                "must be 301, 302, 303, 307 or 308 (got {status})",
+                status = self.status
+            )
         });
         if let Some(host) = &self.host {
             host.validate(errors, "host", Place::Host);
@@ -162,7 +167,13 @@ impl Redirect {
         self.query.validate(errors);
         let changes = Self { status: self.status, ..Self::new() } != *self;
         if !changes {
-            errors.here("required", "sends the client where it is; change a part of the target");
+            errors.here(
+                "required",
+                message!(
+                    "policy.redirect_loop",
+                    "redirects to the same URL; change the scheme, host, port, path or query"
+                ),
+            );
         }
     }
 }

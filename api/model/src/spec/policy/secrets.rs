@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::template::Place;
 use super::{HeaderEdits, Piece, PolicyRule, PolicySpec, Template};
 use crate::limits::{POLICY_LIST_MAX_COUNT, POLICY_TEXT_MAX_BYTES};
+use crate::message;
 use crate::validate::{self, FieldErrors};
 
 /// Secret values by name. `Debug` prints only the names.
@@ -71,7 +72,14 @@ impl PolicySpec {
                     needed.insert(name.to_owned(), value.to_owned());
                 }
                 None => errors.within("secrets", |errors| {
-                    errors.push(name, "required", "is used by a header and has no stored value");
+                    errors.push(
+                        name,
+                        "required",
+                        message!(
+                            "policy.secret_required",
+                            "is used by a header and has no stored value"
+                        ),
+                    );
                 }),
             }
         }
@@ -93,15 +101,17 @@ impl PolicySpec {
 
     pub(super) fn validate_secrets(&self, errors: &mut FieldErrors) {
         self.validate_given_secrets(errors);
-        errors.range("secrets", self.secret_names().len(), 0, POLICY_LIST_MAX_COUNT);
+        errors.count("secrets", self.secret_names().len(), 0, POLICY_LIST_MAX_COUNT);
         for (i, rule) in self.rules.iter().enumerate() {
             for (edit, header, template) in values(&rule.response_headers) {
                 if names_in(template).next().is_some() {
                     let header = header.replace('~', "~0").replace('/', "~1");
                     let pointer = format!("/rules/{i}/response_headers/{edit}/{header}");
                     errors.at(&pointer, "not_allowed", || {
-                        "would send a secret to clients; secrets are for request headers only"
-                            .to_owned()
+                        message!(
+                            "policy.secret_in_response",
+                            "would send a secret to clients; secrets are for request headers only"
+                        )
                     });
                 }
             }
@@ -118,12 +128,15 @@ impl PolicySpec {
             for (name, value) in &self.secrets.0 {
                 validate::name(errors, name, name);
                 errors.require(used.contains(name.as_str()), name, "unused_secret", || {
-                    "is not used by any request header: refer to it there, or remove it".to_owned()
+                    message!(
+                        "policy.secret_unused",
+                        "is not used by any request header; refer to it in one, or remove it"
+                    )
                 });
-                errors.range(name, value.len(), 1, POLICY_TEXT_MAX_BYTES);
+                errors.length(name, value.len(), 1, POLICY_TEXT_MAX_BYTES);
                 let place = Place::FieldValue;
                 let is_valid = place.allows(value) && value.trim_ascii() == value;
-                errors.require(is_valid, name, place.code(), || place.rule().to_owned());
+                errors.require(is_valid, name, place.code(), || place.rule());
             }
         });
     }

@@ -7,6 +7,8 @@ use regex_syntax::ast::{self, Ast};
 use regex_syntax::hir::{self, Class, Hir, HirKind};
 
 use crate::limits::{POLICY_REGEX_MAX_BYTES, POLICY_REGEX_MAX_COST, POLICY_TEXT_MAX_BYTES};
+use crate::message;
+use crate::message::Message;
 use crate::validate::FieldErrors;
 
 /// Fields that belong to one connection or say where a message ends (RFC 9110 §7.6.1, RFC 9112 §6),
@@ -46,11 +48,25 @@ impl Regex {
     /// # Errors
     /// A sentence that says what is wrong with it.
     pub fn parse(pattern: &str) -> Result<Self, String> {
+        Self::read(pattern).map_err(|error| error.text)
+    }
+
+    pub(crate) fn read(pattern: &str) -> Result<Self, Message> {
         if pattern.len() > POLICY_REGEX_MAX_BYTES {
-            return Err(format!("has more than {POLICY_REGEX_MAX_BYTES} bytes"));
+            return Err(message!(
+                "field.too_long",
+                "must not exceed {max} bytes",
+                max = POLICY_REGEX_MAX_BYTES
+            ));
         }
         let mut parser = ast::parse::ParserBuilder::new().nest_limit(REGEX_NEST_MAX_DEPTH).build();
-        let wrong = |why: &dyn Display| format!("is no regular expression: {why}");
+        let wrong = |why: &dyn Display| {
+            message!(
+                "field.invalid_regex",
+                "is not a valid regular expression: {cause}",
+                cause = why
+            )
+        };
         let tree = parser.parse(pattern).map_err(|error| wrong(error.kind()))?;
         ast::visit(&tree, NoUnicode)?;
         let mut translator =
@@ -59,8 +75,12 @@ impl Regex {
         let hir = translated.map_err(|error| wrong(error.kind()))?;
         let cost = cost(&hir);
         if cost > POLICY_REGEX_MAX_COST {
-            return Err(format!(
-                "is too large: {cost} with its repetitions written out, of {POLICY_REGEX_MAX_COST}"
+            return Err(message!(
+                "field.regex_too_large",
+                "is too large: its size with repetitions expanded is {cost}, and the \
+                 limit is {max}",
+                cost,
+                max = POLICY_REGEX_MAX_COST
             ));
         }
         Ok(Self { group_count: hir.properties().explicit_captures_len() + 1, cost })
@@ -92,9 +112,12 @@ fn cost(hir: &Hir) -> usize {
 struct NoUnicode;
 
 impl NoUnicode {
-    fn check(flags: &ast::Flags) -> Result<(), String> {
+    fn check(flags: &ast::Flags) -> Result<(), Message> {
         match flags.flag_state(ast::Flag::Unicode) {
-            Some(true) => Err("asks for Unicode classes, which are not known".to_owned()),
+            Some(true) => Err(message!(
+                "field.regex_unicode",
+                "must not use Unicode classes, which are not supported"
+            )),
             _ => Ok(()),
         }
     }
@@ -102,17 +125,20 @@ impl NoUnicode {
 
 impl ast::Visitor for NoUnicode {
     type Output = ();
-    type Err = String;
+    type Err = Message;
 
-    fn finish(self) -> Result<(), String> {
+    fn finish(self) -> Result<(), Message> {
         Ok(())
     }
 
-    fn visit_pre(&mut self, tree: &Ast) -> Result<(), String> {
+    fn visit_pre(&mut self, tree: &Ast) -> Result<(), Message> {
         match tree {
             Ast::Flags(set) => Self::check(&set.flags),
             Ast::Group(group) => group.flags().map_or(Ok(()), Self::check),
-            Ast::ClassUnicode(_) => Err("asks for Unicode classes, which are not known".to_owned()),
+            Ast::ClassUnicode(_) => Err(message!(
+                "field.regex_unicode",
+                "must not use Unicode classes, which are not supported"
+            )),
             _ => Ok(()),
         }
     }
@@ -120,7 +146,7 @@ impl ast::Visitor for NoUnicode {
 
 /// Checks a regular expression.
 pub(super) fn regex(errors: &mut FieldErrors, segment: &str, pattern: &str) {
-    if let Err(why) = Regex::parse(pattern) {
+    if let Err(why) = Regex::read(pattern) {
         errors.push(segment, "invalid_regex", why);
     }
 }
@@ -133,7 +159,11 @@ fn is_token(text: &str) -> bool {
 
 fn token(errors: &mut FieldErrors, segment: &str, text: &str, code: &str) {
     errors.require(is_token(text), segment, code, || {
-        format!("must be an RFC 9110 token of 1 to {TOKEN_MAX_BYTES} characters")
+        message!(
+            "field.invalid_token",
+            "must be an RFC 9110 token of 1 to {max} characters",
+            max = TOKEN_MAX_BYTES
+        )
     });
 }
 
@@ -157,7 +187,11 @@ pub(super) fn editable_field(errors: &mut FieldErrors, segment: &str, name: &str
     field_name(errors, segment, name);
     let refused = UNEDITABLE_FIELDS.iter().any(|field| field.eq_ignore_ascii_case(name));
     errors.require(!refused, segment, "not_allowed", || {
-        format!("{name} belongs to the connection or its framing and can't be changed")
+        message!(
+            "policy.header_not_editable",
+            "cannot be changed: {name} controls the connection or message framing",
+            name
+        )
     });
 }
 
@@ -173,9 +207,12 @@ pub(super) fn host_pattern(errors: &mut FieldErrors, segment: &str, pattern: &st
         None => is_host_name(name),
     };
     errors.require(ok, segment, "invalid_host", || {
-        "must be a host name, \"*.\" and a host name, or an address (IPv6 in brackets, in its \
-         shortest form); no port; write letters beyond a to z as xn--…"
-            .to_owned()
+        message!(
+            "policy.invalid_host_pattern",
+            "must be a hostname, a wildcard such as *.example.com, or an IP \
+             address (IPv6 in brackets, in its shortest form), without a port; \
+             use Punycode (xn--…) for international names"
+        )
     });
 }
 
@@ -193,14 +230,21 @@ pub(super) fn path(errors: &mut FieldErrors, segment: &str, path: &str) {
         && path.len() <= POLICY_TEXT_MAX_BYTES
         && path.bytes().all(|b| b.is_ascii_graphic() && !b"?#\\\"<>^`{|}".contains(&b));
     errors.require(ok, segment, "invalid_path", || {
-        format!(
-            "must start with '/' and hold visible ASCII without '?', '#' and characters that URIs \
-             don't have (write those as %XX), at most {POLICY_TEXT_MAX_BYTES} bytes"
+        message!(
+            "policy.invalid_path",
+            "must start with '/' and contain at most {max} visible ASCII \
+             characters; percent-encode (%XX) '?', '#' and characters that are \
+             not valid in a URI",
+            max = POLICY_TEXT_MAX_BYTES
         )
     });
     let climbs = path.split('/').any(|segment| segment == "." || segment == "..");
     errors.require(!climbs, segment, "invalid_path", || {
-        "must not hold the segments \".\" and \"..\"; paths are compared without them".to_owned()
+        message!(
+            "policy.dot_segments",
+            "must not contain \".\" or \"..\" segments; request paths are \
+             normalized before matching"
+        )
     });
 }
 
@@ -210,7 +254,11 @@ pub(super) fn media_range(errors: &mut FieldErrors, segment: &str, range: &str) 
         .split_once('/')
         .is_some_and(|(kind, sub)| is_token(kind) && kind != "*" && is_token(sub));
     errors.require(ok, segment, "invalid_content_type", || {
-        "must be a media type without parameters, as \"application/json\" or \"text/*\"".to_owned()
+        message!(
+            "policy.invalid_media_range",
+            "must be a media type without parameters, such as \
+             \"application/json\" or \"text/*\""
+        )
     });
 }
 

@@ -5,6 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::POLICY_TEXT_MAX_BYTES;
+use crate::message;
+use crate::message::Message;
 use crate::validate::FieldErrors;
 
 /// A string with variables (up to 4,096 bytes). The variables `${client_address}`, `${host}`, `${method}`, `${path}`,
@@ -115,6 +117,10 @@ impl Template {
     /// # Errors
     /// A sentence that says which `$` has no meaning.
     pub fn pieces(&self) -> Result<Vec<Piece<'_>>, String> {
+        self.read().map_err(|error| error.text)
+    }
+
+    fn read(&self) -> Result<Vec<Piece<'_>>, Message> {
         let mut pieces = Vec::new();
         let mut rest = self.0.as_str();
         while let Some(at) = rest.find('$') {
@@ -132,8 +138,8 @@ impl Template {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors, segment: &str, place: Place) {
-        errors.range(segment, self.0.len(), 0, POLICY_TEXT_MAX_BYTES);
-        let pieces = match self.pieces() {
+        errors.length(segment, self.0.len(), 0, POLICY_TEXT_MAX_BYTES);
+        let pieces = match self.read() {
             Ok(pieces) => pieces,
             Err(why) => return errors.push(segment, "invalid_template", why),
         };
@@ -142,25 +148,42 @@ impl Template {
             _ => None,
         });
         errors.require(literals.all(|text| place.allows(text)), segment, place.code(), || {
-            place.rule().to_owned()
+            place.rule()
         });
         let group_count = if let Place::Path { group_count } = place { group_count } else { 0 };
         for piece in &pieces {
             if let Piece::Claim(name) = piece {
                 errors.require(place == Place::FieldValue, segment, "invalid_template", || {
-                    format!("speaks of jwt.{name}, which is for header fields only")
+                    message!(
+                        "policy.claim_outside_header",
+                        "refers to jwt.{name}, which is only available in headers",
+                        name
+                    )
                 });
             }
             if let Piece::Secret(name) = piece {
                 errors.require(place == Place::FieldValue, segment, "invalid_template", || {
-                    format!("refers to secret.{name}, which is for request headers only")
+                    message!(
+                        "policy.secret_outside_header",
+                        "refers to secret.{name}, which is for request headers only",
+                        name
+                    )
                 });
             }
             if let Piece::Capture(group) = piece {
                 let known = usize::from(*group) < group_count;
                 errors.require(known, segment, "invalid_template", || match group_count {
-                    0 => format!("speaks of ${group}, which is for regular expressions only"),
-                    _ => format!("speaks of ${group}; the last group is ${}", group_count - 1),
+                    0 => message!(
+                        "policy.capture_without_regex",
+                        "refers to ${group}, which is only available with a regular expression",
+                        group
+                    ),
+                    _ => message!(
+                        "policy.unknown_capture",
+                        "refers to ${group}, but the last capture group is ${last}",
+                        group,
+                        last = group_count - 1
+                    ),
                 });
             }
         }
@@ -169,12 +192,14 @@ impl Template {
             Place::Host => !self.0.is_empty(),
             Place::Path { .. } | Place::Query => true,
         };
-        errors.require(whole, segment, place.code(), || place.rule().to_owned());
+        errors.require(whole, segment, place.code(), || place.rule());
         if let Place::Path { group_count } = place {
             let variable =
                 matches!(pieces.first(), Some(Piece::Variable(Variable::Path) | Piece::Capture(_)));
             let rooted = self.0.starts_with('/') || variable || group_count > 0;
-            errors.require(rooted, segment, "invalid_path", || "must start with '/'".to_owned());
+            errors.require(rooted, segment, "invalid_path", || {
+                message!("policy.path_not_absolute", "must start with '/'")
+            });
         }
     }
 }
@@ -198,20 +223,32 @@ impl Place {
         }
     }
 
-    pub(super) fn rule(self) -> &'static str {
+    pub(super) fn rule(self) -> Message {
         match self {
             Self::FieldValue => {
-                "must hold visible ASCII, with blanks and tabs only inside; line breaks above all \
-                 are not allowed"
+                message!(
+                    "policy.invalid_header_value",
+                    "must contain only visible ASCII, spaces and tabs, with no line \
+                     breaks and no leading or trailing whitespace"
+                )
             }
-            Self::Host => "must be a host name of letters, digits, '.', '-' and '_'",
+            Self::Host => message!(
+                "policy.invalid_host",
+                "must be a hostname of letters, digits, '.', '-' and '_'"
+            ),
             Self::Path { .. } => {
-                "must hold visible ASCII without '?', '#' and characters that URIs don't have; \
-                 write others as %XX"
+                message!(
+                    "policy.invalid_path_template",
+                    "must contain only visible ASCII; percent-encode (%XX) '?', '#' and \
+                     characters that are not valid in a URI"
+                )
             }
             Self::Query => {
-                "must hold visible ASCII without '#' and characters that URIs don't have; write \
-                 others as %XX"
+                message!(
+                    "policy.invalid_query",
+                    "must contain only visible ASCII; percent-encode (%XX) '#' and \
+                     characters that are not valid in a URI"
+                )
             }
         }
     }
@@ -224,13 +261,15 @@ impl fmt::Display for Template {
 }
 
 /// What stands at a `$`, and how many bytes it takes.
-fn dollar(text: &str) -> Result<(Piece<'_>, usize), String> {
+fn dollar(text: &str) -> Result<(Piece<'_>, usize), Message> {
     match text.as_bytes().get(1) {
         Some(b'$') => Ok((Piece::Literal("$"), 2)),
         Some(digit @ b'0'..=b'9') => Ok((Piece::Capture(digit - b'0'), 2)),
         Some(b'{') => {
             let name = text[2..].split_once('}').map(|(name, _)| name);
-            let name = name.ok_or("has a \"${\" without its \"}\"")?;
+            let name = name.ok_or_else(|| {
+                message!("policy.unclosed_variable", "has a variable without a closing brace")
+            })?;
             if let Some(claim) = name.strip_prefix(CLAIM_PREFIX).filter(|claim| !claim.is_empty()) {
                 return Ok((Piece::Claim(claim), name.len() + 3));
             }
@@ -240,11 +279,20 @@ fn dollar(text: &str) -> Result<(Piece<'_>, usize), String> {
             let variable = Variable::ALL.into_iter().find(|v| v.as_str() == name);
             let variable = variable.ok_or_else(|| {
                 let names = Variable::ALL.map(Variable::as_str).join(", ");
-                format!("speaks of {name:?}; there are {names}, and jwt.sub and other claims")
+                message!(
+                    "policy.unknown_variable",
+                    "refers to unknown variable {name:?}; use one of {names}, or a claim \
+                     such as jwt.sub",
+                    name,
+                    names
+                )
             })?;
             Ok((Piece::Variable(variable), name.len() + 3))
         }
-        _ => Err("has a '$' without a meaning; a dollar itself is written \"$$\"".to_owned()),
+        _ => Err(message!(
+            "policy.stray_dollar",
+            "has an unescaped '$'; write \"$$\" for a literal dollar sign"
+        )),
     }
 }
 

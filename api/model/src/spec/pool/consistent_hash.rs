@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// Smallest lookup table, in slots.
@@ -69,7 +70,11 @@ impl ConsistentHash {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         errors.range("table_size", self.table_size, HASH_TABLE_SIZE_MIN, HASH_TABLE_SIZE_MAX);
         errors.require(is_prime(self.table_size), "table_size", "not_prime", || {
-            format!("{} is no prime number; 65537 is one", self.table_size)
+            message!(
+                "pool.table_size_not_prime",
+                "must be a prime number, such as 65537 (got {value})",
+                value = self.table_size
+            )
         });
         if let Some(percent) = self.load_excess_percent {
             errors.range("load_excess_percent", percent, 1, 1_000);
@@ -86,7 +91,11 @@ impl HashKey {
         let is_plain = name.bytes().all(|b| b.is_ascii_graphic() && !b";,=:&#".contains(&b));
         let fits = (1..=KEY_NAME_MAX_BYTES).contains(&name.len());
         errors.require(is_plain && fits, "name", "invalid_key_name", || {
-            format!("must be 1 to {KEY_NAME_MAX_BYTES} visible ASCII characters but ; , = : & #")
+            message!(
+                "pool.invalid_key_name",
+                "must be 1 to {max} visible ASCII characters other than ; , = : & #",
+                max = KEY_NAME_MAX_BYTES
+            )
         });
     }
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AdminState, default_weight, is_zero};
 use crate::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX};
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// Most names in one pool.
@@ -157,16 +158,37 @@ impl DnsMember {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         let is_address = self.host.parse::<std::net::IpAddr>().is_ok();
         errors.require(!is_address && is_host_name(&self.host), "host", "invalid_host", || {
-            "must be a DNS name of up to 253 characters, without a final dot".to_owned()
+            message!(
+                "pool.invalid_host",
+                "must be a DNS name of up to 253 characters, without a trailing dot"
+            )
         });
         match (self.record, self.port) {
             (DnsRecord::Address, Some(port)) => errors.range("port", port, 1, u16::MAX),
             (DnsRecord::Srv, None) => {}
             (DnsRecord::Address, None) => {
-                errors.push("port", "required", "is needed for record \"address\"");
+                errors.push(
+                    "port",
+                    "required",
+                    message!(
+                        "field.required_when",
+                        "is required when {field} is {value}",
+                        field = "record",
+                        value = "address"
+                    ),
+                );
             }
             (DnsRecord::Srv, Some(_)) => {
-                errors.push("port", "not_allowed", "is for record \"address\" only");
+                errors.push(
+                    "port",
+                    "not_allowed",
+                    message!(
+                        "field.requires_value",
+                        "is only allowed when {field} is {value}",
+                        field = "record",
+                        value = "address"
+                    ),
+                );
             }
         }
         errors.range("weight", self.weight, 0, MEMBER_WEIGHT_MAX);
@@ -178,7 +200,14 @@ impl DnsMember {
             drains || self.drain_until_ms.is_none(),
             "drain_until_ms",
             "not_allowed",
-            || "is for admin_state \"draining\" only".to_owned(),
+            || {
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "admin_state",
+                    value = "draining"
+                )
+            },
         );
         errors.range("address_max_count", self.address_max_count, 1, DNS_ADDRESS_MAX_COUNT);
         errors.range("ttl_min_s", self.ttl_min_s, 1, DNS_TTL_MAX_S);
@@ -187,13 +216,17 @@ impl DnsMember {
             errors.range("missing_max_s", missing_max_s, 0, DNS_TTL_MAX_S);
         }
         errors.range("drain_s", self.drain_s, 0, DNS_TTL_MAX_S);
-        errors.range("resolvers", self.resolvers.len(), 0, DNS_RESOLVER_MAX_COUNT);
+        errors.count("resolvers", self.resolvers.len(), 0, DNS_RESOLVER_MAX_COUNT);
         errors.within("resolvers", |errors| {
             for (i, resolver) in self.resolvers.iter().enumerate() {
                 let ip = resolver.ip();
                 let usable = !ip.is_unspecified() && !ip.is_multicast() && resolver.port() > 0;
                 errors.require(usable, i.to_string(), "invalid_address", || {
-                    format!("{resolver} is no address of a name server")
+                    message!(
+                        "pool.invalid_resolver",
+                        "must be the unicast address and port of a DNS server (got {resolver})",
+                        resolver
+                    )
                 });
             }
         });

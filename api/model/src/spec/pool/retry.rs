@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// When to retry a failed request. Retries go to another member if there is one.
@@ -67,12 +68,18 @@ impl RetryPolicy {
     }
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("causes", self.causes.len(), 0, 4);
-        errors.range("statuses", self.statuses.len(), 0, 16);
+        errors.count("causes", self.causes.len(), 0, 4);
+        errors.count("statuses", self.statuses.len(), 0, 16);
         errors.within("statuses", |errors| {
             for (i, status) in self.statuses.iter().enumerate() {
                 errors.require((500..=599).contains(status), i, "out_of_range", || {
-                    format!("is {status}; the range is 500 to 599")
+                    message!(
+                        "field.out_of_range",
+                        "must be between {min} and {max} (got {value})",
+                        min = 500,
+                        max = 599,
+                        value = status
+                    )
                 });
             }
         });

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::PoolSpec;
 use super::dns::DnsRecord;
 use crate::config::{Kind, Reference};
+use crate::message;
 use crate::pem::Content;
 use crate::spec::tls::suite::{self, CipherSuite, KeyExchangeGroup};
 use crate::spec::tls::{TlsVersion, is_server_name, tidy_pem, validate_ca_pem, validate_versions};
@@ -77,12 +78,20 @@ impl PoolTls {
         if let Some(pem) = &self.ca_pem {
             validate_ca_pem(errors, "ca_pem", pem);
             errors.require(self.verify, "ca_pem", "not_allowed", || {
-                "is of no use where verify is false".to_owned()
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "verify",
+                    value = true
+                )
             });
         }
         if let Some(name) = &self.server_name {
             errors.require(is_server_name(name), "server_name", "invalid_server_name", || {
-                "must be a DNS name without a final dot, or an IP address".to_owned()
+                message!(
+                    "field.invalid_server_name",
+                    "must be an IP address or a DNS name without a trailing dot"
+                )
             });
         }
         validate_versions(errors, self.min_version, self.max_version);

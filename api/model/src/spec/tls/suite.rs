@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::spec::tls::TlsVersion;
 use crate::validate::FieldErrors;
 
@@ -104,40 +105,53 @@ pub(crate) fn validate(
         for (i, suite) in suites.iter().enumerate() {
             let version = suite.version();
             errors.require(allowed().any(|v| v == version), i, "not_allowed", || {
-                format!("is a suite of TLS {}, which the versions leave out", version.as_str())
+                message!(
+                    "field.cipher_suite_version",
+                    "is a TLS {version} cipher suite, but min_version and max_version \
+                     exclude that version",
+                    version = version.as_str()
+                )
             });
         }
     });
     errors.within("key_exchange_groups", |errors| {
         for (i, group) in groups.iter().enumerate() {
             errors.require(allowed().any(|v| group.is_for(v)), i, "not_allowed", || {
-                "is for TLS 1.3 only, which max_version leaves out".to_owned()
+                message!("field.group_needs_tls13", "requires TLS 1.3, which max_version excludes")
             });
         }
     });
     for version in allowed() {
         let has_suite = suites.is_empty() || suites.iter().any(|s| s.version() == version);
-        errors.require(has_suite, "cipher_suites", "no_handshake", || lacks("suite", version));
+        errors.require(has_suite, "cipher_suites", "no_handshake", || {
+            message!(
+                "field.no_cipher_suite",
+                "must include a cipher suite for TLS {version}, unless min_version or \
+                 max_version excludes that version",
+                version = version.as_str()
+            )
+        });
         let has_group = groups.is_empty() || groups.iter().any(|group| group.is_for(version));
-        errors
-            .require(has_group, "key_exchange_groups", "no_handshake", || lacks("group", version));
+        errors.require(has_group, "key_exchange_groups", "no_handshake", || {
+            message!(
+                "field.no_key_exchange_group",
+                "must include a key exchange group for TLS {version}, unless \
+                 min_version or max_version excludes that version",
+                version = version.as_str()
+            )
+        });
     }
-}
-
-fn lacks(what: &str, version: TlsVersion) -> String {
-    let version = version.as_str();
-    format!("holds no {what} for TLS {version}, which the versions allow: no client could use it")
 }
 
 /// More than there are can't stand in a list without repeats.
 const LIST_MAX_COUNT: usize = 16;
 
 fn without_repeats<T: PartialEq>(errors: &mut FieldErrors, segment: &str, list: &[T]) {
-    errors.range(segment, list.len(), 0, LIST_MAX_COUNT);
+    errors.count(segment, list.len(), 0, LIST_MAX_COUNT);
     errors.within(segment, |errors| {
         for (i, item) in list.iter().enumerate().take(LIST_MAX_COUNT) {
             errors.require(!list[..i].contains(item), i, "duplicate", || {
-                "stands in the list already".to_owned()
+                message!("field.duplicate", "is a duplicate of an earlier entry")
             });
         }
     });

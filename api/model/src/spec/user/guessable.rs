@@ -3,6 +3,9 @@
 //! NIST SP 800-63B §5.1.1.2 asks to refuse common words, repetitions, runs, and what the product is called. Those
 //! of the required length follow few patterns, so that patterns are looked for, not a list of millions.
 
+use crate::message;
+use crate::message::Message;
+
 /// Fewest different characters.
 const DIFFERENT_MIN_COUNT: usize = 5;
 /// What stands beside each other on keyboards and in alphabets.
@@ -35,18 +38,26 @@ const WORDS: [&str; 16] = [
 ];
 
 /// Why a password is soon guessed, if it is.
-pub(super) fn fault(password: &str) -> Option<&'static str> {
+pub(super) fn fault(password: &str) -> Option<Message> {
     let lower = password.to_lowercase();
     let mut different: Vec<char> = lower.chars().collect();
     different.sort_unstable();
     different.dedup();
     if different.len() < DIFFERENT_MIN_COUNT {
-        return Some("is made of too few different characters");
+        return Some(message!(
+            "user.password_repetitive",
+            "is too easy to guess: it has too few different characters"
+        ));
     }
     if is_run(&lower) {
-        return Some("follows the keyboard or the alphabet");
+        return Some(message!(
+            "user.password_sequence",
+            "is too easy to guess: it follows the keyboard or the alphabet"
+        ));
     }
-    is_words(&lower).then_some("is one of the first that are tried: a common word with digits")
+    is_words(&lower).then(|| {
+        message!("user.password_common", "is too easy to guess: it is based on a common word")
+    })
 }
 
 /// Whether it is made of long pieces of runs, forwards or backwards.

@@ -10,7 +10,9 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::json;
 use crate::limits::{LOGGED_HEADER_MAX_COUNT, LOGGED_HEADER_NAME_MAX_BYTES};
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// Access log settings. A plain `true` or `false` is shorthand for setting `enabled` and leaving the other fields at
@@ -62,18 +64,19 @@ impl AccessLogSettings {
             ("request_headers", &self.request_headers),
             ("response_headers", &self.response_headers),
         ] {
-            errors.range(segment, names.len(), 0, LOGGED_HEADER_MAX_COUNT);
+            errors.count(segment, names.len(), 0, LOGGED_HEADER_MAX_COUNT);
             let mut seen = BTreeSet::new();
             errors.within(segment, |errors| {
                 for (i, name) in names.iter().enumerate() {
                     errors.require(is_field_name(name), i, "invalid_header_name", || {
-                        format!(
-                            "must be a header field's name (an RFC 9110 token) of 1 to \
-                             {LOGGED_HEADER_NAME_MAX_BYTES} characters"
+                        message!(
+                            "virtual_server.invalid_header_name",
+                            "must be a header name (an RFC 9110 token) of 1 to {max} characters",
+                            max = LOGGED_HEADER_NAME_MAX_BYTES
                         )
                     });
                     errors.require(seen.insert(name.to_ascii_lowercase()), i, "duplicate", || {
-                        "stands in the list already".to_owned()
+                        message!("field.duplicate", "is a duplicate of an earlier entry")
                     });
                 }
             });
@@ -98,7 +101,7 @@ where
         type Value = AccessLogSettings;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("the access log's settings, or true or false")
+            f.write_str(json::OBJECT_OR_BOOLEAN)
         }
 
         fn visit_bool<E>(self, enabled: bool) -> Result<Self::Value, E> {

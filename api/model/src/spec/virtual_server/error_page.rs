@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{ERROR_PAGE_MAX_COUNT, POLICY_BODY_MAX_BYTES};
+use crate::message;
 use crate::spec::policy::validate_content_type;
 use crate::validate::FieldErrors;
 
@@ -38,21 +39,27 @@ impl ErrorPage {
 }
 
 pub(super) fn validate(errors: &mut FieldErrors, pages: &[ErrorPage]) {
-    errors.range("error_pages", pages.len(), 0, ERROR_PAGE_MAX_COUNT);
+    errors.count("error_pages", pages.len(), 0, ERROR_PAGE_MAX_COUNT);
     let mut taken = BTreeSet::new();
     errors.within("error_pages", |errors| {
         for (i, page) in pages.iter().enumerate().take(ERROR_PAGE_MAX_COUNT) {
             errors.within(i, |errors| {
-                errors.range("body", page.body.len(), 1, POLICY_BODY_MAX_BYTES);
+                errors.length("body", page.body.len(), 1, POLICY_BODY_MAX_BYTES);
                 validate_content_type(errors, &page.content_type);
                 let is_first = page.statuses.iter().all(|status| taken.insert(*status));
                 let is_other = !page.statuses.is_empty() || taken.insert(0);
                 errors.require(is_first && is_other, "statuses", "duplicate", || {
-                    "another page is for them already".to_owned()
+                    message!(
+                        "virtual_server.duplicate_error_page",
+                        "must not overlap with the statuses of another error page"
+                    )
                 });
                 let is_error = page.statuses.iter().all(|status| (400..=599).contains(status));
                 errors.require(is_error, "statuses", "out_of_range", || {
-                    "must be status codes of errors, 400 to 599".to_owned()
+                    message!(
+                        "virtual_server.invalid_error_status",
+                        "must contain only error status codes (400 to 599)"
+                    )
                 });
             });
         }

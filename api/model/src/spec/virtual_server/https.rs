@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// Longest that clients are told to stay with TLS, in seconds (10 years).
@@ -31,7 +32,11 @@ impl ForceHttps {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         let is_redirect = matches!(self.status, 301 | 302 | 307 | 308);
         errors.require(is_redirect, "status", "out_of_range", || {
-            format!("is {}; 301, 302, 307 and 308 are possible", self.status)
+            message!(
+                "virtual_server.invalid_redirect_status",
+                "must be 301, 302, 307 or 308 (got {status})",
+                status = self.status
+            )
         });
         errors.range("port", self.port, 1, u16::MAX);
     }
@@ -60,7 +65,11 @@ impl Hsts {
         errors.range("max_age_s", self.max_age_s, 0, MAX_AGE_MAX_S);
         let may_preload = self.include_subdomains && self.max_age_s >= PRELOAD_MAX_AGE_MIN_S;
         errors.require(!self.preload || may_preload, "preload", "not_allowed", || {
-            format!("needs include_subdomains, and max_age_s of {PRELOAD_MAX_AGE_MIN_S} or more")
+            message!(
+                "virtual_server.hsts_preload",
+                "requires include_subdomains and a max_age_s of at least {min}",
+                min = PRELOAD_MAX_AGE_MIN_S
+            )
         });
     }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// The load shedding priority of a virtual server. When a node runs low on file descriptors, memory or CPU time,
@@ -100,7 +101,13 @@ impl SourceLimits {
             has_rate || self.connection_burst_count.is_none(),
             "connection_burst_count",
             "not_allowed",
-            || "means nothing without connection_rate_per_s".to_owned(),
+            || {
+                message!(
+                    "field.requires_field",
+                    "is only allowed when {field} is set",
+                    field = "connection_rate_per_s"
+                )
+            },
         );
         errors.range("ipv4_prefix_length", self.ipv4_prefix_length, 8, 32);
         errors.range("ipv6_prefix_length", self.ipv6_prefix_length, 16, 128);

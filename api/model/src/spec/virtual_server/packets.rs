@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::{Mode, Protocol, Transport, VirtualServerSpec};
 use crate::config::{Kind, Reference};
 use crate::limits::{PACKET_REGION_MAX_COUNT, SOURCE_ADDRESS_MAX_COUNT};
+use crate::message;
+use crate::message::Message;
 use crate::validate::{self, FieldErrors};
 
 /// Most packets of a source per second that can be declared.
@@ -139,19 +141,34 @@ impl VirtualServerSpec {
         let mode = self.mode.as_str();
         if !self.mode.forwards_packets() {
             errors.require(self.packets.is_none(), "packets", "not_allowed", || {
-                "is for the modes nat, dr and tunnel; set it to null for mode proxy".to_owned()
+                message!(
+                    "virtual_server.packets_with_proxy",
+                    "is only allowed in modes nat, dr and tunnel; set it to null for mode \
+                     proxy"
+                )
             });
             return;
         }
         let is_plain = matches!(self.protocol, Protocol::Tcp | Protocol::Udp);
         errors.require(is_plain, "mode", "not_allowed", || {
             let protocol = self.protocol.as_str();
-            format!("{mode} passes packets on unread, for protocols tcp and udp; {protocol} needs mode proxy")
+            message!(
+                "virtual_server.protocol_needs_proxy",
+                "must be proxy for protocol {protocol}; mode {mode} supports only tcp \
+                 and udp",
+                protocol,
+                mode
+            )
         });
         errors.within("addresses", |errors| {
             for (i, address) in self.addresses.iter().enumerate() {
                 errors.require(!address.is_unspecified(), i, "not_allowed", || {
-                    format!("mode {mode} needs certain addresses, not all that a node has: name them, such as one of a traffic group")
+                    message!(
+                        "virtual_server.wildcard_needs_proxy",
+                        "must not be a wildcard address in mode {mode}; use a specific \
+                         address, such as a floating address",
+                        mode
+                    )
                 });
             }
         });
@@ -160,7 +177,14 @@ impl VirtualServerSpec {
             !self.mode.answers_directly() || !self.translate_port || has_one_port,
             "translate_port",
             "not_allowed",
-            || format!("mode {mode} leaves ports as they are: set it to false; members then serve the same ports"),
+            || {
+                message!(
+                    "virtual_server.mode_keeps_ports",
+                    "must be false with several ports in mode {mode}, which cannot \
+                     translate ports; members must listen on the same ports",
+                    mode
+                )
+            },
         );
         self.validate_streams(errors);
         let packets = self.packet_settings();
@@ -172,7 +196,12 @@ impl VirtualServerSpec {
         let mode = self.mode.as_str();
         let refuse = |errors: &mut FieldErrors, is_set: bool, field: &str| {
             errors.require(!is_set, field, "not_allowed", || {
-                format!("can't be kept in mode {mode}, in which the node holds no connections: leave it out, or take mode proxy")
+                message!(
+                    "virtual_server.field_needs_proxy",
+                    "is not supported in mode {mode}, which does not terminate \
+                     connections; remove it, or use mode proxy",
+                    mode
+                )
             });
         };
         refuse(errors, self.accept_proxy_protocol.is_some(), "accept_proxy_protocol");
@@ -198,7 +227,12 @@ impl PacketSettings {
         self.validate_sources(errors, server);
         let is_tunnel = server.mode == Mode::Tunnel;
         errors.require(is_tunnel || self.tunnel == Tunnel::Ip, "tunnel", "not_allowed", || {
-            "is for mode tunnel".to_owned()
+            message!(
+                "field.requires_value",
+                "is only allowed when {field} is {value}",
+                field = "mode",
+                value = "tunnel"
+            )
         });
         errors.range("gue_port", self.gue_port, 1, u16::MAX);
         let is_tcp = server.protocol.transport() == Transport::Tcp;
@@ -206,7 +240,14 @@ impl PacketSettings {
             is_tcp || self.syn_cookies != SynCookies::Always,
             "syn_cookies",
             "not_allowed",
-            || "are for protocol tcp: datagrams begin no connection".to_owned(),
+            || {
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "protocol",
+                    value = "tcp"
+                )
+            },
         );
         errors.range("half_open_max_count", self.half_open_max_count, 16, 1_000_000);
         for (field, regions) in
@@ -228,31 +269,44 @@ impl PacketSettings {
             self.packet_rate_per_s.is_some() || self.packet_burst_count.is_none(),
             "packet_burst_count",
             "not_allowed",
-            || "means nothing without packet_rate_per_s".to_owned(),
+            || {
+                message!(
+                    "field.requires_field",
+                    "is only allowed when {field} is set",
+                    field = "packet_rate_per_s"
+                )
+            },
         );
     }
 
     /// Where there is one source address, each family of clients needs one.
     fn validate_sources(&self, errors: &mut FieldErrors, server: &VirtualServerSpec) {
         let sources = &self.source_addresses;
-        errors.range("source_addresses", sources.len(), 0, SOURCE_ADDRESS_MAX_COUNT);
+        errors.count("source_addresses", sources.len(), 0, SOURCE_ADDRESS_MAX_COUNT);
         if sources.is_empty() {
             return;
         }
         errors.require(server.mode == Mode::Nat, "source_addresses", "not_allowed", || {
-            "are for mode nat: in the others members see the client and answer it directly"
-                .to_owned()
+            message!(
+                "virtual_server.sources_need_nat",
+                "is only allowed in mode nat; in modes dr and tunnel, members see the \
+                 client's address and respond directly"
+            )
         });
         errors.within("source_addresses", |errors| {
             for (i, address) in sources.iter().enumerate().take(SOURCE_ADDRESS_MAX_COUNT) {
                 let is_of_host =
                     !(address.is_unspecified() || address.is_multicast() || address.is_loopback());
                 errors.require(is_of_host, i, "invalid_address", || {
-                    format!("{address} is no address that members could answer to")
+                    message!(
+                        "virtual_server.invalid_source_address",
+                        "must be a unicast address that members can reach (got {address})",
+                        address
+                    )
                 });
                 validate::not_mapped(errors, i, *address);
                 errors.require(!sources[..i].contains(address), i, "duplicate", || {
-                    "stands in the list already".to_owned()
+                    message!("field.duplicate", "is a duplicate of an earlier entry")
                 });
             }
         });
@@ -260,7 +314,12 @@ impl PacketSettings {
             let is_of_it = |address: &IpAddr| address.is_ipv4() == is_ipv4;
             let lacks_one = server.addresses.iter().any(is_of_it) && !sources.iter().any(is_of_it);
             errors.require(!lacks_one, "source_addresses", "required", || {
-                format!("hold no {family} address, and clients come by {family}: add one")
+                message!(
+                    "virtual_server.source_family_missing",
+                    "must include an {family} address, because the virtual server listens \
+                     on {family}",
+                    family
+                )
             });
         }
     }
@@ -272,12 +331,16 @@ fn validate_regions<'a>(
     field: &str,
     regions: impl ExactSizeIterator<Item = &'a str>,
 ) {
-    errors.range(field, regions.len(), 0, PACKET_REGION_MAX_COUNT);
+    errors.count(field, regions.len(), 0, PACKET_REGION_MAX_COUNT);
     let mut seen = BTreeSet::new();
     errors.within(field, |errors| {
         for (i, region) in regions.enumerate().take(PACKET_REGION_MAX_COUNT) {
             errors.require(seen.insert(region), i, "duplicate", || {
-                format!("region {region} stands above")
+                message!(
+                    "field.duplicate_value",
+                    "is a duplicate: {value} is already listed",
+                    value = Message::resource(Kind::Region, region)
+                )
             });
         }
     });

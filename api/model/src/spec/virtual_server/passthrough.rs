@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{Kind, Reference};
 use crate::limits::{SNI_NAME_MAX_COUNT, SNI_ROUTE_MAX_COUNT};
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// Most application protocols of one route.
@@ -63,7 +64,7 @@ impl Default for TlsPassthrough {
 impl TlsPassthrough {
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         errors.timeout_ms("hello_timeout_ms", self.hello_timeout_ms, 100);
-        errors.range("routes", self.routes.len(), 0, SNI_ROUTE_MAX_COUNT);
+        errors.count("routes", self.routes.len(), 0, SNI_ROUTE_MAX_COUNT);
         let mut seen = BTreeSet::new();
         errors.within("routes", |errors| {
             for (i, route) in self.routes.iter().enumerate() {
@@ -71,7 +72,11 @@ impl TlsPassthrough {
             }
         });
         errors.require(seen.len() <= SNI_NAME_MAX_COUNT, "routes", "out_of_range", || {
-            format!("name more than {SNI_NAME_MAX_COUNT} servers")
+            message!(
+                "virtual_server.too_many_server_names",
+                "must not list more than {max} server names",
+                max = SNI_NAME_MAX_COUNT
+            )
         });
     }
 
@@ -88,16 +93,21 @@ impl SniRoute {
         validate_server_names(errors, &self.server_names, |name| {
             seen.insert((name, self.alpn_protocols.clone()))
         });
-        errors.range("alpn_protocols", self.alpn_protocols.len(), 0, ALPN_MAX_COUNT);
+        errors.count("alpn_protocols", self.alpn_protocols.len(), 0, ALPN_MAX_COUNT);
         errors.within("alpn_protocols", |errors| {
             for (i, protocol) in self.alpn_protocols.iter().enumerate() {
                 let fits = (1..=255).contains(&protocol.len());
                 errors.require(fits, i, "out_of_range", || {
-                    "must have 1 to 255 bytes (RFC 7301 §3.1)".to_owned()
+                    message!(
+                        "virtual_server.invalid_alpn",
+                        "must be 1 to 255 bytes long (RFC 7301 §3.1)"
+                    )
                 });
             }
         });
-        errors.require(!self.pool.is_empty(), "pool", "required", || "names no pool".to_owned());
+        errors.require(!self.pool.is_empty(), "pool", "required", || {
+            message!("field.required", "is required")
+        });
     }
 }
 
@@ -108,16 +118,18 @@ pub(super) fn validate_server_names(
     names: &[String],
     mut is_new: impl FnMut(String) -> bool,
 ) {
-    errors.range("server_names", names.len(), 1, SNI_NAME_MAX_COUNT);
+    errors.count("server_names", names.len(), 1, SNI_NAME_MAX_COUNT);
     errors.within("server_names", |errors| {
         for (i, name) in names.iter().enumerate() {
             errors.require(is_server_name(name), i, "invalid_server_name", || {
-                "must be a host name such as www.example.com or *.example.com; write letters beyond a \
-                 to z as xn--…"
-                    .to_owned()
+                message!(
+                    "virtual_server.invalid_server_name",
+                    "must be a hostname such as www.example.com or *.example.com; use \
+                     Punycode (xn--…) for international names"
+                )
             });
             errors.require(is_new(name.to_ascii_lowercase()), i, "duplicate", || {
-                "stands in an earlier place already".to_owned()
+                message!("field.duplicate", "is a duplicate of an earlier entry")
             });
         }
     });

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::is_token;
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// Longest time that a client is remembered without a request, in seconds (30 days).
@@ -88,7 +89,11 @@ impl Persistence {
     pub(in crate::spec) fn validate(&self, errors: &mut FieldErrors) {
         let token = |errors: &mut FieldErrors, name: &str, code: &'static str| {
             errors.require(is_token(name), "name", code, || {
-                "must be an RFC 9110 token of 1 to 64 characters".to_owned()
+                message!(
+                    "field.invalid_token",
+                    "must be an RFC 9110 token of 1 to {max} characters",
+                    max = 64
+                )
             });
         };
         let idle = |errors: &mut FieldErrors, idle_timeout_s: u32| {

@@ -8,9 +8,12 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Mode, Protocol, Transport, VirtualServerSpec, list_without_repeats};
+use crate::json;
 use crate::limits::{
     ADDRESS_MAX_COUNT, PORT_MAX_COUNT, PORT_RANGE_MAX_COUNT, RANGE_PORT_MAX_COUNT,
 };
+use crate::message;
+use crate::message::Message;
 use crate::validate::FieldErrors;
 
 /// Ports from one to another, both included, written `8000-8010`.
@@ -26,11 +29,20 @@ impl PortRange {
     /// # Errors
     /// Where `last` comes before `first`, or there is no port 0 to listen on.
     pub fn new(first: u16, last: u16) -> Result<Self, String> {
+        Self::checked(first, last).map_err(|error| error.text)
+    }
+
+    fn checked(first: u16, last: u16) -> Result<Self, Message> {
         if first == 0 {
-            return Err("begins with 0; the range is 1 to 65535".to_owned());
+            return Err(message!("field.port_range_from_zero", "must be within 1 to 65535"));
         }
         if last < first {
-            return Err(format!("ends before it begins; did you mean {last}-{first}?"));
+            return Err(message!(
+                "field.port_range_reversed",
+                "ends before it begins; did you mean {last}-{first}?",
+                last,
+                first
+            ));
         }
         Ok(Self { first, last })
     }
@@ -76,14 +88,30 @@ impl FromStr for PortRange {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::read(text).map_err(|error| error.text)
+    }
+}
+
+impl PortRange {
+    /// Like [`str::parse`], but the error has a message key.
+    ///
+    /// # Errors
+    /// Why `text` is not valid.
+    pub fn read(text: &str) -> Result<Self, Message> {
         let port = |text: &str| {
             let is_plain = text.bytes().all(|byte| byte.is_ascii_digit());
             text.parse::<u16>().ok().filter(|_| is_plain)
         };
         let ends = text.split_once('-').and_then(|(first, last)| port(first).zip(port(last)));
-        let (first, last) =
-            ends.ok_or_else(|| format!("{text:?} is no range of ports such as \"8000-8010\""))?;
-        Self::new(first, last).map_err(|why| format!("{text:?} {why}"))
+        let (first, last) = ends.ok_or_else(|| {
+            message!(
+                "field.invalid_port_range",
+                "must be a port range such as \"8000-8010\" (got {text:?})",
+                text
+            )
+        })?;
+        Self::checked(first, last)
+            .map_err(|why| message!("field.invalid_text", "{text:?} {cause}", text, cause = why))
     }
 }
 
@@ -95,7 +123,7 @@ impl Serialize for PortRange {
 
 impl<'de> Deserialize<'de> for PortRange {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        Self::read(&String::deserialize(deserializer)?).map_err(json::invalid)
     }
 }
 
@@ -230,24 +258,47 @@ impl VirtualServerSpec {
         errors.within("ports", |errors| {
             for (i, port) in self.ports.iter().enumerate() {
                 errors.require(*port != 0, i, "out_of_range", || {
-                    "is 0; the range is 1 to 65535".to_owned()
+                    message!(
+                        "field.out_of_range",
+                        "must be between {min} and {max} (got {value})",
+                        min = 1,
+                        max = u16::MAX,
+                        value = port
+                    )
                 });
                 let ranges = self.port_ranges.iter().take(PORT_RANGE_MAX_COUNT);
                 let within = ranges.copied().find(|range| range.ports().contains(port));
                 if let Some(range) = within {
-                    errors.push(i, "duplicate", format!("lies in the range {range} already"));
+                    errors.push(
+                        i,
+                        "duplicate",
+                        message!(
+                            "virtual_server.port_in_range",
+                            "is already included in port range {range}",
+                            range
+                        ),
+                    );
                 }
             }
         });
-        errors.range("port_ranges", self.port_ranges.len(), 0, PORT_RANGE_MAX_COUNT);
+        errors.count("port_ranges", self.port_ranges.len(), 0, PORT_RANGE_MAX_COUNT);
         let ranges = &self.port_ranges[..self.port_ranges.len().min(PORT_RANGE_MAX_COUNT)];
         let port_count: usize = ranges.iter().map(|range| range.port_count()).sum();
         let port_max_count = self.range_port_max_count();
         errors.require(port_count <= port_max_count, "port_ranges", "out_of_range", || {
-            let most = format!("have {port_count} ports together; the most is {port_max_count}");
+            let most = message!(
+                "virtual_server.too_many_ports",
+                "must not cover more than {max} ports in total (got {count})",
+                max = port_max_count,
+                count = port_count
+            );
             match self.protocol {
                 Protocol::Tcp | Protocol::Udp if !self.mode.forwards_packets() => {
-                    format!("{most}, but for the modes nat, dr and tunnel, which take all")
+                    message!(
+                        "virtual_server.too_many_proxied_ports",
+                        "{limit}; modes nat, dr and tunnel support all ports",
+                        limit = most
+                    )
                 }
                 _ => most,
             }
@@ -255,7 +306,15 @@ impl VirtualServerSpec {
         errors.within("port_ranges", |errors| {
             for (i, range) in ranges.iter().enumerate() {
                 if let Some(other) = ranges[..i].iter().find(|other| other.meets(*range)) {
-                    errors.push(i, "duplicate", format!("shares ports with {other}"));
+                    errors.push(
+                        i,
+                        "duplicate",
+                        message!(
+                            "virtual_server.port_ranges_overlap",
+                            "overlaps port range {other}",
+                            other
+                        ),
+                    );
                 }
             }
         });
@@ -265,7 +324,12 @@ impl VirtualServerSpec {
             "not_allowed",
             || {
                 let protocol = self.protocol.as_str();
-                format!("protocol {protocol} reaches members at their own ports: requests share connections")
+                message!(
+                    "virtual_server.http_translates_ports",
+                    "must be true for protocol {protocol}, because requests share \
+                     connections to the members' own ports",
+                    protocol
+                )
             },
         );
     }

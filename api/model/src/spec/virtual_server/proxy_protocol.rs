@@ -45,7 +45,7 @@ impl AcceptProxyProtocol {
 
     pub(super) fn validate(&self, errors: &mut FieldErrors) {
         let count = self.trusted_sources.len();
-        errors.range("trusted_sources", count, 1, TRUSTED_SOURCE_MAX_COUNT);
+        errors.count("trusted_sources", count, 1, TRUSTED_SOURCE_MAX_COUNT);
         errors.timeout_ms("timeout_ms", self.timeout_ms, 100);
     }
 }

@@ -24,7 +24,7 @@ fn an_ipv4_address_is_written_as_one() {
     spec.validate(&mut errors);
     let [error] = errors.into_vec().try_into().unwrap();
     assert_eq!((error.pointer.as_str(), error.code.as_str()), ("/addresses/0", "invalid_address"));
-    assert!(error.message.ends_with("write 192.0.2.10"), "{}", error.message);
+    assert!(error.message.ends_with("use 192.0.2.10"), "{}", error.message);
 }
 
 #[test]

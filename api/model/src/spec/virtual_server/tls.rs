@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
 use crate::pem::Content;
 use crate::spec::tls::suite::{self, CipherSuite, KeyExchangeGroup};
 use crate::spec::tls::{TlsVersion, tidy_pem, validate_ca_pem, validate_pem, validate_versions};
@@ -142,7 +143,7 @@ impl ServerTls {
 
     pub(super) fn validate(&self, errors: &mut FieldErrors, protocol: Protocol) {
         self.validate_own(errors, protocol);
-        errors.range("by_name", self.by_name.len(), 0, BY_NAME_MAX_COUNT);
+        errors.count("by_name", self.by_name.len(), 0, BY_NAME_MAX_COUNT);
         let mut seen = BTreeSet::new();
         errors.within("by_name", |errors| {
             for (i, named) in self.by_name.iter().enumerate() {
@@ -155,7 +156,11 @@ impl ServerTls {
     fn validate_own(&self, errors: &mut FieldErrors, protocol: Protocol) {
         let is_free = protocol == Protocol::Tls || self.alpn_protocols.is_empty();
         errors.require(is_free, "alpn_protocols", "not_allowed", || {
-            format!("protocol {} says itself what is spoken", protocol.as_str())
+            message!(
+                "virtual_server.alpn_fixed",
+                "is not allowed with protocol {protocol}, which sets ALPN itself",
+                protocol = protocol.as_str()
+            )
         });
         let versions = (self.min_version, self.max_version);
         validate_versions(errors, self.min_version, self.max_version);
@@ -166,7 +171,13 @@ impl ServerTls {
             errors.within("alpn_protocols", |errors| {
                 for (i, name) in names.iter().enumerate() {
                     errors.require((1..=255).contains(&name.len()), i, "out_of_range", || {
-                        format!("has {} bytes; the range is 1 to 255", name.len())
+                        message!(
+                            "field.length_out_of_range",
+                            "must be between {min} and {max} bytes long (got {length})",
+                            min = 1,
+                            max = 255,
+                            length = name.len()
+                        )
                     });
                 }
             });
@@ -194,15 +205,19 @@ impl NamedTls {
             self.tls.validate_own(errors, protocol);
             let is_plain = self.tls.unknown_name == UnknownName::Default;
             errors.require(is_plain, "unknown_name", "not_allowed", || {
-                "means nothing for names that are known".to_owned()
+                message!("virtual_server.not_in_by_name", "is not allowed inside by_name")
             });
             // Over any other name they would come to the same members.
             let asks_alike = self.tls.client_auth == outer.client_auth;
             errors.require(protocol.is_http() || asks_alike, "client_auth", "not_allowed", || {
-                format!("must be the same for all names with protocol {}", protocol.as_str())
+                message!(
+                    "virtual_server.client_auth_differs",
+                    "must be the same for all names with protocol {protocol}",
+                    protocol = protocol.as_str()
+                )
             });
             errors.require(self.tls.by_name.is_empty(), "by_name", "not_allowed", || {
-                "can't stand in settings that are for certain names already".to_owned()
+                message!("virtual_server.not_in_by_name", "is not allowed inside by_name")
             });
         });
     }

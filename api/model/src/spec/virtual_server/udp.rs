@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::message;
+use crate::message::Message;
 use crate::validate::FieldErrors;
 
 /// Settings for the `udp` protocol. Datagrams from one client port to one address form a session, which is served by
@@ -55,15 +57,17 @@ impl UdpSettings {
     }
 
     /// What `idle_timeout_ms` promises and does not keep, in a sentence.
-    pub(crate) fn warning(&self) -> Option<String> {
+    pub(crate) fn warning(&self) -> Option<Message> {
         let is_meant = self.idle_timeout_ms != DEFAULT_IDLE_TIMEOUT_MS && !self.is_one_way();
         let holds = self.silence_max_ms(false) >= self.idle_timeout_ms;
         (is_meant && !holds && self.first_answer_timeout_ms.is_none()).then(|| {
-            format!(
-                "udp.idle_timeout_ms {} holds once a member has answered; until then a session ends \
-                 after {UNANSWERED_MAX_MS} ms of silence, unless udp.first_answer_timeout_ms says \
-                 otherwise",
-                self.idle_timeout_ms
+            message!(
+                "virtual_server.udp_idle_timeout",
+                "udp.idle_timeout_ms ({timeout_ms} ms) applies only after a member \
+                 has responded; until then, a session ends after {unanswered_ms} ms \
+                 of inactivity unless udp.first_answer_timeout_ms is set",
+                timeout_ms = self.idle_timeout_ms,
+                unanswered_ms = UNANSWERED_MAX_MS
             )
         })
     }

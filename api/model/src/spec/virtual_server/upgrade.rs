@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::message;
 use crate::validate::FieldErrors;
 
 /// Most protocols of a virtual server.
@@ -15,7 +16,7 @@ pub(super) fn default_upgrades() -> Vec<String> {
 }
 
 pub(super) fn validate(errors: &mut FieldErrors, upgrades: &[String]) {
-    errors.range("upgrades", upgrades.len(), 0, UPGRADE_MAX_COUNT);
+    errors.count("upgrades", upgrades.len(), 0, UPGRADE_MAX_COUNT);
     let mut seen = BTreeSet::new();
     errors.within("upgrades", |errors| {
         for (i, upgrade) in upgrades.iter().enumerate() {
@@ -24,16 +25,23 @@ pub(super) fn validate(errors: &mut FieldErrors, upgrades: &[String]) {
                 && upgrade.split('/').count() <= 2
                 && upgrade.split('/').all(|part| !part.is_empty() && super::is_token(part));
             errors.require(is_name, i, "invalid_protocol", || {
-                "must be the name of a protocol, perhaps with / and a version".to_owned()
+                message!(
+                    "virtual_server.invalid_upgrade",
+                    "must be a protocol name, optionally followed by '/' and a version"
+                )
             });
             let name = upgrade.to_ascii_lowercase();
             let is_http =
                 ["http", "h2", "h2c", "tls"].contains(&name.split('/').next().unwrap_or(""));
             errors.require(!is_http, i, "not_allowed", || {
-                "would hide requests from this virtual server".to_owned()
+                message!(
+                    "virtual_server.upgrade_not_allowed",
+                    "is not allowed, because requests after this upgrade would bypass the \
+                     virtual server's HTTP processing"
+                )
             });
             errors.require(seen.insert(name), i, "duplicate", || {
-                "stands in the list already".to_owned()
+                message!("field.duplicate", "is a duplicate of an earlier entry")
             });
         }
     });

@@ -34,10 +34,10 @@ fn a_range_is_each_of_its_ports() {
 #[test]
 fn what_is_no_range_says_what_would_be() {
     for (text, why) in [
-        ("8000", "no range of ports such as"),
-        ("8000-+9", "no range of ports such as"),
-        ("1-70000", "no range of ports such as"),
-        ("0-9", "the range is 1 to 65535"),
+        ("8000", "must be a port range such as"),
+        ("8000-+9", "must be a port range such as"),
+        ("1-70000", "must be a port range such as"),
+        ("0-9", "must be within 1 to 65535"),
         ("9-8", "did you mean 8-9?"),
     ] {
         let said = spec(&[], &[text]).unwrap_err();

@@ -1,0 +1,190 @@
+//! Applies edits to a configuration, all or none, and checks the rules that span resources.
+
+use super::table::Stamp;
+use super::{AnyDraft, Config, listeners, modes};
+use crate::command::{Edit, EditAction, Precondition, Rejection};
+use crate::message;
+use crate::validate::{self, FieldErrors};
+
+/// What edits must keep to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rules {
+    /// All rules of this version: for what is yet to enter the log.
+    Proposed,
+    /// What other edits may have changed since. The rest was judged by the version that let the
+    /// entry into the log; another one that judged it anew would come to another state.
+    Committed,
+}
+
+impl Config {
+    /// The configuration after `edits`, all or none, as Raft entry `index` of time `at_ms`.
+    ///
+    /// Edits that change nothing leave their resource's revision as it was.
+    ///
+    /// # Errors
+    /// The reason why the edits can't be made; nothing changes then.
+    pub fn edited(&self, edits: &[Edit], index: u64, at_ms: u64) -> Result<Self, Rejection> {
+        self.edited_under(Rules::Proposed, edits, index, at_ms)
+    }
+
+    pub(crate) fn edited_under(
+        &self,
+        rules: Rules,
+        edits: &[Edit],
+        index: u64,
+        at_ms: u64,
+    ) -> Result<Self, Rejection> {
+        let mut next = self.clone();
+        let mut errors = FieldErrors::default();
+        let mut deleted = Vec::new();
+        for edit in edits {
+            self.check_precondition(edit)?;
+            match &edit.action {
+                EditAction::Delete => {
+                    if next.revision(edit.kind, &edit.name).is_none() {
+                        return Err(Rejection::NotFound { resource: edit.resource() });
+                    }
+                    next.remove(edit.kind, &edit.name);
+                    deleted.push(edit.resource());
+                }
+                EditAction::Put { draft, uid } => {
+                    let mut draft = AnyDraft::clone(draft);
+                    draft.inherit(&next);
+                    errors.of(edit.resource(), |errors| {
+                        if rules == Rules::Proposed {
+                            draft.validate(errors);
+                        }
+                        next.check_node_edit(&draft, errors);
+                    });
+                    next.put(draft, Stamp { index, at_ms, uid });
+                }
+                EditAction::SetMember { member, state } => {
+                    let stamp = Stamp { index, at_ms, uid: "" };
+                    next.set_member(&edit.name, member, *state, stamp)?;
+                }
+            }
+        }
+        next.check_listener_count()?;
+        if rules == Rules::Proposed {
+            next.check_network_count()?;
+        }
+        next.check_puts(rules, self, edits, &mut errors);
+        if !errors.is_empty() {
+            return Err(Rejection::Invalid { errors: errors.into_vec() });
+        }
+        next.check_deleted(&deleted)?;
+        Ok(next)
+    }
+
+    /// The configuration with nodes that joined; callers can't make nodes, see [`Config::edited`].
+    pub(crate) fn with_nodes(&self, edits: &[Edit], index: u64, at_ms: u64) -> Self {
+        let mut next = self.clone();
+        for edit in edits {
+            if let EditAction::Put { draft, uid } = &edit.action {
+                next.put(AnyDraft::clone(draft), Stamp { index, at_ms, uid });
+            }
+        }
+        next
+    }
+
+    /// Preconditions speak of the configuration before the command, not of what its own earlier
+    /// edits made.
+    fn check_precondition(&self, edit: &Edit) -> Result<(), Rejection> {
+        let revision = self.revision(edit.kind, &edit.name);
+        let resource = edit.resource();
+        match (&edit.precondition, revision) {
+            (Precondition::Absent, Some(revision)) => {
+                Err(Rejection::AlreadyExists { resource, revision })
+            }
+            (Precondition::Revision(wanted), found) if found != Some(*wanted) => {
+                Err(Rejection::RevisionMismatch { resource, wanted: *wanted, found })
+            }
+            (Precondition::Exists, None) => Err(Rejection::NotFound { resource }),
+            (Precondition::KindUnchanged { since, exists }, found)
+                if found.is_some() != *exists || self.has_changed(edit.kind, *since) =>
+            {
+                Err(Rejection::Outdated)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Nodes are made by joining, which sets who they are.
+    fn check_node_edit(&self, draft: &AnyDraft, errors: &mut FieldErrors) {
+        let AnyDraft::Node(draft) = draft else { return };
+        match self.nodes.get(&draft.name) {
+            None => errors.push(
+                "name",
+                "not_allowed",
+                message!(
+                    "node.not_joined",
+                    "is not a node of this cluster; add nodes with `ballastd join`"
+                ),
+            ),
+            Some(existing) if !existing.spec.is_same_member(&draft.spec) => {
+                errors.push(
+                    "spec",
+                    "read_only",
+                    message!(
+                        "node.identity_read_only",
+                        "must not change the node's identity, which is set when it joins; \
+                         only availability, capacity and interfaces can be changed"
+                    ),
+                );
+            }
+            Some(_) => {}
+        }
+    }
+
+    fn check_puts(&self, rules: Rules, before: &Self, edits: &[Edit], errors: &mut FieldErrors) {
+        // Older versions let into the log what breaks the rules for nodes' own addresses.
+        let is_proposed = rules == Rules::Proposed;
+        let (mut owners, mut pool_users) = (None, None);
+        for edit in edits {
+            let EditAction::Put { draft, .. } = &edit.action else { continue };
+            errors.of(edit.resource(), |errors| {
+                for reference in draft.references() {
+                    let target = &reference.target;
+                    if self.revision(target.kind, &target.name).is_none() {
+                        errors.at(&reference.pointer, "unknown_reference", || {
+                            validate::unknown_reference(target.kind, &target.name)
+                        });
+                    }
+                }
+                match draft.as_ref() {
+                    // Where both were changed at once, the status says why the order fails. Undoing must go on.
+                    AnyDraft::AcmeAccount(draft) if is_proposed => {
+                        self.check_acme_challenge(draft, edits, errors);
+                    }
+                    AnyDraft::Certificate(draft) if is_proposed => {
+                        self.check_acme_names(draft, errors);
+                    }
+                    AnyDraft::Pool(draft) if is_proposed => {
+                        let users = pool_users.get_or_insert_with(|| self.pool_users(edits));
+                        modes::check_pool(draft, users, errors);
+                    }
+                    AnyDraft::VirtualServer(draft) => {
+                        let owners = owners.get_or_insert_with(|| self.listener_owners());
+                        listeners::check(draft, owners, errors);
+                        if is_proposed {
+                            self.check_mode(draft, errors);
+                        }
+                    }
+                    AnyDraft::TrafficGroup(draft) => {
+                        self.check_traffic_group(draft, errors);
+                        if is_proposed {
+                            self.check_floating_addresses(before, draft, errors);
+                        }
+                    }
+                    AnyDraft::Node(draft) => {
+                        self.check_node_addresses(before, draft, errors);
+                        if is_proposed {
+                            self.check_own_addresses(before, draft, errors);
+                        }
+                    }
+                    _ => {}
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,44 @@
+use serde_json::{Value, json};
+
+use crate::config::Kind;
+use crate::json::read_draft;
+
+fn error(kind: Kind, spec: &Value) -> (String, String) {
+    let error = read_draft(kind, json!({ "name": "a", "spec": spec }), "").unwrap_err();
+    (error.message_key.unwrap().id, error.message)
+}
+
+#[test]
+fn errors_of_parsers_keep_their_keys_through_serde() {
+    for (kind, spec, id) in [
+        (Kind::Region, json!({ "cidrs": ["x"] }), "field.invalid_cidr"),
+        (Kind::Region, json!({ "cidrs": ["10.0.0.1/8"] }), "field.invalid_text"),
+        (Kind::VirtualServer, json!({ "port_ranges": ["x"] }), "field.invalid_port_range"),
+        (Kind::Monitor, json!({ "http": { "expect_status": [7] } }), "monitor.invalid_status"),
+        (Kind::User, json!({ "scope": ["x"] }), "field.invalid_selector"),
+        (Kind::Pool, json!({ "members": [{ "address": "x" }] }), "pool.invalid_member_address"),
+    ] {
+        assert_eq!(error(kind, &spec).0, id, "{spec}");
+    }
+}
+
+#[test]
+fn the_key_of_an_earlier_error_is_not_reused() {
+    assert!(serde_json::from_value::<crate::Cidr>(json!("x")).is_err());
+    assert_eq!(error(Kind::Pool, &json!({ "members": 7 })).0, "json.invalid_type");
+}
+
+#[test]
+fn type_errors_speak_of_json() {
+    let port = |port: Value| json!({ "members": [{ "address": "::1", "port": port }] });
+    for (spec, expected) in [
+        (json!({ "members": 7 }), "must be a list (got 7)"),
+        (json!({ "members": {} }), "must be a list (got {…})"),
+        (json!({ "members": [{ "address": "::1" }] }), "is missing the required field `port`"),
+        (json!({ "protocol": "h3" }), "must be one of `http1`, `http2` (got `h3`)"),
+        (port(json!("80")), "must be a non-negative integer (got \"80\")"),
+        (port(json!(99_999)), "must be between 0 and 65535 (got 99999)"),
+    ] {
+        assert_eq!(error(Kind::Pool, &spec).1, expected, "{spec}");
+    }
+}

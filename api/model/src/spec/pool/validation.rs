@@ -1,0 +1,114 @@
+//! Validates a pool's members and health settings.
+
+use std::collections::BTreeSet;
+
+use super::dns::{DNS_MEMBER_MAX_COUNT, DnsMember};
+use super::{AdminState, MemberSpec, PoolSpec};
+use crate::limits::{MEMBER_CONNECTION_LIMIT_MAX, MEMBER_WEIGHT_MAX, POOL_MEMBER_MAX_COUNT};
+use crate::message;
+use crate::validate::FieldErrors;
+
+impl PoolSpec {
+    /// False where no two members have one name or address, which is quick to see where addresses are their names.
+    pub(super) fn may_have_twins(&self) -> bool {
+        if self.members.iter().any(|member| member.name.is_some()) {
+            return true;
+        }
+        let mut addresses: Vec<_> = self.members.iter().map(|it| (it.address, it.port)).collect();
+        addresses.sort_unstable();
+        addresses.windows(2).any(|pair| pair[0] == pair[1])
+    }
+
+    /// Most members that take new sessions: those declared, and as many as names may bring.
+    pub fn member_max_count(&self) -> usize {
+        let of_name = |dns: &DnsMember| dns.address_max_count as usize;
+        self.members.len() + self.dns_members.iter().map(of_name).sum::<usize>()
+    }
+
+    /// Checks the members that are named by host name.
+    pub(super) fn validate_dns(&self, errors: &mut FieldErrors) {
+        errors.count("dns_members", self.dns_members.len(), 0, DNS_MEMBER_MAX_COUNT);
+        let member_count = self.member_max_count();
+        errors.require(
+            self.dns_members.is_empty() || member_count <= POOL_MEMBER_MAX_COUNT,
+            "dns_members",
+            "out_of_range",
+            || {
+                message!(
+                    "pool.too_many_dns_members",
+                    "could grow the pool to {member_count} members, and the limit is \
+                     {max}; lower address_max_count",
+                    member_count,
+                    max = POOL_MEMBER_MAX_COUNT
+                )
+            },
+        );
+        let mut names = BTreeSet::new();
+        errors.within("dns_members", |errors| {
+            for (i, dns) in self.dns_members.iter().enumerate() {
+                errors.within(i, |errors| {
+                    dns.validate(errors);
+                    if !names.insert((dns.host.to_ascii_lowercase(), dns.port)) {
+                        let text = message!(
+                            "pool.duplicate_host",
+                            "is a duplicate: {host} is already listed with the same port",
+                            host = dns.host
+                        );
+                        errors.push("host", "duplicate", text);
+                    }
+                });
+            }
+        });
+    }
+
+    /// Checks what decides which members can serve.
+    pub(super) fn validate_health(&self, errors: &mut FieldErrors) {
+        if let Some(count) = self.priority_min_members {
+            errors.range("priority_min_members", count as usize, 1, POOL_MEMBER_MAX_COUNT);
+        }
+        errors.range("slow_start_s", self.slow_start_s, 0, 3_600);
+        if let Some(percent) = self.panic_threshold_percent {
+            errors.range("panic_threshold_percent", percent, 1, 100);
+        }
+        if let Some(ejection) = &self.outlier_ejection {
+            errors.within("outlier_ejection", |errors| ejection.validate(errors));
+        }
+    }
+}
+
+impl MemberSpec {
+    pub(super) fn validate(&self, errors: &mut FieldErrors) {
+        if let Some(name) = &self.name
+            && *name != self.socket_address().to_string()
+        {
+            crate::validate::name(errors, "name", name);
+        }
+        errors.range("port", self.port, 1, u16::MAX);
+        errors.range("weight", self.weight, 0, MEMBER_WEIGHT_MAX);
+        if let Some(limit) = self.connection_limit {
+            errors.range("connection_limit", limit, 1, MEMBER_CONNECTION_LIMIT_MAX);
+        }
+        let usable = !self.address.is_unspecified() && !self.address.is_multicast();
+        errors.require(usable, "address", "invalid_address", || {
+            message!(
+                "pool.member_not_unicast",
+                "must be a unicast address (got {address})",
+                address = self.address
+            )
+        });
+        let drains = self.admin_state == AdminState::Draining;
+        errors.require(
+            drains || self.drain_until_ms.is_none(),
+            "drain_until_ms",
+            "not_allowed",
+            || {
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "admin_state",
+                    value = "draining"
+                )
+            },
+        );
+    }
+}

@@ -1,0 +1,59 @@
+//! Validates the HTTP settings of a virtual server, and answers which proxies they trust.
+
+use std::net::IpAddr;
+
+use super::{HttpSettings, Protocol, error_page, min_rate, upgrade};
+use crate::limits::TRUSTED_SOURCE_MAX_COUNT;
+use crate::message;
+use crate::validate::FieldErrors;
+
+impl HttpSettings {
+    /// Whether a proxy in front with that address is believed in what it says of its clients.
+    pub fn trusts_proxy(&self, address: IpAddr) -> bool {
+        self.trusted_proxies.iter().any(|network| network.contains(address))
+    }
+
+    pub(super) fn validate(&self, errors: &mut FieldErrors, protocol: Protocol) {
+        let proxy_count = self.trusted_proxies.len();
+        errors.count("trusted_proxies", proxy_count, 0, TRUSTED_SOURCE_MAX_COUNT);
+        errors.timeout_ms("header_timeout_ms", self.header_timeout_ms, 100);
+        errors.timeout_ms("keep_alive_timeout_ms", self.keep_alive_timeout_ms, 100);
+        errors.timeout_ms("body_idle_timeout_ms", self.body_idle_timeout_ms, 100);
+        if let Some(timeout_ms) = self.response_idle_timeout_ms {
+            errors.timeout_ms("response_idle_timeout_ms", timeout_ms, 100);
+        }
+        min_rate::validate(errors, self);
+        errors.timeout_ms("response_timeout_ms", self.response_timeout_ms, 100);
+        errors.timeout_ms("tunnel_idle_timeout_ms", self.tunnel_idle_timeout_ms, 100);
+        errors.range("header_max_bytes", self.header_max_bytes, 1_024, 1_048_576);
+        errors.range("header_max_count", self.header_max_count, 8, 1_024);
+        errors.range("uri_max_bytes", self.uri_max_bytes, 64, self.header_max_bytes.max(64));
+        errors.within("buffering", |errors| self.buffering.validate(errors));
+        errors.within("http2_limits", |errors| self.http2_limits.validate(errors));
+        upgrade::validate(errors, &self.upgrades);
+        errors.within("access_log", |errors| self.access_log.validate(errors));
+        errors.within("tracing", |errors| self.tracing.validate(errors));
+        error_page::validate(errors, &self.error_pages);
+        if let Some(force) = &self.force_https {
+            errors.require(protocol == Protocol::Http, "force_https", "not_allowed", || {
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "protocol",
+                    value = "http"
+                )
+            });
+            errors.within("force_https", |errors| force.validate(errors));
+        }
+        if let Some(hsts) = &self.hsts {
+            errors.require(protocol == Protocol::Https, "hsts", "not_allowed", || {
+                message!(
+                    "virtual_server.hsts_needs_https",
+                    "is only allowed when protocol is https; clients ignore HSTS without \
+                     TLS (RFC 6797 §7.2)"
+                )
+            });
+            errors.within("hsts", |errors| hsts.validate(errors));
+        }
+    }
+}

@@ -12,10 +12,11 @@ use crate::spec::certificate::Sealed;
 use crate::spec::node::NodeRole;
 use crate::spec::pool::member_states::MemberState;
 use crate::spec::user::Role;
-use crate::validate::FieldError;
-use crate::words::counted;
 
 mod reading;
+pub(crate) mod rejection;
+
+pub use rejection::Rejection;
 
 /// One entry of the log. Everything that depends on the time or on chance was decided by the
 /// proposer and stands in it, so that applying it is the same everywhere.
@@ -370,118 +371,6 @@ pub enum Outcome {
     },
 }
 
-/// Why a command was not done.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, thiserror::Error)]
-#[serde(tag = "code", rename_all = "snake_case")]
-pub enum Rejection {
-    /// `If-None-Match: *`, but it is there.
-    #[error("{resource} exists already")]
-    AlreadyExists {
-        /// The resource.
-        resource: ResourceRef,
-        /// Its revision.
-        revision: u64,
-    },
-    /// The cluster has been made already.
-    #[error("the cluster exists already")]
-    AlreadyInitialized,
-    /// The idempotency key was used for another request.
-    #[error("the idempotency key was used for another request")]
-    IdempotencyKeyReused,
-    /// It was good once.
-    #[error("the code has been used already; wait for the next one")]
-    AlreadyUsed,
-    /// Another change touched the resource and waits to be confirmed: only one of both could be undone.
-    #[error(
-        "{resource} is part of change {change}, which waits to be confirmed: confirm or undo that first"
-    )]
-    ChangeWaits {
-        /// The entry that made the other change.
-        change: u64,
-        /// The resource.
-        resource: ResourceRef,
-    },
-    /// Another node has gone on with the order meanwhile.
-    #[error("the order of {resource} was changed by somebody else meanwhile")]
-    OrderChanged {
-        /// The certificate.
-        resource: ResourceRef,
-    },
-    /// [`Precondition::KindUnchanged`] does not hold: the proposer checks again.
-    #[error("too many changes at once; nothing was changed, try again")]
-    Outdated,
-    /// Another key was made meanwhile.
-    #[error("the key of session tickets was changed by somebody else meanwhile")]
-    TicketKeyChanged,
-    /// The input breaks rules.
-    #[error("{} can't be accepted", counted(errors.len(), "field", "fields"))]
-    Invalid {
-        /// Each fault.
-        errors: Vec<FieldError>,
-    },
-    /// The join token is unknown, used, expired, or its secret is wrong.
-    #[error("the join token is unknown, used up, or expired")]
-    JoinTicketInvalid,
-    /// The last administrator can't go.
-    #[error("no enabled administrator would be left")]
-    LastAdministrator,
-    /// The last node can't go.
-    #[error("{resource} is the only node; a cluster has at least one")]
-    LastNode {
-        /// The node.
-        resource: ResourceRef,
-    },
-    /// A member of the cluster could not read it.
-    #[error("not every node knows {} yet", counted(errors.len(), "field", "fields"))]
-    NotUnderstood {
-        /// Each such field.
-        errors: Vec<FieldError>,
-    },
-    /// There is no such resource.
-    #[error("there is no {resource}")]
-    NotFound {
-        /// The resource.
-        resource: ResourceRef,
-    },
-    /// It can't be deleted while others name it.
-    #[error("{resource} is in use by {}", list(referrers))]
-    Referenced {
-        /// The resource.
-        resource: ResourceRef,
-        /// Who names it.
-        referrers: Vec<ResourceRef>,
-    },
-    /// There is no such change that waits to be confirmed.
-    #[error("{}", not_waiting(*change, *undone_index))]
-    NotWaiting {
-        /// The entry that was named.
-        change: u64,
-        /// The entry that undid it, where that is known.
-        undone_index: Option<u64>,
-    },
-    /// `If-Match` names another revision.
-    #[error("{resource} has changed meanwhile")]
-    RevisionMismatch {
-        /// The resource.
-        resource: ResourceRef,
-        /// The revision that the caller knew.
-        wanted: u64,
-        /// The revision that it has; none where it does not exist.
-        found: Option<u64>,
-    },
-    /// The setup code is wrong or used.
-    #[error("the setup code is wrong or has been used")]
-    SetupCodeInvalid,
-    /// Too many of something.
-    #[error("there are {max} {what} already; that is the most")]
-    TooMany {
-        /// Of what.
-        what: String,
-        /// The bound.
-        max: usize,
-    },
-}
-
 impl Command {
     /// A command that no caller has named.
     pub fn new(origin: Origin, at_ms: u64, body: CommandBody) -> Self {
@@ -516,6 +405,9 @@ impl CommandBody {
     pub fn since(&self) -> u32 {
         match self {
             Self::MoveNode { .. } => 1,
+            Self::NoteIssuance {
+                step: IssuanceStep::Fail { message_key: Some(_), .. }, ..
+            } => crate::format::OPERATIONS,
             Self::NoteIssuance { .. } => ACME,
             Self::RecordMemberChange { .. } => crate::format::OPERATIONS,
             Self::RecordAccesses { .. } | Self::NoteAuditExport { .. } => crate::format::OPERATIONS,
@@ -534,19 +426,6 @@ impl CommandBody {
             | Self::Undo { .. }
             | Self::UseOnce { .. } => CONTROL_PLANE,
             _ => self.edits().iter().map(|edit| edit.action.since()).max().unwrap_or_default(),
-        }
-    }
-}
-
-impl Rejection {
-    /// It in one line with every fault, for who gets no list of them.
-    pub fn in_full(&self) -> String {
-        match self {
-            Self::Invalid { errors } | Self::NotUnderstood { errors } => {
-                let faults = errors.iter().map(|it| format!("{} {}", it.pointer, it.message));
-                faults.collect::<Vec<_>>().join("; ").trim_start().to_owned()
-            }
-            other => other.to_string(),
         }
     }
 }
@@ -605,15 +484,4 @@ impl Edit {
     pub fn resource(&self) -> ResourceRef {
         ResourceRef { kind: self.kind, name: self.name.clone() }
     }
-}
-
-fn not_waiting(change: u64, undone_index: Option<u64>) -> String {
-    match undone_index {
-        Some(index) => format!("change {change} was undone already, by change {index}"),
-        None => format!("no change {change} waits to be confirmed"),
-    }
-}
-
-fn list(resources: &[ResourceRef]) -> String {
-    resources.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

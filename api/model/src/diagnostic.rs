@@ -65,6 +65,7 @@ mod audit;
 mod certificate;
 mod check;
 mod cluster;
+mod context;
 mod ha;
 mod identity;
 mod issuance;
@@ -78,7 +79,7 @@ pub use areas::{AREAS, Area};
 pub use audit::AuditProblem;
 pub use certificate::{CertificateFault, CertificateProblem};
 pub use check::{Awaited, CheckFailure, MemberProblem, Received};
-pub use cluster::ClusterProblem;
+pub use cluster::{ClusterProblem, QuorumCause};
 pub use ha::{HaFault, HaProblem, Hindrance, Loss, NodeHindrance};
 pub use identity::IdentityProblem;
 pub use issuance::IssuanceProblem;
@@ -284,6 +285,7 @@ pub fn short(text: &str) -> String {
 /// A time in words, in the unit that fits.
 pub fn span(s: i64) -> String {
     match (s / 86_400, s / 3_600) {
+        (0, 0) if s < 60 => format!("{s} s"),
         (0, 0) => format!("{} min", s / 60),
         (0, hours) => format!("{hours} h"),
         (1, _) => "1 day".to_owned(),

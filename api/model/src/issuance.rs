@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::message::{Message, MessageKey};
 use crate::resource::Resource;
 use crate::spec::acme_account::{AcmeAccountSpec, ChallengeType};
 use crate::spec::certificate::acme::{Obtained, Ordered};
@@ -100,8 +101,18 @@ pub struct Failure {
     pub last_at_ms: u64,
     /// The error message. Errors from the CA are quoted as received.
     pub message: String,
+    /// The ID and parameters of `message`, for translating it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message_key: Option<Box<MessageKey>>,
     /// Time of the next attempt, in ms since the Unix epoch.
     pub next_try_at_ms: u64,
+}
+
+impl Failure {
+    /// The message with its key.
+    pub fn to_message(&self) -> Message {
+        Message::from_parts(&self.message, self.message_key.clone())
+    }
 }
 
 /// The renewal window suggested by the CA (ACME Renewal Information, RFC 9773 §4.2).
@@ -133,6 +144,9 @@ pub enum IssuanceStep {
     Fail {
         /// Why, in the authority's words where they are its.
         message: String,
+        /// The key of `message`. Since format 6; see [`State::failure_step`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        message_key: Option<Box<MessageKey>>,
         /// When to try again, in ms since the Unix epoch.
         next_try_at_ms: u64,
         /// Whether the order can be gone on with then.

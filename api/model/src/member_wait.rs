@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use crate::message;
+use crate::message::Message;
 use crate::spec::node::NodeRole;
 use crate::spec::pool::{AdminState, MemberSpec, PoolSpec};
 use crate::status::{Health, MemberStatus, NodeReport, NodeStatus};
@@ -80,7 +82,7 @@ impl MemberWait {
             pending.extend(missing.map(|missing| format!("{}: {missing}", node.name)));
         }
         if !is_any_heard && self.goal == MemberGoal::Healthy {
-            return Some("no traffic node responds".to_owned());
+            return Some("no traffic node is responding".to_owned());
         }
         (!pending.is_empty()).then(|| pending.join("; "))
     }
@@ -133,18 +135,36 @@ pub fn conflicting_change(
     state: AdminState,
     pool: Option<&PoolSpec>,
 ) -> Option<String> {
+    conflicting_change_message(member, state, pool).map(|message| message.text)
+}
+
+/// [`conflicting_change`] with its key.
+pub fn conflicting_change_message(
+    member: &MemberSpec,
+    state: AdminState,
+    pool: Option<&PoolSpec>,
+) -> Option<Message> {
     let name = member.name();
-    let change = match pool.and_then(|pool| pool.member(&name)) {
-        None => "removed".to_owned(),
-        Some(now) if now.admin_state != state => format!("set to {}", now.admin_state.as_str()),
-        Some(now) if now.socket_address() != member.socket_address() => {
-            format!("moved to {}", now.socket_address())
-        }
+    Some(match pool.and_then(|pool| pool.member(&name)) {
+        None => message!(
+            "status.member_removed",
+            "{name} was removed by another change during the wait; the history shows by whom",
+            name
+        ),
+        Some(now) if now.admin_state != state => message!(
+            "status.member_state_changed",
+            "{name} was set to {state} by another change during the wait; the history shows by whom",
+            name,
+            state = now.admin_state.as_str()
+        ),
+        Some(now) if now.socket_address() != member.socket_address() => message!(
+            "status.member_moved",
+            "{name} was moved to {address} by another change during the wait; the history shows by whom",
+            name,
+            address = now.socket_address()
+        ),
         Some(_) => return None,
-    };
-    Some(format!(
-        "{name} was {change} by another change during the wait; the history shows by whom"
-    ))
+    })
 }
 
 #[cfg(test)]

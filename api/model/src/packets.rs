@@ -161,7 +161,8 @@ macro_rules! drop_reasons {
 
 drop_reasons! {
     NoMember, "no_member",
-        "No member accepts new clients: all are down or disabled, or the `connection_limit` of the members or the virtual server is reached.";
+        "No member accepts new clients: all are down or disabled, or the `connection_limit` of the members or the \
+         virtual server is reached.";
     Denied, "denied",
         "The client is in one of `deny_regions`, or in none of `allow_regions`.";
     PacketRate, "packet_rate",
@@ -177,7 +178,8 @@ drop_reasons! {
     TooBig, "too_big",
         "The packet exceeds the MTU toward the member. The client gets an ICMP error and sends smaller packets.";
     NoRoute, "no_route",
-        "The node has no route to the member, or the member does not answer ARP (IPv6: neighbor discovery). Also counts packets whose TTL has expired.";
+        "The node has no route to the member, or the member does not respond to ARP (IPv6: neighbor discovery). Also \
+         counts packets whose TTL has expired.";
     NoPort, "no_port",
         "The `source_addresses` have no free port. Add another address.";
     BadCookie, "bad_cookie",
@@ -207,7 +209,8 @@ impl fmt::Display for PacketVerdict {
         let name = |name: &Option<String>| name.clone().unwrap_or_else(|| "?".to_owned());
         match self.fate {
             PacketFate::Answered => f.write_str(
-                "the node answers with a SYN cookie; a member hears of the client once that has answered",
+                "the node responds with a SYN cookie; the connection reaches a member only after the client \
+                 completes the handshake",
             ),
             PacketFate::Dropped if self.at_connection_limit => f.write_str(
                 "dropped as no_member: the virtual server, or every available member of its pool, has reached its \
@@ -216,25 +219,26 @@ impl fmt::Display for PacketVerdict {
             PacketFate::Dropped => {
                 let code = name(&self.drop);
                 let meaning = DropReason::from_name(&code).map(DropReason::meaning);
-                write!(f, "dropped as {code}: {}", meaning.unwrap_or("this version does not know why"))
+                write!(f, "dropped as {code}: {}", meaning.unwrap_or("unknown to this version"))
             }
             PacketFate::Passed => f.write_str(
-                "the kernel leaves it to the rest of the machine: a worker has the connection, or nobody serves it",
+                "passed to the host's network stack: either a worker handles the connection in user space, or \
+                 nothing serves it",
             ),
             PacketFate::Forwarded => {
                 let (member, pool) = (name(&self.member), name(&self.pool));
-                write!(f, "member {member} of pool {pool} gets it")?;
+                write!(f, "forwarded to member {member} of pool {pool}")?;
                 if let Some(FiveTuple { source, destination, .. }) = &self.becomes {
                     write!(f, " at {destination}, from {source}")?;
                 }
                 match (self.is_known_flow, self.slot) {
-                    (true, _) => f.write_str(": the connection is known, and stays there")?,
+                    (true, _) => f.write_str(": an existing flow stays on its member")?,
                     _ if self.is_persistent => f.write_str(": the client has a source persistence entry for it")?,
-                    (false, Some(slot)) => write!(f, ": it has slot {slot} of the pool's table")?,
+                    (false, Some(slot)) => write!(f, ": the flow hashes to slot {slot} of the pool's lookup table")?,
                     (false, None) => {}
                 }
                 match &self.region {
-                    Some(region) => write!(f, "; clients of region {region} go to this pool"),
+                    Some(region) => write!(f, "; clients in region {region} use this pool"),
                     None => Ok(()),
                 }
             }

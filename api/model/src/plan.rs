@@ -10,6 +10,7 @@ use crate::command::Edit;
 use crate::config::{AnyDraft, Config, Kind};
 use crate::diagnostic::Diagnostic;
 use crate::diff::{FieldDiff, diff};
+use crate::message;
 use crate::pem::holds_private_key;
 use crate::resource::{Draft, Resource, ResourceRef};
 use crate::spec::acme_account::AcmeAccountSpec;
@@ -347,22 +348,25 @@ fn draft_warnings(config: &Config, draft: &AnyDraft) -> Vec<Warning> {
 fn pool_warnings(config: &Config, draft: &Draft<PoolSpec>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let mut warn =
-        |code, message: String| warnings.push(Warning::new(code, Kind::Pool, &draft.name, message));
+        |code, message| warnings.push(Warning::about(code, Kind::Pool, &draft.name, message));
     let usable = |pool: &PoolSpec| {
         pool.members.iter().any(|m| m.admin_state == AdminState::Enabled && m.weight > 0)
     };
     let previous = config.pools.get(&draft.name);
     if previous.is_some_and(|pool| usable(&pool.spec)) && !usable(&draft.spec) {
-        warn("no_enabled_member", format!("pool {}: no enabled member would be left", draft.name));
+        warn(
+            "no_enabled_member",
+            message!("plan.no_enabled_member", "no enabled member would be left"),
+        );
     }
     let returning = previous.map(|pool| returning(&pool.spec, &draft.spec)).unwrap_or_default();
     if !returning.is_empty() {
         warn(
             "members_enabled_again",
-            format!(
-                "pool {}: gets requests again: {}; members keep their state where admin_state is left out",
-                draft.name,
-                returning.join(", ")
+            message!(
+                "plan.members_enabled",
+                "this change re-enables {members}; omit admin_state to keep the current state of a member",
+                members = returning.join(", ")
             ),
         );
     }
@@ -370,19 +374,21 @@ fn pool_warnings(config: &Config, draft: &Draft<PoolSpec>) -> Vec<Warning> {
     if !renamed.is_empty() {
         warn(
             "members_enabled_again",
-            format!(
-                "pool {}: a new name enables members that are out of service: {}; set admin_state to keep them out",
-                draft.name,
-                renamed.join(", ")
+            message!(
+                "plan.renamed_members_enabled",
+                "renaming re-enables members that are out of service: {members}; set admin_state to keep them out of \
+                 service",
+                members = renamed.join(", ")
             ),
         );
     }
     if draft.spec.tls.as_ref().is_some_and(|tls| !tls.verify) {
         warn(
             "member_tls_unverified",
-            format!(
-                "pool {}: with tls.verify false, whoever answers at a member's address is trusted",
-                draft.name
+            message!(
+                "plan.member_tls_unverified",
+                "tls.verify is false, so member certificates are not verified and any server at a member's address \
+                 is trusted"
             ),
         );
     }
@@ -441,9 +447,8 @@ fn renamed(before: &PoolSpec, after: &PoolSpec) -> Vec<String> {
 fn server_warnings(draft: &Draft<VirtualServerSpec>) -> Vec<Warning> {
     let spec = &draft.spec;
     let warning = (spec.protocol == Protocol::Udp).then(|| spec.udp.warning()).flatten();
-    let message = warning.map(|text| format!("virtual server {}: {text}", draft.name));
     Vec::from_iter(
-        message.map(|it| Warning::new("udp_settings", Kind::VirtualServer, &draft.name, it)),
+        warning.map(|it| Warning::about("udp_settings", Kind::VirtualServer, &draft.name, it)),
     )
 }
 

@@ -3,12 +3,16 @@
 use serde::{Deserialize, Serialize};
 
 use crate::command::Rejection;
+use crate::command::rejection::{count_invalid, count_unsupported, with_pointer};
 use crate::message::{Message, MessageKey};
 use crate::resource::ResourceRef;
 use crate::validate::FieldError;
 
 /// Media type of a problem.
 pub const CONTENT_TYPE: &str = "application/problem+json";
+
+/// The code of a write that an older node could not apply.
+const NOT_UNDERSTOOD: &str = "not_understood";
 
 /// An API error response (RFC 9457 problem details).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, thiserror::Error)]
@@ -69,81 +73,91 @@ impl Problem {
 
     /// Faults of an input: 422.
     pub fn invalid(errors: Vec<FieldError>) -> Self {
-        Self::of_fields(422, "invalid", "The input can't be accepted", errors)
+        Self::of_fields(422, "invalid", "Validation failed", errors)
+    }
+
+    /// Sets the detail and its key from [`Self::errors`]. Call it after changing them. Without errors, it does nothing.
+    pub fn summarize_errors(&mut self) {
+        let detail = match self.errors.as_slice() {
+            [] => return,
+            [only] => with_pointer(only),
+            many if self.code == NOT_UNDERSTOOD => count_unsupported(many.len()),
+            many => count_invalid(many.len()),
+        };
+        self.set_message(detail);
     }
 
     fn of_fields(status: u16, code: &str, title: &str, errors: Vec<FieldError>) -> Self {
-        let detail = match errors.as_slice() {
-            [only] => format!("{} {}", only.pointer, only.message),
-            many => format!("{} fields are at fault; see errors", many.len()),
-        };
-        Self { errors, ..Self::new(status, code, title, detail) }
+        let mut problem = Self { errors, ..Self::new(status, code, title, count_invalid(0)) };
+        problem.summarize_errors();
+        problem
     }
 }
 
 impl From<Rejection> for Problem {
     fn from(rejection: Rejection) -> Self {
-        let detail = rejection.to_string();
+        let detail = rejection.to_message();
         match rejection {
             Rejection::Invalid { errors } => Self::invalid(errors),
             Rejection::NotUnderstood { errors } => {
-                Self::of_fields(409, "not_understood", "Not every node knows this yet", errors)
+                Self::of_fields(409, NOT_UNDERSTOOD, "Not supported by all nodes", errors)
             }
             Rejection::AlreadyExists { .. } => {
-                Self::new(412, "already_exists", "The resource exists already", detail)
+                Self::new(412, "already_exists", "Resource already exists", detail)
             }
-            Rejection::RevisionMismatch { found: Some(found), wanted, .. } => Self::new(
-                412,
-                "revision_mismatch",
-                "The resource has changed",
-                format!("{detail}: you know revision {wanted}, it has {found}. Read it again."),
-            ),
+            Rejection::RevisionMismatch { found: Some(_), .. } => {
+                Self::new(412, "revision_mismatch", "Resource was modified", detail)
+            }
             Rejection::RevisionMismatch { .. } => {
-                Self::new(412, "revision_mismatch", "The resource is gone", detail)
+                Self::new(412, "revision_mismatch", "Resource was deleted", detail)
             }
-            Rejection::NotFound { .. } => {
-                Self::new(404, "not_found", "There is no such resource", detail)
-            }
+            Rejection::NotFound { .. } => Self::new(404, "not_found", "Resource not found", detail),
             Rejection::Referenced { referrers, .. } => {
-                Self { referrers, ..Self::new(409, "referenced", "The resource is in use", detail) }
+                Self { referrers, ..Self::new(409, "referenced", "Resource is in use", detail) }
             }
             Rejection::ChangeWaits { resource, .. } => {
-                let title = "Another change waits to be confirmed";
+                let title = "Another change is awaiting confirmation";
                 Self { referrers: vec![resource], ..Self::new(409, "change_waits", title, detail) }
             }
             Rejection::NotWaiting { undone_index: Some(_), .. } => {
-                Self::new(409, "change_undone", "The change was undone", detail)
+                Self::new(409, "change_undone", "Change was rolled back", detail)
             }
             Rejection::NotWaiting { .. } => {
-                Self::new(404, "not_waiting", "There is no such change that waits", detail)
+                Self::new(404, "not_waiting", "Change is not awaiting confirmation", detail)
             }
             Rejection::IdempotencyKeyReused => {
-                Self::new(422, "idempotency_key_reused", "The idempotency key was used", detail)
+                Self::new(422, "idempotency_key_reused", "Idempotency key already used", detail)
             }
             Rejection::SetupCodeInvalid => {
-                Self::new(403, "setup_code_invalid", "The setup code is not valid", detail)
+                Self::new(403, "setup_code_invalid", "Invalid setup code", detail)
             }
             Rejection::JoinTicketInvalid => {
-                Self::new(403, "join_token_invalid", "The join token is not valid", detail)
+                Self::new(403, "join_token_invalid", "Invalid join token", detail)
             }
-            Rejection::LastAdministrator => {
-                Self::new(409, "last_administrator", "An administrator must remain", detail)
+            Rejection::LastAdministrator => Self::new(
+                409,
+                "last_administrator",
+                "At least one administrator is required",
+                detail,
+            ),
+            Rejection::LastNode { .. } => {
+                Self::new(409, "last_node", "At least one node is required", detail)
             }
-            Rejection::LastNode { .. } => Self::new(409, "last_node", "A node must remain", detail),
             Rejection::AlreadyInitialized => {
-                Self::new(409, "already_initialized", "The cluster exists", detail)
+                Self::new(409, "already_initialized", "Cluster already initialized", detail)
             }
-            Rejection::AlreadyUsed => {
-                Self::new(401, "code_invalid", "The code is not valid", detail)
-            }
+            Rejection::AlreadyUsed => Self::new(401, "code_invalid", "Invalid code", detail),
             Rejection::OrderChanged { .. } => {
-                Self::new(409, "order_changed", "The order has changed meanwhile", detail)
+                Self::new(409, "order_changed", "ACME order was modified", detail)
             }
-            Rejection::Outdated => Self::new(503, "busy", "Too much at once", detail),
+            Rejection::Outdated => Self::new(503, "busy", "Too many concurrent changes", detail),
             Rejection::TicketKeyChanged => {
-                Self::new(409, "ticket_key_changed", "The key has changed meanwhile", detail)
+                Self::new(409, "ticket_key_changed", "Session ticket key was rotated", detail)
             }
-            Rejection::TooMany { .. } => Self::new(409, "too_many", "A bound is reached", detail),
+            Rejection::TooMany { .. } => Self::new(409, "too_many", "Limit reached", detail),
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -16,6 +16,8 @@ use crate::key_change::KeyChange;
 use crate::limits::{
     ACCESS_MAX_COUNT, EDIT_MAX_COUNT, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_MAX_COUNT, REFUSAL_MAX_COUNT,
 };
+use crate::message;
+use crate::message::Message;
 use crate::resource::ResourceRef;
 use crate::spec::certificate::Sealed;
 use crate::spec::node::NodeRole;
@@ -302,14 +304,21 @@ impl State {
         at_ms: u64,
     ) -> Result<Vec<ResourceRef>, Rejection> {
         if rules == Rules::Proposed {
-            bounded(edits.len(), EDIT_MAX_COUNT + 1, "edits in one command")?;
+            at_most(edits.len(), EDIT_MAX_COUNT, || {
+                message!("rejection.limit_edits", "resource changes in one request")
+            })?;
             self.check_seals(edits)?;
         }
         if let Some(edit) = edits.iter().find(|edit| is_node_deletion(edit)) {
             // Through RemoveNode alone, which also bars its number and certificate.
             let mut errors = crate::validate::FieldErrors::default();
             errors.of(edit.resource(), |errors| {
-                errors.here("not_allowed", "a node is removed from the cluster, not deleted");
+                let why = message!(
+                    "rejection.node_deleted",
+                    "a node cannot be deleted; remove it from the cluster \
+                    with `ballastctl node remove`"
+                );
+                errors.here("not_allowed", why);
             });
             return Err(Rejection::Invalid { errors: errors.into_vec() });
         }
@@ -391,20 +400,29 @@ fn check_record(rules: Rules, body: &CommandBody) -> Result<(), Rejection> {
     }
     match body {
         CommandBody::RecordAccesses { accesses } => {
-            bounded(accesses.len(), ACCESS_MAX_COUNT + 1, "accesses in one command")
+            at_most(accesses.len(), ACCESS_MAX_COUNT, || {
+                message!("rejection.limit_accesses", "audit entries in one command")
+            })
         }
-        CommandBody::RecordMoves { moves } => {
-            bounded(moves.len(), MOVE_MAX_COUNT + 1, "moves in one command")
-        }
+        CommandBody::RecordMoves { moves } => at_most(moves.len(), MOVE_MAX_COUNT, || {
+            message!("rejection.limit_moves", "failovers in one command")
+        }),
         CommandBody::RecordRefusals { refusals } => {
-            bounded(refusals.len(), REFUSAL_MAX_COUNT + 1, "refusals in one command")
+            at_most(refusals.len(), REFUSAL_MAX_COUNT, || {
+                message!("rejection.limit_refusals", "denied requests in one command")
+            })
         }
         _ => Ok(()),
     }
 }
 
-fn bounded(count: usize, max: usize, what: &str) -> Result<(), Rejection> {
-    if count >= max { Err(Rejection::TooMany { what: what.to_owned(), max }) } else { Ok(()) }
+/// Rejects one more of `what` if there are `max` already.
+fn bounded(count: usize, max: usize, what: impl FnOnce() -> Message) -> Result<(), Rejection> {
+    at_most(count.saturating_add(1), max, what)
+}
+
+fn at_most(count: usize, max: usize, what: impl FnOnce() -> Message) -> Result<(), Rejection> {
+    if count > max { Err(Rejection::too_many(what(), max)) } else { Ok(()) }
 }
 
 #[cfg(test)]

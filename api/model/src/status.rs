@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::diagnostic::Diagnostic;
 use crate::ha::HaStatus;
+use crate::message::{Message, MessageKey};
 use crate::spec::node::NodeRole;
 use crate::spec::pool::AdminState;
 
@@ -51,6 +52,16 @@ pub struct NodeReport {
     pub status: Option<NodeStatus>,
     /// Why the node did not respond.
     pub error: Option<String>,
+    /// The ID and parameters of `error`, for translating it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_key: Option<Box<MessageKey>>,
+}
+
+impl NodeReport {
+    /// Why the node did not respond, with its key.
+    pub fn error_message(&self) -> Option<Message> {
+        Some(Message::from_parts(self.error.as_ref()?, self.error_key.clone()))
+    }
 }
 
 /// The status that a node reports.

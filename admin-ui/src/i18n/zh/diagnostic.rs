@@ -9,10 +9,12 @@ mod issuance;
 mod packets;
 mod transition;
 
+use std::borrow::Cow;
+
 use ballast_model::Diagnostic;
 use ballast_model::diagnostic::{
-    CertificateFault, CertificateProblem, Clients, ClusterProblem, Diagnosis, ServingProblem,
-    Shortage, Withheld,
+    CertificateFault, CertificateProblem, Clients, ClusterProblem, Diagnosis, QuorumCause,
+    ServingProblem, Shortage, Withheld, short,
 };
 
 use crate::i18n::catalog;
@@ -22,6 +24,24 @@ const NAME_MAX_COUNT: usize = 5;
 
 /// The sentence; none where the code is not known here.
 pub(crate) fn text(diagnostic: &Diagnostic) -> Option<String> {
+    let text = sentence(&with_translated_error(diagnostic))?;
+    Some(match diagnostic.monitor() {
+        Some(monitor) => format!("健康检查 {monitor}：{text}"),
+        None => text,
+    })
+}
+
+/// Replaces the `error` parameter with its translation, if it has a key that is known here.
+fn with_translated_error(diagnostic: &Diagnostic) -> Cow<'_, Diagnostic> {
+    let Some(error) = catalog::translate(diagnostic.error_key().as_ref()) else {
+        return Cow::Borrowed(diagnostic);
+    };
+    let mut translated = diagnostic.clone();
+    translated.parameters.insert("error".to_owned(), short(&error).into());
+    Cow::Owned(translated)
+}
+
+fn sentence(diagnostic: &Diagnostic) -> Option<String> {
     fn by<D: Diagnosis>(diagnostic: &Diagnostic, text: fn(&D) -> String) -> Option<String> {
         diagnostic.read().as_ref().map(text)
     }
@@ -33,7 +53,7 @@ pub(crate) fn text(diagnostic: &Diagnostic) -> Option<String> {
         .or_else(|| by(diagnostic, issuance::problem))
         .or_else(|| identity::problem(&diagnostic.read()?))
         .or_else(|| by(diagnostic, audit::problem))
-        .or_else(|| by(diagnostic, check::failure))
+        .or_else(|| Some(check::failure(&diagnostic.read()?, diagnostic.request())))
         .or_else(|| by(diagnostic, check::member))
         .or_else(|| by(diagnostic, ha::problem))
         .or_else(|| by(diagnostic, ha::fault))
@@ -63,39 +83,32 @@ fn some_of(names: &[String]) -> String {
 
 fn span(s: i64) -> String {
     match (s / 86_400, s / 3_600) {
+        (0, 0) if s < 60 => format!("{s} 秒"),
         (0, 0) => format!("{} 分钟", s / 60),
         (0, hours) => format!("{hours} 小时"),
         (days, _) => format!("{days} 天"),
     }
 }
 
-fn why_no_quorum(
-    voter_count: usize,
-    missing: &[String],
-    disk_full: &[String],
-    advertising: &[String],
-) -> String {
-    let mut causes = Vec::new();
-    if !missing.is_empty() {
-        causes.push(format!("缺少：{}", missing.join("、")));
-    }
-    causes.extend(disk_full.iter().map(|node| format!("{node} 的磁盘已满，无法投票")));
-    causes.extend(
-        advertising.iter().map(|node| format!("{node} 仍在发送 VRRP 通告：请检查到它的集群链路")),
-    );
-    match (missing, causes.len()) {
-        (_, 0) => "尚未选出主节点".to_owned(),
-        ([peer], 1) if voter_count == 2 => {
+fn quorum_cause(cause: &QuorumCause<'_>) -> Option<String> {
+    Some(match cause {
+        QuorumCause::NoLeader => "尚未选出主节点".to_owned(),
+        QuorumCause::Missing(nodes) => format!("缺少：{}", nodes.join("、")),
+        QuorumCause::PeerMissing(peer) => {
             format!("缺少：{peer}。仍可排空成员；若 {peer} 无法恢复，请在“节点”页面选择“单独继续”")
         }
-        _ => causes.join("；"),
-    }
+        QuorumCause::DiskFull(node) => format!("{node} 的磁盘已满，无法投票"),
+        QuorumCause::Advertising(node) => {
+            format!("{node} 仍在发送 VRRP 通告：请检查到它的集群链路")
+        }
+        _ => return None,
+    })
 }
 
 fn cluster(problem: &ClusterProblem) -> String {
     let called = |node: &Option<String>, id: &u64| match node {
         Some(node) => format!("节点 {node}"),
-        None => format!("编号 {id}"),
+        None => format!("节点 ID {id}"),
     };
     match problem {
         ClusterProblem::QuorumLost {
@@ -106,12 +119,13 @@ fn cluster(problem: &ClusterProblem) -> String {
             advertising,
         } => {
             let needed_count = voter_count / 2 + 1;
-            let which = why_no_quorum(*voter_count, missing, disk_full, advertising);
+            let causes = QuorumCause::all(*voter_count, missing, disk_full, advertising);
+            let which = causes.iter().filter_map(quorum_cause).collect::<Vec<_>>().join("；");
             format!(
-                "配置当前只读，流量不受影响：{voter_count} 个投票节点中有 {answering_count} 个响应，需要 {needed_count} 个；{which}"
+                "未达法定人数，配置只读（流量不受影响）：{voter_count} 个投票节点中有 {answering_count} 个响应，需要 {needed_count} 个；{which}"
             )
         }
-        ClusterProblem::NoLeader {} => "当前没有主节点，更改配置须等待".to_owned(),
+        ClusterProblem::NoLeader {} => "正在选举主节点，配置更改需等待选举完成".to_owned(),
         ClusterProblem::OutsideMajority { writable_nodes } => format!(
             "本节点收不到主节点的消息或无法保存更改，但集群具备法定人数：请将更改发往 {}",
             writable_nodes.join(" 或 ")
@@ -135,24 +149,26 @@ fn cluster(problem: &ClusterProblem) -> String {
             format!("{node} 的磁盘即将写满：其状态目录仅剩 {} MiB 可用", free_bytes >> 20)
         }
         ClusterProblem::NodeCopied { node, node_id, address, heard_before_s } => format!(
-            "{address} 上启动了{}状态目录的副本，已被拒绝（{heard_before_s} 秒前最近收到通告）：请将其移除，以免地址或配置出现两个持有者",
+            "{address} 上的进程使用了{} 的状态目录副本，已被拒绝（最近一次出现在 {heard_before_s} 秒前）；请停止该进程并删除副本，以免地址重复或写入冲突",
             called(node, node_id)
         ),
         ClusterProblem::VoterLagging { node, node_id } => format!(
-            "{}已有数秒缺少最新日志条目：其链路或磁盘缓慢，或收不到主节点的消息",
+            "{} 已有数秒未收到最新的 Raft 日志条目：其网络或磁盘较慢，或无法连接主节点",
             called(node, node_id)
         ),
         ClusterProblem::NodeSilent { node, error } => {
             format!("节点 {node} 无响应：{error}")
         }
         ClusterProblem::NodeBehind { node, entry_count } => {
-            format!("节点 {node} 落后 {entry_count} 条日志")
+            format!("节点 {node} 的 Raft 日志落后 {entry_count} 条")
         }
         ClusterProblem::PlaneFailed { node, plane, error } => {
-            format!("节点 {node}，{plane} 平面：{error}")
+            format!("节点 {node}：{plane} 平面无法应用配置：{error}")
         }
         ClusterProblem::PlaneBehind { node, plane, applied_index, newest_index } => {
-            format!("节点 {node}：{plane} 平面执行的是索引 {applied_index}，最新为 {newest_index}")
+            format!(
+                "节点 {node}：{plane} 平面已应用到索引 {applied_index}，最新索引为 {newest_index}"
+            )
         }
         ClusterProblem::ClocksApart { fast_node, slow_node, apart_ms } => {
             let apart = match apart_ms / 1_000 {
@@ -169,11 +185,11 @@ fn cluster(problem: &ClusterProblem) -> String {
                 seconds => span(seconds),
             };
             format!(
-                "{actor} 的更改 {change}（{resource_count} 个资源）将在 {left}后撤销，除非有人确认：ballastctl confirm {change}"
+                "{actor} 的更改 {change}（{resource_count} 个资源）如未确认，将在 {left}后回滚；确认命令：`ballastctl confirm {change}`"
             )
         }
         ClusterProblem::ChangeNotUndone { change, actor, error } => format!(
-            "{actor} 的更改 {change} 未及时确认，且无法撤销：{error}；请排除该原因，或确认该更改"
+            "{actor} 的更改 {change} 未及时确认，且无法回滚：{error}；请排除故障，或确认该更改"
         ),
         ClusterProblem::ChangeUndone {
             change,
@@ -188,16 +204,16 @@ fn cluster(problem: &ClusterProblem) -> String {
                 names => format!("；{before}：{}", names.join("、")),
             };
             format!(
-                "{actor} 的更改 {change} 无人确认，已由 {undone_by} 撤销（更改 {undone_index}）{}{}",
-                listed("之后对其所作的更改一并撤销", overwritten),
-                listed("其中已被他人使用的予以保留", left)
+                "{actor} 的更改 {change} 未经确认，已由 {undone_by} 回滚（更改 {undone_index}）{}{}",
+                listed("以下资源的后续更改也已回滚", overwritten),
+                listed("以下资源因被其他资源引用而保留", left)
             )
         }
         ClusterProblem::KeyExposed { certificate } => format!(
-            "证书 {certificate}：凡能读取配置的人都曾能读取其私钥：请更换证书和私钥，并吊销旧证书"
+            "证书 {certificate}：其私钥曾对所有可读取配置的用户可见；请更换证书和私钥，并吊销旧证书"
         ),
         ClusterProblem::DirectoryExposed { provider } => format!(
-            "身份提供方 {provider}：plain 为 true，密码以明文经过网络：请让目录服务器使用 TLS"
+            "身份提供方 {provider}：plain 为 true，密码以明文传输；请在目录服务器上启用 TLS"
         ),
         ClusterProblem::MoreProblems { more_count } => format!("另有 {more_count} 个问题"),
     }
@@ -209,7 +225,7 @@ fn serving(problem: &ServingProblem) -> String {
             let (names, clients) = (some_of(virtual_servers), whom(clients));
             let turned_away = match answers_http {
                 true => format!("对{clients}返回 503"),
-                false => format!("拒绝{clients}"),
+                false => format!("无法为{clients}提供服务"),
             };
             format!("虚拟服务器 {names} {turned_away}{}：{}", on(nodes), cause(why))
         }
@@ -223,11 +239,11 @@ fn serving(problem: &ServingProblem) -> String {
             format!("虚拟服务器 {virtual_server}：节点 {node} 未监听 {address}：{error}")
         }
         ServingProblem::RevocationListEnded { virtual_server, date, ended_before_s } => format!(
-            "虚拟服务器 {virtual_server}：证书吊销列表已于 {date} 过期（{}前）：在 crl_pem 更新之前，该机构签发的客户端证书都会被拒绝",
+            "虚拟服务器 {virtual_server}：证书吊销列表（CRL）已于 {date} 过期（{}前）；更新 crl_pem 之前，该 CA 签发的客户端证书都会被拒绝",
             span(*ended_before_s)
         ),
         ServingProblem::RevocationListEnding { virtual_server, date, ends_in_s } => format!(
-            "虚拟服务器 {virtual_server}：证书吊销列表将于 {date} 过期（还有 {}）：届时若 crl_pem 未更新，该机构签发的客户端证书都会被拒绝",
+            "虚拟服务器 {virtual_server}：证书吊销列表（CRL）将于 {date} 过期（还有 {}）；请提前更新 crl_pem，否则该 CA 签发的客户端证书都会被拒绝",
             span(*ends_in_s)
         ),
         ServingProblem::MemberDown { pool, member, address, nodes, cause: why } => {
@@ -248,7 +264,7 @@ fn serving(problem: &ServingProblem) -> String {
         }
         ServingProblem::HealthUnknown { pool, monitors } => {
             format!(
-                "服务器池 {pool}：成员将重新接受健康检查（{}），首次检查后才知能否通过",
+                "服务器池 {pool}：首轮健康检查（{}）完成之前，成员的健康状态未知",
                 monitors.join("、")
             )
         }
@@ -261,13 +277,13 @@ fn serving(problem: &ServingProblem) -> String {
         }
         ServingProblem::HostNotResolved { pool, node, host, address_count, error } => {
             let stays = match address_count {
-                0 => "尚未由此得到任何成员".to_owned(),
+                0 => "该主机名目前没有成员".to_owned(),
                 count => format!("继续使用上次的 {count} 个地址"),
             };
             format!("服务器池 {pool}：节点 {node} 无法解析主机名 {host}：{error}；{stays}")
         }
         ServingProblem::HostAddressesLeftOut { pool, node, host, left_out_count } => format!(
-            "服务器池 {pool}：节点 {node}：主机名 {host} 的地址比 address_max_count 多 {left_out_count} 个"
+            "服务器池 {pool}：受 address_max_count 限制，节点 {node} 忽略了主机名 {host} 的 {left_out_count} 个地址"
         ),
     }
 }
@@ -275,11 +291,11 @@ fn serving(problem: &ServingProblem) -> String {
 fn whom(clients: &Clients) -> String {
     match clients {
         Clients::All => "所有客户端".to_owned(),
-        Clients::New => "尚无会话的客户端".to_owned(),
-        Clients::Policy(policy) => format!("由策略 {policy} 决定的请求"),
+        Clients::New => "没有会话保持记录的客户端".to_owned(),
+        Clients::Policy(policy) => format!("由策略 {policy} 处理的请求"),
         Clients::Route(name) => format!("路由 {name} 的客户端"),
         Clients::Region(name) => format!("地区 {name} 的客户端"),
-        Clients::Rest => "其余请求".to_owned(),
+        Clients::Rest => "未匹配任何规则或路由的流量".to_owned(),
     }
 }
 
@@ -290,7 +306,7 @@ fn shortage(shortage: &Shortage) -> String {
             format!("服务器池 {pool} 没有成员：其主机名未解析到地址")
         }
         Shortage::PoolDown { pool } => {
-            format!("服务器池 {pool} 中已启用的成员全部故障，详见下方")
+            format!("服务器池 {pool} 中已启用的成员全部故障")
         }
         Shortage::PoolDisabled { pool, states, agent } => {
             let remedy = match states.as_slice() {
@@ -302,7 +318,7 @@ fn shortage(shortage: &Shortage) -> String {
             format!("服务器池 {pool} 的成员全部{}{agent}；{remedy}", states.join("或"))
         }
         Shortage::JwtKeysMissing { provider } => {
-            format!("JWT 提供方 {provider} 没有可校验令牌的密钥，详见下方")
+            format!("JWT 提供方 {provider} 没有可用于验证令牌的密钥")
         }
     }
 }
@@ -339,11 +355,13 @@ fn certificate(problem: &CertificateProblem) -> Option<String> {
             format!("将在 {}后过期", span(expires_in_s))
         }
         CertificateFault::ChainIncomplete {} => {
-            "的证书链缺少签发者：并非所有客户端都能验证".to_owned()
+            "的证书链不完整：缺少中间证书，部分客户端无法验证".to_owned()
         }
-        CertificateFault::ChainUnordered { error } => format!("的证书链：{error}"),
-        CertificateFault::StapleMissing {} => "要求装订 OCSP 响应，但没有可装订的响应".to_owned(),
-        CertificateFault::OcspFailed { error } => format!("的 OCSP：{error}"),
+        CertificateFault::ChainUnordered { error } => format!("的证书链顺序有误：{error}"),
+        CertificateFault::StapleMissing {} => {
+            "要求 OCSP 装订（Must-Staple），但没有可用的 OCSP 响应".to_owned()
+        }
+        CertificateFault::OcspFailed { error } => format!("的 OCSP 装订出错：{error}"),
     };
     Some(format!("证书 {} {fault}{}", problem.certificate, on(&problem.nodes)))
 }

@@ -37,7 +37,7 @@ impl<'de> Visitor<'de> for Body {
     type Value = CommandBody;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("what a command does")
+        f.write_str("a command body")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<CommandBody, A::Error> {

@@ -38,7 +38,7 @@ impl fmt::Display for AuditProblem {
         match self {
             Self::ExportFailing { node, receiver, pending_count, error } => write!(
                 f,
-                "node {node} can't send the audit trail to syslog at {receiver}: {error}; {} will be sent when the \
+                "node {node} cannot send the audit trail to syslog at {receiver}: {error}; {} will be sent when the \
                  receiver is back",
                 counted(*pending_count, "pending entry", "pending entries")
             ),

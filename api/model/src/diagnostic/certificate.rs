@@ -36,17 +36,18 @@ impl fmt::Display for CertificateFault {
                 write!(f, "expired {} ago", span(*expired_before_s))
             }
             Self::NotYetValid { valid_in_s } => {
-                write!(f, "is not good for {} yet", span(*valid_in_s))
+                write!(f, "is not valid yet; it becomes valid in {}", span(*valid_in_s))
             }
             Self::Expiring { expires_in_s } => write!(f, "expires in {}", span(*expires_in_s)),
             Self::ChainIncomplete {} => {
-                f.write_str("its chain lacks who issued it: not all clients can verify it")
+                f.write_str("has an incomplete chain: an intermediate certificate is missing, so some clients cannot \
+                    verify it")
             }
-            Self::ChainUnordered { error } => write!(f, "its chain: {error}"),
+            Self::ChainUnordered { error } => write!(f, "has its chain in the wrong order: {error}"),
             Self::StapleMissing {} => {
-                f.write_str("says that it must be stapled, and there is no staple")
+                f.write_str("requires OCSP stapling (Must-Staple), but has no OCSP response to staple")
             }
-            Self::OcspFailed { error } => write!(f, "OCSP: {error}"),
+            Self::OcspFailed { error } => write!(f, "has an OCSP stapling error: {error}"),
         }
     }
 }

@@ -150,7 +150,9 @@ impl fmt::Display for CheckFailure {
             Self::TimedOut { address, awaited, timeout_ms } => {
                 write!(f, "no {awaited} {address} within {timeout_ms} ms")
             }
-            Self::TlsUnusable { error } => write!(f, "the pool's TLS can't be used: {error}"),
+            Self::TlsUnusable { error } => {
+                write!(f, "the pool's TLS settings are unusable: {error}")
+            }
             Self::ConnectionRefused { address } => write!(f, "connection refused by {address}"),
             Self::ConnectionReset { address, after_ms: None } => {
                 write!(f, "connection reset by {address}")
@@ -159,22 +161,27 @@ impl fmt::Display for CheckFailure {
                 write!(f, "connection reset by {address} after {after_ms} ms")
             }
             Self::ConnectionFailed { address, error } => {
-                write!(f, "no connection to {address}: {error}")
+                write!(f, "cannot connect to {address}: {error}")
             }
             Self::Unreachable { address, error } => write!(f, "{address} is unreachable: {error}"),
             Self::ConnectionClosed { address, received } => {
                 write!(f, "{address} closed the connection {received}")
             }
             Self::NoResponse { address, error } => write!(f, "no response from {address}: {error}"),
-            Self::TlsFailed { address, error } => write!(f, "TLS with {address}: {error}"),
+            Self::TlsFailed { address, error } => {
+                write!(f, "TLS handshake with {address} failed: {error}")
+            }
             Self::CertificateExpired { tls_version, took_ms, date } => {
-                write!(f, "{tls_version} after {took_ms} ms, but the certificate expired on {date}")
+                write!(
+                    f,
+                    "the certificate expired on {date} ({tls_version} handshake took {took_ms} ms)"
+                )
             }
             Self::CertificateExpiring { tls_version, took_ms, date, left_days, wanted_days } => {
                 write!(
                     f,
-                    "{tls_version} after {took_ms} ms, but the certificate expires in {}, on {date}; expected \
-                     {wanted_days} or more",
+                    "the certificate expires in {}, on {date}, but fail_days is {wanted_days} ({tls_version} \
+                     handshake took {took_ms} ms)",
                     counted(*left_days, "day", "days")
                 )
             }
@@ -183,43 +190,48 @@ impl fmt::Display for CheckFailure {
             }
             Self::HttpBody { status, took_ms, text, read_bytes } => write!(
                 f,
-                "HTTP {status} after {took_ms} ms, but its body lacks {text:?} (looked at {})",
+                "HTTP {status} after {took_ms} ms, but the body does not contain {text:?} (read {})",
                 counted(*read_bytes, "byte", "bytes")
             ),
             Self::OtherProtocol { address, protocol, error } => {
-                write!(f, "{address} does not speak {protocol}: {error}")
+                write!(f, "invalid {protocol} response from {address}: {error}")
             }
             Self::NotPassedOn { address, error } => {
-                write!(f, "{address} answers what is passed on to no client: {error}")
+                write!(f, "the response from {address} would not be forwarded to clients: {error}")
             }
             Self::GrpcNotServing { service, serving_status, took_ms } => {
                 let of =
                     if service.is_empty() { String::new() } else { format!(" of {service:?}") };
-                write!(f, "gRPC health{of} {serving_status} after {took_ms} ms; expected SERVING")
+                write!(
+                    f,
+                    "gRPC health status{of} is {serving_status} after {took_ms} ms; expected SERVING"
+                )
             }
             Self::GrpcServiceUnknown { service, took_ms } => {
-                write!(f, "the health service knows no {service:?} (NOT_FOUND) after {took_ms} ms")
+                write!(
+                    f,
+                    "the gRPC health service does not know service {service:?} (NOT_FOUND after {took_ms} ms)"
+                )
             }
             Self::GrpcHealthMissing { took_ms } => write!(
                 f,
-                "the member has no gRPC health service (UNIMPLEMENTED) after {took_ms} ms"
+                "the member has no gRPC health service (UNIMPLEMENTED after {took_ms} ms)"
             ),
             Self::GrpcFailed { grpc_status, name, took_ms, text } => {
                 write!(f, "gRPC status {grpc_status} ({name}) after {took_ms} ms: {text:?}")
             }
             Self::UdpUnanswered { address, after_ms } => {
-                write!(f, "no answer from {address} by UDP after {after_ms} ms")
+                write!(f, "no UDP response from {address} after {after_ms} ms")
             }
-            Self::UdpPortClosed { address, after_ms } => write!(
-                f,
-                "nobody listens at {address} by UDP: ICMP port unreachable after {after_ms} ms"
-            ),
+            Self::UdpPortClosed { address, after_ms } => {
+                write!(f, "UDP port closed at {address}: ICMP port unreachable after {after_ms} ms")
+            }
             Self::UdpAnswer { answer_bytes, took_ms, pattern, answer } => write!(
                 f,
-                "UDP answer of {} after {took_ms} ms does not match {pattern:?}: \"{answer}\"",
+                "UDP response of {} after {took_ms} ms does not match {pattern:?}: \"{answer}\"",
                 counted(*answer_bytes, "byte", "bytes")
             ),
-            Self::AgentSaysDown { answer } => write!(f, "the agent says {answer}"),
+            Self::AgentSaysDown { answer } => write!(f, "agent reports {answer}"),
             Self::UnexpectedAnswer { error } | Self::MonitorUnusable { error } => {
                 f.write_str(error)
             }
@@ -235,7 +247,7 @@ impl fmt::Display for MemberProblem {
             Self::Ejected { error, until_ms } => {
                 let second = until_ms / 1_000 % 86_400;
                 let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
-                write!(f, "ejected: {error}, until {hour:02}:{minute:02}:{second:02} UTC")
+                write!(f, "ejected until {hour:02}:{minute:02}:{second:02} UTC: {error}")
             }
             Self::Recovering { passed_count, needed_count } => {
                 write!(f, "{passed_count} of {needed_count} checks passed")
@@ -244,7 +256,10 @@ impl fmt::Display for MemberProblem {
                 f.write_str("re-enabled: no new clients until health checks pass")
             }
             Self::NotProbed { target_max_count } => {
-                write!(f, "not probed: a node probes at most {target_max_count} targets")
+                write!(
+                    f,
+                    "not checked: the node has reached its limit of {target_max_count} health check targets"
+                )
             }
         }
     }
@@ -253,8 +268,8 @@ impl fmt::Display for MemberProblem {
 impl fmt::Display for Awaited {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::AgentLine => "line of the agent at",
-            Self::Answer => "answer from",
+            Self::AgentLine => "response from the agent at",
+            Self::Answer => "response from",
             Self::Connection => "connection to",
             Self::Response => "complete response from",
             Self::TlsHandshake => "TLS handshake with",
@@ -266,7 +281,7 @@ impl fmt::Display for Received {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Nothing => "without a response",
-            Self::PartOfHeader => "in the middle of the header",
+            Self::PartOfHeader => "before the response header was complete",
             Self::PartOfResponse => "before the response was complete",
         })
     }

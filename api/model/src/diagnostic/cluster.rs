@@ -137,29 +137,31 @@ impl fmt::Display for ClusterProblem {
                 let needed_count = voter_count / 2 + 1;
                 write!(
                     f,
-                    "the configuration is read-only, traffic flows on: {answering_count} of {voter_count} \
-                     voting nodes answer, {needed_count} are needed; "
+                    "no quorum, so the configuration is read-only (traffic is not affected): {answering_count} of \
+                     {voter_count} voting nodes are responding, {needed_count} required; "
                 )?;
-                f.write_str(&why_no_quorum(*voter_count, missing, disk_full, advertising))
+                let causes = QuorumCause::all(*voter_count, missing, disk_full, advertising);
+                f.write_str(&causes.iter().map(quorum_cause).collect::<Vec<_>>().join("; "))
             }
-            Self::NoLeader {} => {
-                f.write_str("no leader is elected at present; writes have to wait")
-            }
+            Self::NoLeader {} => f.write_str(
+                "a leader election is in progress; configuration changes wait until it completes",
+            ),
             Self::OutsideMajority { writable_nodes } => write!(
                 f,
-                "this node does not hear the leader or can't store changes, but the cluster has a quorum: send \
+                "this node cannot reach the leader or cannot store changes, but the cluster has a quorum; send \
                  changes to {}",
                 writable_nodes.join(" or ")
             ),
             Self::NodeStale { node, applied_index, missing_index } => write!(
                 f,
-                "node {node} has a stale configuration (index {applied_index}, committed is {missing_index}) and hands \
-                 its traffic groups to an up-to-date node: check its disk and its link to the leader"
+                "node {node} has a stale configuration (applied index {applied_index}, committed index \
+                 {missing_index}) and is handing its traffic groups to an up-to-date node; check its disk and its \
+                 connection to the leader"
             ),
             Self::NodeDropped { node } => write!(
                 f,
-                "node {node} was dropped when the cluster continued alone: run `ballastd rejoin` on it, or forget it \
-                 with `ballastctl node remove {node}`"
+                "node {node} was dropped when the cluster continued alone; run `ballastd rejoin` on it, or remove it \
+                 permanently with `ballastctl node remove {node}`"
             ),
             Self::MemberChangePending { node, pool, member, admin_state, actor } => write!(
                 f,
@@ -168,8 +170,8 @@ impl fmt::Display for ClusterProblem {
             ),
             Self::DiskFull { node } => write!(
                 f,
-                "the disk of {node} is full, so it may be unable to store changes or vote: free at least 16 MiB on \
-                 the file system of its state directory"
+                "the disk of {node} is full, so the node may be unable to store changes or vote; free at least 16 \
+                 MiB on the file system that holds its state directory"
             ),
             Self::DiskNearlyFull { node, free_bytes } => write!(
                 f,
@@ -178,98 +180,128 @@ impl fmt::Display for ClusterProblem {
             ),
             Self::NodeCopied { node, node_id, address, heard_before_s } => write!(
                 f,
-                "a copy of {}'s state directory was started on {address} and is refused (last heard \
-                 {heard_before_s} s ago): remove it, so that no address and no write has two owners",
+                "a process on {address} was started from a copy of the state directory of {} and is being rejected \
+                 (last seen {heard_before_s} s ago); stop it and delete the copy to prevent duplicate addresses and \
+                 conflicting writes",
                 called(node.as_deref(), *node_id)
             ),
             Self::VoterLagging { node, node_id } => write!(
                 f,
-                "{} has lacked the newest entries of the log for some seconds: its link or its disk is slow, or \
-                 it does not hear the leader",
+                "{} has been missing the latest Raft log entries for several seconds; its network or disk is slow, \
+                 or it cannot reach the leader",
                 called(node.as_deref(), *node_id)
             ),
-            Self::NodeSilent { node, error } => write!(f, "node {node} does not answer: {error}"),
+            Self::NodeSilent { node, error } => write!(f, "node {node} is not responding: {error}"),
             Self::NodeBehind { node, entry_count } => {
                 let entries = counted(*entry_count, "entry", "entries");
-                write!(f, "node {node} is {entries} of the log behind")
+                write!(f, "node {node} is {entries} behind in the Raft log")
             }
             Self::PlaneFailed { node, plane, error } => {
-                write!(f, "node {node}, {plane} plane: {error}")
+                write!(f, "node {node}: the {plane} plane cannot apply the configuration: {error}")
             }
             Self::PlaneBehind { node, plane, applied_index, newest_index } => write!(
                 f,
-                "node {node}: the {plane} plane carries out index {applied_index}, the newest is {newest_index}"
+                "node {node}: the {plane} plane has applied index {applied_index}, but the latest is {newest_index}"
             ),
             Self::ClocksApart { fast_node, slow_node, apart_ms } => write!(
                 f,
-                "the clock of node {fast_node} is {} ahead of that of node {slow_node}: have both set by NTP; \
-                 tokens, certificates and logs go by them",
+                "the clock of node {fast_node} is {} ahead of node {slow_node}; synchronize both with NTP, because \
+                 tokens, certificates and logs depend on the time",
                 apart(*apart_ms)
             ),
             Self::ChangeUnconfirmed { change, actor, resource_count, left_s } => write!(
                 f,
-                "change {change} by {actor} (resources: {resource_count}) is undone in {} unless somebody confirms \
-                 it: ballastctl confirm {change}",
+                "change {change} by {actor} ({}) will be rolled back in {} unless it is confirmed; run `ballastctl \
+                 confirm {change}`",
+                counted(*resource_count, "resource", "resources"),
                 apart(left_s.saturating_mul(1_000))
             ),
             Self::ChangeNotUndone { change, actor, error } => write!(
                 f,
-                "nobody has confirmed change {change} by {actor} in time, and it can't be undone: {error}; mend \
-                 that, or confirm the change"
+                "change {change} by {actor} was not confirmed in time and cannot be rolled back: {error}; fix the \
+                 cause, or confirm the change"
             ),
             Self::ChangeUndone { change, actor, undone_index, undone_by, overwritten, left } => {
                 write!(
                     f,
-                    "change {change} by {actor} was undone by {undone_by} (change {undone_index}), since nobody had \
-                     confirmed it{}{}",
-                    named("; later changes went with it: ", overwritten),
-                    named("; what others use of it stays: ", left)
+                    "change {change} by {actor} was not confirmed and was rolled back by {undone_by} (change \
+                     {undone_index}){}{}",
+                    named(
+                        "; later changes to these resources were also rolled back: ",
+                        overwritten
+                    ),
+                    named("; kept because other resources use them: ", left)
                 )
             }
             Self::KeyExposed { certificate } => write!(
                 f,
-                "certificate {certificate}: everybody who may read the configuration could read its private key: \
-                 replace both, and have the old certificate revoked"
+                "certificate {certificate}: its private key was readable by everyone with read access to the \
+                 configuration; replace the certificate and key, and revoke the old certificate"
             ),
             Self::DirectoryExposed { provider } => write!(
                 f,
-                "identity provider {provider}: passwords cross the network in the clear, because plain is true: \
-                 let the directory speak TLS"
+                "identity provider {provider}: passwords are sent in cleartext because plain is true; enable TLS on \
+                 the directory server"
             ),
             Self::MoreProblems { more_count } => write!(f, "and {more_count} more"),
         }
     }
 }
 
-/// The causes of a lost quorum. It suggests continuing alone only where that would be accepted.
-fn why_no_quorum(
-    voter_count: usize,
-    missing: &[String],
-    disk_full: &[String],
-    advertising: &[String],
-) -> String {
-    let mut causes = Vec::new();
-    if !missing.is_empty() {
-        causes.push(format!("missing: {}", missing.join(", ")));
+/// One reason why the cluster has no quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum QuorumCause<'a> {
+    /// The voters are responding, but have not elected a leader.
+    NoLeader,
+    /// These voters are not responding.
+    Missing(&'a [String]),
+    /// The other node of a pair is not responding, so this node may continue alone.
+    PeerMissing(&'a str),
+    /// This voter's disk is full.
+    DiskFull(&'a str),
+    /// This voter is not responding, but still sends VRRP advertisements.
+    Advertising(&'a str),
+}
+
+impl<'a> QuorumCause<'a> {
+    /// The causes that the parameters of [`ClusterProblem::QuorumLost`] describe.
+    pub fn all(
+        voter_count: usize,
+        missing: &'a [String],
+        disk_full: &'a [String],
+        advertising: &'a [String],
+    ) -> Vec<Self> {
+        let mut causes = Vec::new();
+        causes.extend((!missing.is_empty()).then_some(Self::Missing(missing)));
+        causes.extend(disk_full.iter().map(|node| Self::DiskFull(node)));
+        causes.extend(advertising.iter().map(|node| Self::Advertising(node)));
+        match (missing, causes.len()) {
+            (_, 0) => vec![Self::NoLeader],
+            ([peer], 1) if voter_count == 2 => vec![Self::PeerMissing(peer)],
+            _ => causes,
+        }
     }
-    causes
-        .extend(disk_full.iter().map(|node| format!("{node} can't vote because its disk is full")));
-    causes.extend(advertising.iter().map(|node| {
-        format!("{node} still sends VRRP advertisements, so check the cluster link to it")
-    }));
-    match (missing, causes.len()) {
-        (_, 0) => "they have not elected a leader yet".to_owned(),
-        ([peer], 1) if voter_count == 2 => format!(
+}
+
+fn quorum_cause(cause: &QuorumCause<'_>) -> String {
+    match cause {
+        QuorumCause::NoLeader => "no leader has been elected yet".to_owned(),
+        QuorumCause::Missing(nodes) => format!("missing: {}", nodes.join(", ")),
+        QuorumCause::PeerMissing(peer) => format!(
             "missing: {peer}. Members can still be drained; if {peer} stays down, run `ballastctl cluster \
              continue-alone`"
         ),
-        _ => causes.join("; "),
+        QuorumCause::DiskFull(node) => format!("{node} cannot vote because its disk is full"),
+        QuorumCause::Advertising(node) => {
+            format!("{node} still sends VRRP advertisements, so check the cluster link to it")
+        }
     }
 }
 
 /// A node by its name, or by its number where it is not declared any more.
 fn called(node: Option<&str>, node_id: u64) -> String {
-    node.map_or_else(|| format!("number {node_id}"), |node| format!("node {node}"))
+    node.map_or_else(|| format!("node ID {node_id}"), |node| format!("node {node}"))
 }
 
 /// A difference of clocks in the largest unit that leaves something to tell.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Diagnosis, Diagnostic, Subject, short};
 use crate::config::Kind;
 use crate::ha::TrackedKind;
+use crate::words::counted;
 
 diagnoses! {
     /// What is wrong with a traffic group, or with a node as far as it may own some.
@@ -208,20 +209,29 @@ impl fmt::Display for HaProblem {
                     .map(|it| format!("{}: {}", it.node, short(&it.cause.message)))
                     .collect();
                 let reasons = match reasons.as_slice() {
-                    [] => "those that are able have not taken it yet".to_owned(),
+                    [] => "no eligible node has taken it over yet".to_owned(),
                     some => some.join("; "),
                 };
-                write!(f, "nobody owns traffic group {group}: {reasons}")
+                write!(f, "traffic group {group} has no owner: {reasons}")
             }
             Self::OwnerSilent { group, owner } => {
-                write!(f, "traffic group {group}: its owner {owner} is heard, but does not answer")
+                write!(
+                    f,
+                    "traffic group {group}: its owner {owner} is sending VRRP advertisements, but is not responding \
+                     to the cluster"
+                )
             }
             Self::GroupOwnedTwice { group, owners, hear_each_other } => {
                 let owners = owners.join(" and ");
-                write!(f, "traffic group {group} is owned by {owners} at once")?;
+                write!(
+                    f,
+                    "traffic group {group} is owned by {owners} at the same time (split brain)"
+                )?;
                 match hear_each_other {
                     true => Ok(()),
-                    false => f.write_str(": they do not hear each other on the segment"),
+                    false => {
+                        f.write_str(": they are not receiving each other's VRRP advertisements")
+                    }
                 }
             }
             Self::NoStandby { group, owner, excluded_nodes } if !excluded_nodes.is_empty() => {
@@ -233,12 +243,12 @@ impl fmt::Display for HaProblem {
             }
             Self::NoStandby { group, owner, .. } => write!(
                 f,
-                "traffic group {group} has no standby left: if {owner} fails, nobody owns its addresses"
+                "traffic group {group} has no standby left: if {owner} fails, its floating addresses become unreachable"
             ),
             Self::StandbyUnable { group, node, cause } => {
                 write!(
                     f,
-                    "traffic group {group}: {node} can't take over: {}",
+                    "traffic group {group}: {node} cannot take over: {}",
                     short(&cause.message)
                 )
             }
@@ -246,12 +256,16 @@ impl fmt::Display for HaProblem {
                 write!(f, "traffic group {group}, node {node}: {}", short(&cause.message))
             }
             Self::TakeoverWaits { group, node, cause } => {
-                write!(f, "traffic group {group}: {node} waits: {}", short(&cause.message))
+                write!(
+                    f,
+                    "traffic group {group}: takeover by {node} is blocked: {}",
+                    short(&cause.message)
+                )
             }
             Self::OtherOwnerNotHeard { group, node, other } => write!(
                 f,
-                "traffic group {group}: {node} owns it, and {other} reports to own it too; they do not hear each \
-                 other on the segment"
+                "traffic group {group}: both {node} and {other} report that they own it (split brain); they are not \
+                 receiving each other's VRRP advertisements"
             ),
             Self::NodeDegraded { group, node, causes } => {
                 let causes: Vec<_> = causes.iter().map(|cause| cause.message.as_str()).collect();
@@ -259,10 +273,10 @@ impl fmt::Display for HaProblem {
                 write!(f, "traffic group {group}: {node} is degraded: {causes}")
             }
             Self::NodeHeldDown { node, awaited } => {
-                write!(f, "node {node} owns nothing yet: {awaited}")
+                write!(f, "node {node} is starting and cannot own traffic groups yet: {awaited}")
             }
             Self::HeartbeatLost { node, other } => {
-                write!(f, "node {node} gets no heartbeats from {other}")
+                write!(f, "node {node} is not receiving heartbeats from {other}")
             }
             Self::NodeFault { node, cause } => write!(f, "node {node}: {}", short(&cause.message)),
             Self::GainedHookFailed { group, node, hook, attempt_count, error } => write!(
@@ -289,23 +303,23 @@ impl fmt::Display for HaFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ThreadDown { error } => {
-                write!(f, "the VRRP thread does not run and is started again: {error}")
+                write!(f, "the VRRP thread is not running and is being restarted: {error}")
             }
             Self::ThreadRestarted { failure_count, error } => write!(
                 f,
-                "the VRRP thread failed and was started again ({failure_count} in all): {error}"
+                "the VRRP thread failed and was restarted (total failures: {failure_count}): {error}"
             ),
             Self::NotRealtime { error } => write!(
                 f,
-                "the VRRP thread has no real-time priority ({error}): give the process CAP_SYS_NICE, or a busy \
-                 machine may be taken for dead"
+                "the VRRP thread has no real-time priority ({error}); grant the process CAP_SYS_NICE, or high CPU \
+                 load may cause a false failover"
             ),
             Self::GatewayNotWatched { gateway, error } => {
-                write!(f, "gateway {gateway} can't be watched: {error}")
+                write!(f, "cannot probe gateway {gateway}: {error}")
             }
             Self::GatewaysNotWatched { gateway_count, watched_count } => write!(
                 f,
-                "{gateway_count} gateways are tracked here; the first {watched_count} are watched"
+                "this node tracks {gateway_count} gateways, but probes only the first {watched_count}"
             ),
             Self::KernelRefused { error } => f.write_str(error),
         }
@@ -318,7 +332,7 @@ impl fmt::Display for Hindrance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NodeOffline {} => f.write_str("the node is forced offline"),
-            Self::NotForwarding { error } => write!(f, "the data plane does not forward: {error}"),
+            Self::NotForwarding { error } => write!(f, "the data plane is not fully operational: {error}"),
             Self::NodeStarting { awaited } => write!(f, "the node is starting: {awaited}"),
             Self::NodeStopping {} => f.write_str("the node is stopping"),
             Self::NotRunnable { error } => f.write_str(error),
@@ -326,29 +340,33 @@ impl fmt::Display for Hindrance {
                 write!(f, "no interface for {address}: {error}")
             }
             Self::NoLink { device } => write!(f, "{device} has no link"),
-            Self::NoAddress { device } => write!(f, "{device} has no address of its own"),
+            Self::NoAddress { device } => write!(f, "{device} has no IP address of its own"),
             Self::TrackedLost { kind, name, loss } => match kind {
+ TrackedKind::Network if *loss == Loss::Recovering => write!(f, "network {name} {loss}"),
                 TrackedKind::Gateway => write!(f, "gateway {name} {loss}"),
                 TrackedKind::Network => write!(f, "network {name}: {loss}"),
                 TrackedKind::Pool => write!(f, "pool {name} {loss}"),
             },
             Self::ConfigurationOld {} => {
-                f.write_str("its configuration may be old: it has not heard from the cluster")
+                f.write_str(
+                "the node has not reached the cluster since it started, so its configuration may be out of date")
             }
             Self::InMaintenance {} => f.write_str("the node is in maintenance"),
-            Self::VridTaken { by } => write!(f, "its VRID is in use by {by}"),
+            Self::VridTaken { by } => write!(f, "the group's VRID is in use by {by}"),
             Self::TakeoverPaused { takeover_count } => write!(
                 f,
-                "it would take the group over, but {takeover_count} came back here within a minute"
+                "takeover is paused to prevent flapping: {} returned to this node within a \
+                 minute", counted(*takeover_count, "group", "groups")
             ),
             Self::OwnerNotHeard { owner } => write!(
                 f,
-                "node {owner} is not heard on the segment, but reports that it serves: it keeps the group"
+                "no VRRP advertisements arrive from node {owner}, but it reports that it is still serving, so it \
+                 keeps the group"
             ),
-            Self::NotInOrder {} => f.write_str("it is not in the group's order"),
-            Self::DeclaredOffline {} => f.write_str("it is offline"),
-            Self::NotAnswering {} => f.write_str("it does not answer"),
-            Self::GroupNotKnown {} => f.write_str("it does not know the group yet"),
+            Self::NotInOrder {} => f.write_str("the node is not in the group's node order"),
+            Self::DeclaredOffline {} => f.write_str("the node is offline"),
+            Self::NotAnswering {} => f.write_str("the node is not responding"),
+            Self::GroupNotKnown {} => {f.write_str("the node has not received the group's configuration yet")}
             Self::HeldDown { awaited } => f.write_str(awaited),
         }
     }
@@ -358,15 +376,20 @@ impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoAnswer { device, is_ipv6 } => {
-                let question = if *is_ipv6 { "neighbour discovery" } else { "ARP" };
-                write!(f, "does not answer {question} on {device}")
+                let question = if *is_ipv6 { "neighbor discovery" } else { "ARP" };
+                write!(f, "is not responding to {question} on {device}")
             }
             Self::NoLink { device } => write!(f, "{device} has no link"),
-            Self::NoDevice => f.write_str("the node names no device on it"),
+            Self::NoDevice => f.write_str("the node has no interface configured for this network"),
             Self::MembersDown { up_percent, wanted_percent } => {
-                write!(f, "has {up_percent} % of its members up, {wanted_percent} % should be")
+                write!(
+                    f,
+                    "has {up_percent}% of its members up, below the minimum of {wanted_percent}%"
+                )
             }
-            Self::Recovering => f.write_str("is well again, but has not been for long"),
+            Self::Recovering => {
+                f.write_str("has recovered, but has not been stable for long enough")
+            }
         }
     }
 }

@@ -49,8 +49,8 @@ impl fmt::Display for IdentityProblem {
             ),
             Self::OpenToAnyAccount { provider } => write!(
                 f,
-                "identity provider {provider}: default_role may admit any Google account; remove it, set groups_claim \
-                 to hd, and give your domain a role"
+                "identity provider {provider}: default_role may let any Google account sign in; remove it, set \
+                 groups_claim to hd, and assign a role to your domain"
             ),
             Self::SecondFactorNotEnforced { provider } => write!(
                 f,

@@ -40,27 +40,27 @@ impl fmt::Display for IssuanceProblem {
         match self {
             Self::NotObtained { certificate, error, next_try_in_s } => write!(
                 f,
-                "certificate {certificate} can't be had from its authority: {error}; mend that, then ballastctl \
-                 certificate renew {certificate}, or wait for the next try in {}",
+                "certificate {certificate} could not be issued: {error}; fix the cause and run `ballastctl \
+                 certificate renew {certificate}`, or wait for the next attempt in {}",
                 span(*next_try_in_s)
             ),
             Self::NotRenewed { certificate, ends_in_s, error, next_try_in_s } => {
                 write!(f, "certificate {certificate} could not be renewed and ")?;
                 match ends_in_s {
-                    ..=0 => write!(f, "ended {} ago", span(-ends_in_s))?,
-                    _ => write!(f, "ends in {}", span(*ends_in_s))?,
+                    ..=0 => write!(f, "expired {} ago", span(-ends_in_s))?,
+                    _ => write!(f, "expires in {}", span(*ends_in_s))?,
                 }
                 write!(
                     f,
-                    ": {error}; mend that, then ballastctl certificate renew {certificate}, or wait for the next \
-                     try in {}",
+                    ": {error}; fix the cause and run `ballastctl certificate renew {certificate}`, or wait for the \
+                     next attempt in {}",
                     span(*next_try_in_s)
                 )
             }
             Self::Awaited { certificate } => {
                 write!(
                     f,
-                    "certificate {certificate} is being ordered: until it comes, clients get none"
+                    "certificate {certificate} is being ordered and cannot be served until the CA issues it"
                 )
             }
         }

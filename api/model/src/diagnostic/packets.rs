@@ -106,21 +106,21 @@ impl fmt::Display for PacketProblem {
         match self {
             Self::NotForwarded { virtual_servers, nodes, error } => write!(
                 f,
-                "virtual server{} {} can't be reached{}: {error}",
+                "virtual server{} {} cannot be reached{}: {error}",
                 plural(virtual_servers),
                 some_of(virtual_servers),
                 named(" through ", nodes)
             ),
             Self::AtConnectionLimit { virtual_server, nodes } => write!(
                 f,
-                "virtual server {virtual_server} drops new connections{}: it, or every available member of its pool, \
-                 has reached its connection_limit; raise the limit or add members",
+                "virtual server {virtual_server} is dropping new connections{}: it, or every available member of its \
+                 pool, has reached its connection_limit; raise the limit or add members",
                 named(" on ", nodes)
             ),
             Self::PortsUsedUp { virtual_server, nodes } => write!(
                 f,
-                "virtual server {virtual_server} turns new clients away{}: its source_addresses have no port left; \
-                 add one",
+                "virtual server {virtual_server} is rejecting new clients{}: its source_addresses have run out of \
+                 SNAT ports; add another address",
                 named(" on ", nodes)
             ),
             Self::HandshakesFailing {
@@ -166,19 +166,19 @@ impl fmt::Display for PacketProblem {
                  run `sysctl -w {sysctl}=1` and check /etc/sysctl.d"
             ),
             Self::DeviceLosesPackets { node, error } => {
-                write!(f, "node {node} loses packets: {error}")
+                write!(f, "node {node} is losing packets: {error}")
             }
             Self::ServedByWorkers { virtual_servers, nodes, error } => write!(
                 f,
-                "virtual server{} {}: workers serve clients instead of the kernel{}, which takes more CPU time: {error}",
+                "virtual server{} {}: served in user space instead of the kernel{}, which uses more CPU: {error}",
                 plural(virtual_servers),
                 some_of(virtual_servers),
                 named(" on ", nodes)
             ),
             Self::MemberOffLink { pool, member, nodes } => write!(
                 f,
-                "pool {pool}: member {member} gets nothing{}: a router stands before it, and mode dr needs one link; \
-                 take mode tunnel",
+                "pool {pool}: member {member} receives no traffic{}: it is behind a router, and mode dr requires the \
+                 same layer 2 network; use mode tunnel",
                 named(" from ", nodes)
             ),
             Self::MemberIsNode { pool, member, node } => write!(
@@ -188,17 +188,17 @@ impl fmt::Display for PacketProblem {
             ),
             Self::FlowsNearlyFull { node, flow_count, flow_max_count } => write!(
                 f,
-                "node {node} remembers {flow_count} flows of {flow_max_count}: beyond, connections that are silent \
-                 are forgotten; raise flow_max_count in the node's file"
+                "node {node}: the flow table is nearly full ({flow_count} of {flow_max_count}), and idle flows are \
+                 evicted once it is full; raise flow_max_count in node.toml"
             ),
             Self::FlowsNotReceived { node, from } => write!(
                 f,
-                "node {node} does not know all connections of {from}: some would break if it took over now"
+                "node {node} has not received all flows from {from}, so some connections would break in a failover"
             ),
             Self::CookiesOn { virtual_server, nodes } => write!(
                 f,
-                "virtual server {virtual_server}: many clients begin connections and do not answer{}; SYN cookies keep \
-                 them from members",
+                "virtual server {virtual_server}: SYN cookies are active{} because many clients are not completing \
+                 the TCP handshake; those clients do not reach the members",
                 named(" on ", nodes)
             ),
         }
@@ -213,7 +213,8 @@ fn handshake_cause(mode: Mode, uses_snat: bool) -> &'static str {
              if the member's gateway is a node, IPv4 also needs accept_local=1 on that node's interface"
         }
         Mode::Tunnel => {
-            "the member's tunnel device is missing or has rp_filter=1, or the member lacks the virtual server's address; \
+            "the member's tunnel device is missing or has rp_filter=1, or the member lacks the virtual server's \
+             address; \
              if the member's gateway is a node, IPv4 also needs accept_local=1 on that node's interface"
         }
         Mode::Nat | Mode::Proxy if uses_snat => {

@@ -179,10 +179,10 @@ impl fmt::Display for ServingProblem {
             Self::Unserved { virtual_servers, clients, answers_http, nodes, cause } => {
                 let is_one = virtual_servers.len() == 1;
                 let turn_away = match (answers_http, is_one) {
-                    (true, true) => "answers 503 to",
-                    (true, false) => "answer 503 to",
-                    (false, true) => "turns away",
-                    (false, false) => "turn away",
+                    (true, true) => "returns 503 to",
+                    (true, false) => "return 503 to",
+                    (false, true) => "rejects",
+                    (false, false) => "reject",
                 };
                 let (plural, names) = (if is_one { "" } else { "s" }, some_of(virtual_servers));
                 let (nodes, cause) = (named(" on ", nodes), &cause.message);
@@ -196,18 +196,18 @@ impl fmt::Display for ServingProblem {
             ),
             Self::NotListening { virtual_server, node, address, error } => write!(
                 f,
-                "virtual server {virtual_server}: node {node} does not listen on {address}: {error}"
+                "virtual server {virtual_server}: node {node} is not listening on {address}: {error}"
             ),
             Self::RevocationListEnded { virtual_server, date, ended_before_s } => write!(
                 f,
-                "virtual server {virtual_server}: a list of revoked certificates ended on {date}, {} ago: clients \
-                 of its authority are refused until crl_pem has a newer one",
+                "virtual server {virtual_server}: a certificate revocation list (CRL) expired on {date}, {} ago; \
+                 clients with certificates from that CA are rejected until crl_pem is updated",
                 span(*ended_before_s)
             ),
             Self::RevocationListEnding { virtual_server, date, ends_in_s } => write!(
                 f,
-                "virtual server {virtual_server}: a list of revoked certificates ends on {date}, in {}: then \
-                 clients of its authority are refused, unless crl_pem has a newer one",
+                "virtual server {virtual_server}: a certificate revocation list (CRL) expires on {date}, in {}; \
+                 update crl_pem before then, or clients with certificates from that CA will be rejected",
                 span(*ends_in_s)
             ),
             Self::MemberDown { pool, member, address, nodes, cause } => {
@@ -218,8 +218,8 @@ impl fmt::Display for ServingProblem {
             }
             Self::MemberFailing { pool, member, failure_count, is_monitored, nodes } => {
                 let remedy = match is_monitored {
-                    true => "look at it, and at what its monitors ask for",
-                    false => "look at it, and give the pool a monitor",
+                    true => "check the member, and what its monitors test",
+                    false => "check the member, and add a monitor to the pool",
                 };
                 write!(
                     f,
@@ -230,30 +230,30 @@ impl fmt::Display for ServingProblem {
             }
             Self::HealthUnknown { pool, monitors } => write!(
                 f,
-                "pool {pool}: whether its members pass is known after their first checks{}",
+                "pool {pool}: member health is unknown until the first health checks{} complete",
                 named(" by ", monitors)
             ),
             Self::JwtKeysNotFetched { provider, node, key_count, error } => {
                 let meanwhile = match key_count {
-                    0 => "see that the node reaches its jwks_url",
-                    _ => "the last ones stay in use",
+                    0 => "check that the node can reach the jwks_url",
+                    _ => "the previous keys remain in use",
                 };
                 write!(
                     f,
-                    "JWT provider {provider}: node {node} can't have its keys: {error}; {meanwhile}"
+                    "JWT provider {provider}: node {node} cannot fetch its keys: {error}; {meanwhile}"
                 )
             }
             Self::HostNotResolved { pool, node, host, address_count, error } => {
-                write!(f, "pool {pool}: node {node}: host name {host}: {error}; ")?;
+                write!(f, "pool {pool}: node {node} cannot resolve {host}: {error}; ")?;
                 match address_count {
-                    0 => f.write_str("it has brought no member yet"),
-                    1 => f.write_str("its last address stays"),
-                    count => write!(f, "its last {count} addresses stay"),
+                    0 => f.write_str("this name has no members yet"),
+                    1 => f.write_str("the last known address remains in use"),
+                    count => write!(f, "the last {count} known addresses remain in use"),
                 }
             }
             Self::HostAddressesLeftOut { pool, node, host, left_out_count } => write!(
                 f,
-                "pool {pool}: node {node}: host name {host}: {} more than address_max_count",
+                "pool {pool}: node {node} ignores {} of {host} because of address_max_count",
                 counted(*left_out_count, "address", "addresses")
             ),
         }
@@ -277,14 +277,14 @@ impl fmt::Display for Shortage {
         match self {
             Self::PoolEmpty { pool } => write!(f, "pool {pool} has no members; add one"),
             Self::PoolUnresolved { pool } => {
-                write!(f, "pool {pool} has no members: its host names bring no address")
+                write!(f, "pool {pool} has no members: its host names resolve to no addresses")
             }
             Self::PoolDown { pool } => {
-                write!(f, "no enabled member of pool {pool} is up; see below for each")
+                write!(f, "no enabled member of pool {pool} is up")
             }
             Self::PoolDisabled { pool, states, agent } => {
                 let remedy = match states.as_slice() {
-                    [Withheld::Weightless] => "give one a weight",
+                    [Withheld::Weightless] => "give one a weight above 0",
                     _ => "enable one",
                 };
                 let states: Vec<_> = states.iter().map(ToString::to_string).collect();
@@ -292,7 +292,7 @@ impl fmt::Display for Shortage {
                 write!(f, "all members of pool {pool} are {}{agent}; {remedy}", states.join(" or "))
             }
             Self::JwtKeysMissing { provider } => {
-                write!(f, "JWT provider {provider} has no keys to check tokens with; see below")
+                write!(f, "JWT provider {provider} has no keys to verify tokens with")
             }
         }
     }
@@ -301,12 +301,12 @@ impl fmt::Display for Shortage {
 impl fmt::Display for Clients {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::All => f.write_str("everybody"),
-            Self::New => f.write_str("everybody who has no session yet"),
-            Self::Policy(policy) => write!(f, "requests that policy {policy} decides"),
-            Self::Route(name) => write!(f, "clients of its route for {name}"),
-            Self::Region(name) => write!(f, "clients of region {name}"),
-            Self::Rest => f.write_str("whoever nothing else is declared for"),
+            Self::All => f.write_str("all clients"),
+            Self::New => f.write_str("all clients without a persistent session"),
+            Self::Policy(policy) => write!(f, "requests handled by policy {policy}"),
+            Self::Route(name) => write!(f, "clients of the route for {name}"),
+            Self::Region(name) => write!(f, "clients in region {name}"),
+            Self::Rest => f.write_str("all traffic that matches no rule or route"),
         }
     }
 }
@@ -317,7 +317,7 @@ impl fmt::Display for Withheld {
             Self::Disabled => "disabled",
             Self::Draining => "draining",
             Self::ForcedOffline => "forced offline",
-            Self::Weightless => "of weight 0",
+            Self::Weightless => "set to weight 0",
         })
     }
 }

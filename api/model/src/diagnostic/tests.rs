@@ -44,7 +44,7 @@ fn programs_read_code_severity_resource_and_parameters() {
         "severity": "warning",
         "resource": { "kind": "node", "name": "lb2" },
         "parameters": { "node": "lb2", "error": "connection refused" },
-        "message": "node lb2 does not answer: connection refused",
+        "message": "node lb2 is not responding: connection refused",
     });
     assert_eq!(serde_json::to_value(Diagnostic::from(problem)).unwrap(), expected);
 }
@@ -71,7 +71,7 @@ fn problems_of_newer_nodes_are_kept() {
 #[test]
 fn of_older_nodes_the_text_is_known() {
     let known = [Diagnostic::from(Hindrance::NotAnswering {})];
-    assert_eq!(Diagnostic::of_text(&known, "it does not answer"), known[0]);
+    assert_eq!(Diagnostic::of_text(&known, "the node is not responding"), known[0]);
     let text_only = Diagnostic::of_text(&known, "it is odd");
     assert_eq!((text_only.code.as_str(), text_only.message.as_str()), (TEXT_ONLY, "it is odd"));
 }

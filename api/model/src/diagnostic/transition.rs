@@ -96,83 +96,125 @@ impl Diagnosis for TransitionReason {}
 impl fmt::Display for TransitionReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let who = |heard: &Option<Heard>| {
-            heard.as_ref().map_or_else(|| "nobody".to_owned(), ToString::to_string)
+            heard.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string)
         };
         match self {
             Self::Able { own_priority } => {
-                write!(f, "the node is able and listens, with priority {own_priority}")
+                write!(f, "the node is eligible and on standby with priority {own_priority}")
             }
-            Self::NobodyHeard {} => f.write_str("nobody was heard on the segment"),
+            Self::NobodyHeard {} => {
+                f.write_str("no VRRP advertisements were received from other nodes")
+            }
             Self::Silence { heard } => {
-                write!(f, "the Active fell silent; last heard was {}", who(heard))
+                write!(
+                    f,
+                    "the owner stopped sending advertisements; last advertisement: {}",
+                    who(heard)
+                )
             }
             Self::Released { heard } => {
-                write!(f, "the Active released the group; last heard was {}", who(heard))
+                write!(f, "the owner released the group; last advertisement: {}", who(heard))
             }
             Self::PeerProcessGone { heard } => {
-                write!(f, "the Active's process is gone; last heard was {}", who(heard))
+                write!(f, "the owner's process exited; last advertisement: {}", who(heard))
             }
             Self::PeerDegraded { own_priority, heard } => write!(
                 f,
-                "the Active is degraded and this node, with {own_priority}, is not: {}",
+                "the owner is degraded, and this node (priority {own_priority}) is healthy; last advertisement: {}",
                 who(heard)
             ),
             Self::PeerLeaving { heard } => {
-                write!(f, "the Active stops or is in maintenance, this node is not: {}", who(heard))
+                write!(
+                    f,
+                    "the owner is stopping or in maintenance; last advertisement: {}",
+                    who(heard)
+                )
             }
             Self::Failback { own_priority, heard } => {
-                write!(f, "this node is preferred with priority {own_priority} over {}", who(heard))
+                write!(
+                    f,
+                    "failback to this preferred node (priority {own_priority}); last advertisement: {}",
+                    who(heard)
+                )
             }
-            Self::TakenOver {} => f.write_str("an operator moved the group here"),
-            Self::Resumed {} => f.write_str("the process before left the group to this one"),
+            Self::TakenOver {} => f.write_str("an operator moved the group to this node"),
+            Self::Resumed {} => f.write_str("the previous process handed the group over"),
             Self::HigherPriority { own_priority, heard } => {
-                write!(f, "another router outranks priority {own_priority}: {}", who(heard))
+                write!(
+                    f,
+                    "another router has a priority higher than {own_priority}; last advertisement: {}",
+                    who(heard)
+                )
             }
             Self::TieLost { own_priority, heard } => write!(
                 f,
-                "another router has priority {own_priority} too and a higher address: {}",
+                "another router has the same priority ({own_priority}) and a higher address; last advertisement: {}",
                 who(heard)
             ),
             Self::CutOff { heard } => write!(
                 f,
-                "this node had lost the cluster, and another one has the group: {}",
+                "this node was cut off from the cluster, and another node owns the group; last advertisement: {}",
                 who(heard)
             ),
             Self::LateTick { late_ms } => {
-                write!(f, "the timer was served {late_ms} ms late, so others may have taken over")
+                write!(f, "this node stalled for {late_ms} ms, so another node may have taken over")
             }
             Self::HealthierPeerActive { own_priority, node: Some(node) } => {
-                write!(f, "degraded to {own_priority}, and node {node} serves healthy")
+                write!(
+                    f,
+                    "this node is degraded (priority {own_priority}), and healthy node {node} owns the group"
+                )
             }
             Self::HealthierPeerActive { own_priority, node: None } => {
-                write!(f, "degraded to {own_priority}, and a healthy node serves")
+                write!(
+                    f,
+                    "this node is degraded (priority {own_priority}), and a healthy node owns the group"
+                )
             }
-            Self::SteppedDown {} => f.write_str("an operator sent the group away"),
+            Self::SteppedDown {} => f.write_str("an operator moved the group off this node"),
             Self::Starting {} => f.write_str("the node is starting"),
             Self::Offline {} => f.write_str("the node is forced offline"),
             Self::Maintenance {} => f.write_str("the node is in maintenance"),
-            Self::DataPlaneDead {} => f.write_str("the data plane does not forward"),
+            Self::DataPlaneDead {} => f.write_str("the data plane is not forwarding traffic"),
             Self::InterfaceMissing {} => f.write_str("the interface is missing"),
-            Self::KernelRefused {} => f.write_str("the kernel refuses a socket or an address"),
+            Self::KernelRefused {} => {
+                f.write_str("the kernel rejected an operation on a socket or address")
+            }
             Self::LinkDown {} => f.write_str("the interface went down"),
-            Self::NoSource {} => f.write_str("the node's own address on the interface is gone"),
-            Self::Reconfigured {} => f.write_str("the group got another VRID"),
-            Self::Shutdown {} => f.write_str("the process ends"),
+            Self::NoSource {} => {
+                f.write_str("the interface no longer has an IP address of its own")
+            }
+            Self::Reconfigured {} => f.write_str("the group's VRID or address families changed"),
+            Self::Shutdown {} => f.write_str("the process is exiting"),
             Self::TakeoverVetoed { node } => write!(
                 f,
-                "node {node} is not heard on the segment but reports that it serves: not taken over"
+                "no takeover: no VRRP advertisements arrive from node {node}, but it reports that it is still serving"
             ),
             Self::ActiveTwice { node } => {
-                write!(f, "node {node} owns it too, and neither hears the other")
+                write!(
+                    f,
+                    "node {node} also owns the group (split brain), and neither node receives the other's \
+                     advertisements"
+                )
             }
             Self::Braked { reason } => {
-                write!(f, "too many groups came back here within a minute: {reason} waits")
+                write!(
+                    f,
+                    "takeover ({reason}) is paused to prevent flapping: too many groups returned to this node within \
+                     a minute"
+                )
             }
             Self::VridInUse { by } => {
-                write!(f, "its VRID is in use by {by}: this node does not join")
+                write!(
+                    f,
+                    "the group's VRID is in use by {by}, so this node does not join the group"
+                )
             }
             Self::VridClash { by } => {
-                write!(f, "its VRID is used by {by} too, which is no node of ours")
+                write!(
+                    f,
+                    "the group's VRID is also used by {by}, which is not a node of this cluster"
+                )
             }
         }
     }

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fitness, GroupState, PRIORITY_HEALTHY_MIN};
 use crate::config::Config;
+use crate::message;
+use crate::message::{Message, MessageKey};
 use crate::spec::node::{Availability, NodeRole};
 use crate::status::NodeStatus;
 
@@ -32,6 +34,27 @@ pub struct Preview {
     pub nodes: Vec<NodeLoad>,
     /// Human-readable descriptions of the problems that would result.
     pub warnings: Vec<String>,
+    /// The ID and parameters of each entry of `warnings`, in the same order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warning_keys: Vec<MessageKey>,
+}
+
+impl Preview {
+    /// Adds a warning that was built with [`message!`](crate::message!).
+    pub fn warn(&mut self, warning: Message) {
+        self.warnings.push(warning.text);
+        self.warning_keys.extend(warning.key.map(|key| *key));
+    }
+
+    /// The warnings with their keys.
+    pub fn warning_messages(&self) -> Vec<Message> {
+        let key = |at: usize| self.warning_keys.get(at).cloned().map(Box::new);
+        self.warnings
+            .iter()
+            .enumerate()
+            .map(|(at, text)| Message::from_parts(text, key(at)))
+            .collect()
+    }
 }
 
 /// A traffic group that would fail over.
@@ -48,6 +71,9 @@ pub struct GroupMove {
     pub to: Option<String>,
     /// Why that node would be chosen.
     pub why: String,
+    /// The ID and parameters of `why`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why_key: Option<Box<MessageKey>>,
 }
 
 /// The current and predicted load of a node.
@@ -96,40 +122,63 @@ pub fn preview(situation: &Situation<'_>) -> Preview {
         let from = owners.get(name).map(|node| (*node).to_owned());
         let candidates = situation.candidates(name, &then);
         let best = candidates.first();
-        let why = match best {
-            None => "no other node of its order answers and is able".to_owned(),
-            Some(best) if best.in_maintenance => {
-                "nobody else is left, though it is in maintenance".to_owned()
-            }
-            Some(best) if best.priority < PRIORITY_HEALTHY_MIN => {
-                format!("the fittest left, though degraded (priority {})", best.priority)
-            }
-            Some(best) => {
-                format!("place {} of its order, priority {}", best.rank + 1, best.priority)
-            }
-        };
+        let why = why_chosen(best);
         if let Some(best) = best
             && let Some(node) = config.nodes.get(&best.node)
         {
             then.insert(name, &node.name);
         }
         if best.is_none() {
-            preview.warnings.push(format!("nobody would own traffic group {name}: {why}"));
-        }
-        let to = best.map(|best| best.node.clone());
-        preview.moves.push(GroupMove { group: name.to_owned(), from, to, why });
-    }
-    preview.nodes = situation.loads(&owners, &then);
-    for node in &preview.nodes {
-        if node.load_then > node.capacity {
-            preview.warnings.push(format!(
-                "node {} would carry a load of {}, over its capacity of {}",
-                node.node, node.load_then, node.capacity
+            preview.warn(message!(
+                "preview.no_owner",
+                "traffic group {name} would have no owner: {why}",
+                name,
+                why
             ));
         }
+        let to = best.map(|best| best.node.clone());
+        let Message { text: why, key: why_key } = why;
+        preview.moves.push(GroupMove { group: name.to_owned(), from, to, why, why_key });
     }
-    preview.warnings.extend(situation.quorum_warning());
+    preview.nodes = situation.loads(&owners, &then);
+    let overloaded = preview.nodes.iter().filter(|node| node.load_then > node.capacity);
+    let overloaded = overloaded.map(|node| {
+        message!(
+            "preview.over_capacity",
+            "node {node} would have a load of {load}, above its capacity of {capacity}",
+            node = node.node,
+            load = node.load_then,
+            capacity = node.capacity
+        )
+    });
+    for warning in overloaded.chain(situation.quorum_warning()).collect::<Vec<_>>() {
+        preview.warn(warning);
+    }
     preview
+}
+
+fn why_chosen(best: Option<&Candidate>) -> Message {
+    match best {
+        None => message!(
+            "preview.no_candidate",
+            "no other node in the group's node order is responding and eligible"
+        ),
+        Some(best) if best.in_maintenance => message!(
+            "preview.in_maintenance",
+            "the only remaining node, although it is in maintenance"
+        ),
+        Some(best) if best.priority < PRIORITY_HEALTHY_MIN => message!(
+            "preview.degraded",
+            "the best remaining node, although it is degraded (priority {priority})",
+            priority = best.priority
+        ),
+        Some(best) => message!(
+            "preview.next_in_order",
+            "position {position} in the group's node order, priority {priority}",
+            position = best.rank + 1,
+            priority = best.priority
+        ),
+    }
 }
 
 impl<'a> Situation<'a> {
@@ -138,16 +187,17 @@ impl<'a> Situation<'a> {
     }
 
     /// What the remaining nodes could not do, if they would have no quorum.
-    fn quorum_warning(&self) -> Option<String> {
+    fn quorum_warning(&self) -> Option<Message> {
         let voters = &self.statuses.iter().max_by_key(|it| it.raft.applied_index)?.raft.voters;
         let remaining = self.statuses.iter().filter(|status| !self.is_down(&status.name));
         let left = remaining.filter(|status| voters.contains(&status.node_id)).count();
         (!self.down.is_empty() && left > 0 && left * 2 <= voters.len()).then(|| {
-            format!(
-                "the cluster would have no quorum ({left} of {} voters left): traffic continues \
-                 and members can still be drained, but other changes need a node back or \
-                 `ballastctl cluster continue-alone`",
-                voters.len()
+            message!(
+                "preview.no_quorum",
+                "the cluster would have no quorum ({left} of {count} voters left): traffic continues and members can \
+                 still be drained, but other changes require a node to return, or `ballastctl cluster continue-alone`",
+                left,
+                count = voters.len()
             )
         })
     }

@@ -131,7 +131,7 @@ fn with_nobody_left_the_preview_says_so() {
     let down = ["node-1".to_owned()];
     let found = preview(&Situation { config: &config, statuses: &statuses, down: &down });
     assert_eq!(found.moves[0].to, None);
-    assert!(found.warnings[0].contains("nobody"), "{:?}", found.warnings);
+    assert!(found.warnings[0].contains("would have no owner"), "{:?}", found.warnings);
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Failure, Issuance, IssuanceTask, Order, Renewal};
-use crate::diagnostic::{IssuanceProblem, short};
+use crate::diagnostic::{Diagnostic, IssuanceProblem, short};
+use crate::message;
+use crate::message::Message;
 use crate::spec::acme_account::ChallengeType;
 use crate::spec::certificate::acme::Obtained;
 use crate::state::State;
@@ -135,6 +137,19 @@ impl State {
         });
         problems.collect()
     }
+
+    /// One of [`Self::issuance_problems`], with the key of its error.
+    pub fn issuance_diagnostic(&self, problem: IssuanceProblem) -> Diagnostic {
+        let error = match &problem {
+            IssuanceProblem::NotObtained { certificate, .. }
+            | IssuanceProblem::NotRenewed { certificate, .. } => {
+                let failure = self.issuances.get(certificate).and_then(|it| it.failure.as_ref());
+                failure.map_or_else(not_attempted, Failure::to_message)
+            }
+            IssuanceProblem::Awaited { .. } => return problem.into(),
+        };
+        Diagnostic::from(problem).with_error_key(error.key.as_deref())
+    }
 }
 
 impl Issuance {
@@ -162,7 +177,7 @@ impl Issuance {
         Some(IssuanceProblem::NotRenewed {
             certificate,
             ends_in_s: to_s(obtained.not_after_ms) - to_s(now_ms),
-            error: error.unwrap_or_else(|| "no node has asked the authority yet".to_owned()),
+            error: error.unwrap_or_else(|| not_attempted().text),
             next_try_in_s,
         })
     }
@@ -176,4 +191,8 @@ impl Issuance {
             overdue_at_ms.min(end_ms.saturating_add(DAY_MS)).max(self.renew_at_ms(obtained))
         })
     }
+}
+
+fn not_attempted() -> Message {
+    message!("status.renewal_not_attempted", "no node has contacted the CA yet")
 }

@@ -44,7 +44,7 @@ fn a_node_is_skipped_only_after_it_stays_silent() {
     let mut known =
         MemberWait::new(MemberGoal::Healthy, "web", "a", 7, &["b=unreachable".to_owned()]);
     assert_eq!(known.pending(&nodes, 0), None);
-    assert_eq!(known.pending(&nodes[1..], 0).as_deref(), Some("no traffic node responds"));
+    assert_eq!(known.pending(&nodes[1..], 0).as_deref(), Some("no traffic node is responding"));
 }
 
 fn pool(members: &serde_json::Value) -> PoolSpec {

@@ -32,7 +32,8 @@ fn a_verdict_says_who_gets_the_packet_and_why() {
         slot: Some(7),
         ..PacketVerdict::default()
     };
-    let expected = "member m1 of pool web gets it: it has slot 7 of the pool's table";
+    let expected =
+        "forwarded to member m1 of pool web: the flow hashes to slot 7 of the pool's lookup table";
     assert_eq!(forwarded.to_string(), expected);
     let becomes = FiveTuple {
         transport: Transport::Tcp,
@@ -45,15 +46,15 @@ fn a_verdict_says_who_gets_the_packet_and_why() {
         becomes: Some(becomes),
         ..forwarded
     };
-    let expected = "member m1 of pool web gets it at 10.0.0.1:80, from 192.0.2.7:1025: the connection is known, and \
-                    stays there; clients of region eu go to this pool";
+    let expected = "forwarded to member m1 of pool web at 10.0.0.1:80, from 192.0.2.7:1025: an existing flow stays \
+        on its member; clients in region eu use this pool";
     assert_eq!(known.to_string(), expected);
     let dropped = |reason: &str| {
         let drop = Some(reason.to_owned());
         PacketVerdict { fate: PacketFate::Dropped, drop, ..PacketVerdict::default() }.to_string()
     };
     assert!(dropped("no_port").starts_with("dropped as no_port: The `source_addresses`"));
-    assert!(dropped("newer").ends_with("does not know why"));
+    assert!(dropped("newer").ends_with("unknown to this version"));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use super::Warning;
 use crate::config::{AnyDraft, Config, Kind};
+use crate::message;
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::VirtualServerSpec;
 
@@ -35,12 +36,16 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
     };
     let told = servers.iter().filter_map(|(name, server)| {
         let (address, port) = own_member(server, pool_of(server)?)?;
-        let message = format!(
-            "virtual server {name}: member {address} port {port} of pool {} is the virtual server itself, so that \
-             what it forwards comes back",
-            server.pool
+        let message = message!(
+            "plan.forwarding_loop",
+            "member {address} port {port} of pool {pool} is the virtual \
+            server itself, which creates a forwarding loop",
+            address,
+            port,
+            pool = server.pool
         );
-        Some(Warning::new("forwarding_loop", Kind::VirtualServer, name, message).naming(Kind::Pool, &server.pool))
+        let warning = Warning::about("forwarding_loop", Kind::VirtualServer, name, message);
+        Some(warning.naming(Kind::Pool, &server.pool))
     });
     told.collect()
 }

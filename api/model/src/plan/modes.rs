@@ -5,6 +5,8 @@ use std::net::IpAddr;
 
 use super::Warning;
 use crate::config::{AnyDraft, Config, Kind};
+use crate::message;
+use crate::message::Message;
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::{Mode, Transport, VirtualServerSpec};
 
@@ -38,14 +40,18 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
             told.extend(pool.into_iter().flat_map(|pool| of_pool(spec, pool)));
             let sources = spec.packet_settings().source_addresses.iter();
             told.extend(sources.filter(|source| !floating.contains(source)).map(|source| {
-                format!("{source} is in no traffic group: answers of members to it get lost, unless the network sends them here")
+                message!(
+                    "plan.source_not_floating",
+                    "source address {source} is not in any traffic group, so \
+                    responses from members are lost unless the network routes them to the node",
+                    source
+                )
             }));
             told.extend(lost_ssh(config, spec));
         }
-        warnings.extend(told.iter().map(|text| {
-            let message = format!("virtual server {}: {text}", draft.name);
-            Warning::new("kernel_mode", Kind::VirtualServer, &draft.name, message)
-        }));
+        let about =
+            |message| Warning::about("kernel_mode", Kind::VirtualServer, &draft.name, message);
+        warnings.extend(told.into_iter().map(about));
     }
     warnings.extend(nic_reset(config, drafts));
     warnings
@@ -61,16 +67,17 @@ fn nic_reset(config: &Config, drafts: &[AnyDraft]) -> Option<Warning> {
         AnyDraft::VirtualServer(draft) if needs_program(&draft.spec) => Some(&draft.name),
         _ => None,
     })?;
-    let message = format!(
-        "virtual server {name}: nodes that do not run the XDP program yet attach it one at a time, standby nodes first. \
-         Many drivers then take the link down for some seconds, which can cause a failover and break proxied \
-         connections; kernel.attach_at_start in node.toml avoids this"
+    let message = message!(
+        "plan.nic_reset",
+        "nodes that do not run the XDP program yet attach it one at a time, standby nodes first. Many drivers then \
+         take the link down for a few seconds, which can cause a failover and break proxied connections; \
+         kernel.attach_at_start in node.toml avoids this"
     );
-    Some(Warning::new("nic_reset", Kind::VirtualServer, name, message))
+    Some(Warning::about("nic_reset", Kind::VirtualServer, name, message))
 }
 
 /// What members must be ready for where the mode changes.
-fn change(before: Option<&VirtualServerSpec>, after: &VirtualServerSpec) -> Option<String> {
+fn change(before: Option<&VirtualServerSpec>, after: &VirtualServerSpec) -> Option<Message> {
     let was = before.map(|spec| spec.mode).unwrap_or_default();
     let sources = &after.packet_settings().source_addresses;
     let saw_clients = before.is_some_and(|it| it.packet_settings().source_addresses.is_empty());
@@ -82,45 +89,81 @@ fn change(before: Option<&VirtualServerSpec>, after: &VirtualServerSpec) -> Opti
         let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
         addresses.join(", ")
     };
-    let own = list(&after.addresses);
+    let addresses = list(&after.addresses);
     Some(match after.mode {
-        Mode::Proxy => "in mode proxy members see the node's address instead of clients'".to_owned(),
-        Mode::Nat if sources.is_empty() => "in mode nat members see clients' own addresses: an address of its traffic group must be the members' gateway, or answers get lost".to_owned(),
-        Mode::Nat => format!("members will see clients come from {}: let these addresses in there", list(sources)),
-        Mode::Dr => format!("in mode dr members answer clients directly: each needs {own} on its loopback device, and must not answer ARP for it"),
-        Mode::Tunnel => format!("in mode tunnel members answer clients directly: each needs {own} on its loopback device, and a tunnel device"),
+        Mode::Proxy => message!(
+            "plan.mode_proxy",
+            "in mode proxy, members see the node's address instead of the client's"
+        ),
+        Mode::Nat if sources.is_empty() => message!(
+            "plan.mode_nat",
+            "in mode nat, members see the client's address, so their gateway must be a floating address of the \
+             virtual server's traffic group, or responses are lost"
+        ),
+        Mode::Nat => message!(
+            "plan.mode_snat",
+            "members will see connections from {sources} (SNAT); allow these addresses on the members",
+            sources = list(sources)
+        ),
+        Mode::Dr => message!(
+            "plan.mode_dr",
+            "in mode dr, members respond to clients directly (DSR): each member needs {addresses} on its loopback \
+             interface and must not respond to ARP for it",
+            addresses
+        ),
+        Mode::Tunnel => message!(
+            "plan.mode_tunnel",
+            "in mode tunnel, members respond to clients directly (DSR): each member needs a tunnel interface, and \
+             {addresses} on its loopback interface",
+            addresses
+        ),
     })
 }
 
 /// What a pool has, or lacks, that matters by such a mode.
-fn of_pool(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<String> {
-    let (mode, name) = (server.mode.as_str(), &server.pool);
+fn of_pool(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Message> {
+    let (mode, pool_name) = (server.mode.as_str(), &server.pool);
     let mut told = Vec::new();
     let has_members = !(pool.members.is_empty() && pool.dns_members.is_empty());
     if has_members && pool.monitors.is_empty() {
-        told.push(format!("pool {name} has no monitor, and in mode {mode} nothing else tells that a member is down"));
+        told.push(message!(
+            "plan.no_monitor",
+            "pool {pool} has no monitor, and mode {mode} has no other way to \
+            detect that a member is down",
+            pool = pool_name,
+            mode
+        ));
     }
     let ignored = [
         ("slow_start_s", pool.slow_start_s > 0),
         ("outlier_ejection", pool.outlier_ejection.is_some()),
     ];
     for (field, _) in ignored.into_iter().filter(|(_, is_set)| *is_set) {
-        told.push(format!("{field} of pool {name} means nothing in mode {mode}"));
+        told.push(message!(
+            "plan.setting_ignored",
+            "{field} of pool {pool} has no effect in mode {mode}",
+            field,
+            pool = pool_name,
+            mode
+        ));
     }
     told
 }
 
 /// Whoever administers a node by an address whose packets are forwarded is locked out.
-fn lost_ssh(config: &Config, server: &VirtualServerSpec) -> Option<String> {
+fn lost_ssh(config: &Config, server: &VirtualServerSpec) -> Option<Message> {
     if server.protocol.transport() != Transport::Tcp || !server.has_port(SSH_PORT) {
         return None;
     }
     config.nodes.iter().find_map(|node| {
         let own = node.spec.own_addresses();
         let (_, address) = own.into_iter().find(|(_, ip)| server.addresses.contains(ip))?;
-        Some(format!(
-            "port 22 of {address} goes to members: node {} can't be reached by SSH there",
-            node.name
+        Some(message!(
+            "plan.ssh_forwarded",
+            "port 22 of {address} is forwarded to members, so node {node} cannot be \
+            reached by SSH at that address",
+            address,
+            node = node.name
         ))
     })
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Warning;
 use crate::config::{AnyDraft, Config, Kind};
+use crate::message;
 use crate::spec::policy::PolicySpec;
 use crate::spec::virtual_server::VirtualServerSpec;
 
@@ -29,11 +30,12 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         refuses_after.any(spec) && !refuses_before.any(&server.spec)
     });
     let warning = |name: &str| {
-        let message = format!(
-            "virtual server {name}: with rules that look at paths, requests whose path has %2F, %5C, %00, a backslash or \
-             .. are answered 400; http.allow_ambiguous_paths serves them"
+        let message = message!(
+            "plan.ambiguous_paths",
+            "its rules match on paths, so requests with %2F, %5C, %00, a backslash or .. in the path will be \
+             rejected with 400; set http.allow_ambiguous_paths to accept them"
         );
-        Warning::new("ambiguous_paths_refused", Kind::VirtualServer, name, message)
+        Warning::about("ambiguous_paths_refused", Kind::VirtualServer, name, message)
     };
     turned_on.map(|server| warning(&server.name)).collect()
 }

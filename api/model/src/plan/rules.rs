@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Warning;
 use crate::config::{Config, Kind};
+use crate::message;
+use crate::message::Message;
 use crate::spec::policy::reach::{Analysis, Bypass, Cause, Outline};
 use crate::spec::policy::{PolicyRule, PolicySpec};
 
@@ -19,8 +21,8 @@ pub fn unreachable_in_policy(name: &str, policy: &PolicySpec) -> Vec<Warning> {
     found.sort_by_key(|(later, _)| !policy.rules[*later].is_guard());
     let warning = |(later, earlier): &(usize, usize)| {
         let (later, earlier) = (&policy.rules[*later], &policy.rules[*earlier].name);
-        let message = format!("policy {name}: {}", sentence(later, &later.name, earlier));
-        Warning::new(CODE, Kind::Policy, name, message)
+        let message = sentence(later, &later.name, earlier);
+        Warning::about(CODE, Kind::Policy, name, message)
             .with("rule", format!("{name}/{}", later.name))
             .with("covered_by", format!("{name}/{earlier}"))
     };
@@ -29,12 +31,12 @@ pub fn unreachable_in_policy(name: &str, policy: &PolicySpec) -> Vec<Warning> {
     let bypasses = bypasses(&rules, None, &mut Analysis::default());
     let bypassed = bypasses.iter().take(NAMED_MAX_COUNT).map(|it| {
         let (guard, by) = (&rules[it.guard].name, &rules[it.by].name);
-        let message = format!("policy {name}: {}", bypass_sentence(it.cause, guard, by));
-        Warning::new(BYPASSED, Kind::Policy, name, message)
+        let message = bypass_sentence(it.cause, guard, by);
+        Warning::about(BYPASSED, Kind::Policy, name, message)
             .with("rule", format!("{name}/{guard}"))
             .with("bypassed_by", format!("{name}/{by}"))
     });
-    named.chain(more(Kind::Policy, "policy", name, found.len())).chain(bypassed).collect()
+    named.chain(more(Kind::Policy, name, found.len())).chain(bypassed).collect()
 }
 
 /// Unreachable rules and bypassed guards that no single policy shows, on
@@ -60,13 +62,13 @@ pub fn unreachable_across_policies(
         for ((policy, rule), (by_policy, by_rule)) in found.iter().take(NAMED_MAX_COUNT) {
             let later = format!("{policy}/{}", rule.name);
             let earlier = format!("{by_policy}/{}", by_rule.name);
-            let message = format!("virtual server {name}: {}", sentence(rule, &later, &earlier));
-            let warning = Warning::new(CODE, Kind::VirtualServer, name, message)
+            let message = sentence(rule, &later, &earlier);
+            let warning = Warning::about(CODE, Kind::VirtualServer, name, message)
                 .naming(Kind::Policy, policy)
                 .naming(Kind::Policy, by_policy);
             warnings.push(warning.with("rule", later).with("covered_by", earlier));
         }
-        warnings.extend(more(Kind::VirtualServer, "virtual server", name, found.len()));
+        warnings.extend(more(Kind::VirtualServer, name, found.len()));
         let pool = Some(server.spec.pool.as_str()).filter(|pool| !pool.is_empty());
         let found = known_bypasses
             .entry((used, pool))
@@ -74,9 +76,8 @@ pub fn unreachable_across_policies(
         for (cause, (policy, guard), (by_policy, by)) in found.iter().take(NAMED_MAX_COUNT) {
             let (guard, by) =
                 (format!("{policy}/{}", guard.name), format!("{by_policy}/{}", by.name));
-            let message =
-                format!("virtual server {name}: {}", bypass_sentence(*cause, &guard, &by));
-            let warning = Warning::new(BYPASSED, Kind::VirtualServer, name, message)
+            let message = bypass_sentence(*cause, &guard, &by);
+            let warning = Warning::about(BYPASSED, Kind::VirtualServer, name, message)
                 .naming(Kind::Policy, policy)
                 .naming(Kind::Policy, by_policy);
             warnings.push(warning.with("rule", guard).with("bypassed_by", by));
@@ -145,31 +146,49 @@ fn bypasses_across<'a>(
     found.iter().map(|it| (it.cause, placed[it.guard], placed[it.by])).collect()
 }
 
-fn bypass_sentence(cause: Cause, guard: &str, by: &str) -> String {
+fn bypass_sentence(cause: Cause, guard: &str, by: &str) -> Message {
     match cause {
-        Cause::Routing => format!(
+        Cause::Routing => message!(
+            "plan.bypassed_by_routing",
             "rule {guard} does not protect the requests that rule {by} routes first; move it above that rule, or \
-             exclude those requests from its condition"
+             exclude those requests from its condition",
+            guard,
+            by
         ),
-        Cause::Rewrite => format!(
+        Cause::Rewrite => message!(
+            "plan.bypassed_by_rewrite",
             "rule {by} rewrites requests to what rule {guard} protects, but conditions see the request before any \
-             rewrite; make rule {guard} match the original request too"
+             rewrite; make rule {guard} match the original request too",
+            guard,
+            by
         ),
     }
 }
 
-fn sentence(rule: &PolicyRule, later: &str, earlier: &str) -> String {
-    let advice = match rule.is_guard() {
-        true => "it protects nothing until it is moved above that rule",
-        false => "move it above that rule, or remove it",
-    };
-    format!(
-        "rule {later} is never reached, because rule {earlier} decides all its requests first; {advice}"
-    )
+fn sentence(rule: &PolicyRule, later: &str, earlier: &str) -> Message {
+    match rule.is_guard() {
+        true => message!(
+            "plan.guard_unreachable",
+            "rule {later} is never reached, because rule {earlier} handles all of its requests first; it protects \
+             nothing until it is moved above that rule",
+            later,
+            earlier
+        ),
+        false => message!(
+            "plan.rule_unreachable",
+            "rule {later} is never reached, because rule {earlier} handles all of its requests first; move it above \
+             that rule, or remove it",
+            later,
+            earlier
+        ),
+    }
 }
 
-fn more(kind: Kind, noun: &str, name: &str, count: usize) -> Option<Warning> {
-    let more_count = count.checked_sub(NAMED_MAX_COUNT).filter(|count| *count > 0)?;
-    let message = format!("{noun} {name}: further rules that are never reached: {more_count}");
-    Some(Warning::new(CODE, kind, name, message))
+fn more(kind: Kind, name: &str, count: usize) -> Option<Warning> {
+    let message = match count.saturating_sub(NAMED_MAX_COUNT) {
+        0 => return None,
+        1 => message!("plan.one_more_unreachable", "1 more rule is never reached"),
+        count => message!("plan.more_unreachable", "{count} more rules are never reached", count),
+    };
+    Some(Warning::about(CODE, kind, name, message))
 }

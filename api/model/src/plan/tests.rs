@@ -175,8 +175,10 @@ fn rules_that_no_request_gets_to_are_warned_of() {
     }
     let told = warnings(&format!("[{all}, {guard}, {some}]"));
     let expected = [
-        "policy p: rule auth is never reached, because rule all decides all its requests first; it protects nothing until it is moved above that rule",
-        "policy p: rule some is never reached, because rule all decides all its requests first; move it above that rule, or remove it",
+        "policy p: rule auth is never reached, because rule all handles all of its requests first; it protects \
+         nothing until it is moved above that rule",
+        "policy p: rule some is never reached, because rule all handles all of its requests first; move it above \
+         that rule, or remove it",
     ];
     assert_eq!(told, expected);
 }
@@ -218,7 +220,8 @@ fn a_member_that_is_the_virtual_server_itself_is_warned_of() {
 fn silence_that_a_session_is_not_granted_is_warned_of() {
     let warnings = |udp: &str| {
         let text = format!(
-            r#"{{"name": "v", "spec": {{"protocol": "udp", "addresses": ["10.0.0.1"], "ports": [1], "pool": "p", "udp": {udp}}}}}"#
+            r#"{{"name": "v", "spec": {{"protocol": "udp", "addresses": ["10.0.0.1"], "ports": [1], "pool": "p",
+                "udp": {udp}}}}}"#
         );
         let draft = AnyDraft::VirtualServer(serde_json::from_str(&text).unwrap());
         plan(&Config::default(), 1, &[draft], &PlanOptions::default()).warnings
@@ -232,8 +235,9 @@ fn silence_that_a_session_is_not_granted_is_warned_of() {
         assert_eq!(warnings(fine), [""; 0], "{fine}");
     }
     let told = warnings(r#"{"idle_timeout_ms": 90000}"#);
-    let expected = "virtual server v: udp.idle_timeout_ms 90000 holds once a member has answered; until then a session \
-                    ends after 5000 ms of silence, unless udp.first_answer_timeout_ms says otherwise";
+    let expected = "virtual server v: udp.idle_timeout_ms (90000 ms) applies only after a member has responded; \
+        until then, a session \
+                    ends after 5000 ms of inactivity unless udp.first_answer_timeout_ms is set";
     assert_eq!(told, [expected]);
 }
 
@@ -259,7 +263,7 @@ fn what_members_need_for_a_mode_is_told_when_it_changes() {
     let (config, _) = applied(&Config::default(), vec![monitor, watched, proxy()], &options);
     let modes = ["nat", "dr", "tunnel"].map(|mode| server(serde_json::json!({ "mode": mode })));
     for (draft, expected) in
-        modes.into_iter().zip(["gateway", "must not answer ARP", "a tunnel device"])
+        modes.into_iter().zip(["gateway", "must not respond to ARP", "a tunnel interface"])
     {
         let told = plan(&config, 2, std::slice::from_ref(&draft), &options).warnings;
         assert!(told.len() == 2 && told[0].contains(expected), "{told:?}");
@@ -272,7 +276,7 @@ fn what_members_need_for_a_mode_is_told_when_it_changes() {
     let sources = serde_json::json!({ "source_addresses": ["192.0.2.7"] });
     let full = server(serde_json::json!({ "mode": "nat", "packets": sources }));
     let told = plan(&config, 2, &[full], &options).warnings;
-    assert!(told.len() == 3 && told[1].contains("in no traffic group"), "{told:?}");
+    assert!(told.len() == 3 && told[1].contains("not in any traffic group"), "{told:?}");
     let told =
         plan(&config, 2, &[pool("p", 80), server(serde_json::json!({ "mode": "nat" }))], &options);
     assert!(told.warnings.iter().any(|it| it.contains("no monitor")), "{told:?}");

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use super::Plan;
 use crate::config::Kind;
 use crate::diagnostic::{Diagnostic, ServingProblem, Severity, Subject};
+use crate::message;
 use crate::message::Message;
 use crate::resource::ResourceRef;
 
@@ -25,6 +26,17 @@ impl Warning {
         let mut warning = Self::general(code, message).naming(kind, name);
         warning.0.resource = Some(Subject::new(kind, name));
         warning
+    }
+
+    /// A warning whose message starts with the resource, as in `pool web: …`.
+    pub(super) fn about(code: &str, kind: Kind, name: &str, warning: impl Into<Message>) -> Self {
+        let (resource, warning) = (Message::resource(kind, name), warning.into());
+        Self::new(
+            code,
+            kind,
+            name,
+            message!("plan.about", "{resource}: {warning}", resource, warning),
+        )
     }
 
     /// A warning about the change as a whole.
@@ -91,10 +103,8 @@ impl Plan {
 
 fn sentence(diagnostic: &Diagnostic) -> String {
     match diagnostic.read() {
-        // The status lists each member, a plan does not.
-        Some(ServingProblem::Unserved { .. }) => {
-            format!("afterwards {}", diagnostic.message.trim_end_matches("; see below for each"))
-        }
+        // An outage reads as a present fact, but in a plan it is a prediction.
+        Some(outage @ ServingProblem::Unserved { .. }) => format!("after this change, {outage}"),
         _ => diagnostic.message.clone(),
     }
 }

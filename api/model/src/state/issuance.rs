@@ -2,17 +2,36 @@
 
 use std::sync::Arc;
 
-use super::{State, bounded};
+use super::{State, at_most, bounded};
 use crate::command::{Command, CommandBody, Edit, Rejection};
 use crate::config::{AnyDraft, Kind, Rules};
+use crate::format::OPERATIONS;
 use crate::issuance::{Failure, Issuance, IssuanceStep, NewCertificate, Order};
 use crate::limits::{
     ACME_ANSWER_MAX_BYTES, ACME_NAME_MAX_COUNT, ACME_ORDER_MAX_COUNT, ACME_TEXT_MAX_BYTES,
 };
+use crate::message;
+use crate::message::{Message, MessageKey};
 use crate::resource::ResourceRef;
 use crate::spec::certificate::acme::Obtained;
 
+/// The key of a failure holds the text of each nested message again, so it may be longer than the message.
+const KEY_MAX_BYTES: usize = 8 * ACME_TEXT_MAX_BYTES;
+
 impl State {
+    /// The step that records a failed order. It carries the key of `why` only once every node would store it.
+    pub fn failure_step(
+        &self,
+        why: Message,
+        next_try_at_ms: u64,
+        keeps_order: bool,
+    ) -> IssuanceStep {
+        let mut nodes = self.config.nodes.iter();
+        let is_stored = nodes.all(|node| self.format_of(node.spec.node_id) >= OPERATIONS);
+        let message_key = why.key.filter(|key| is_stored && fits(key));
+        IssuanceStep::Fail { message: why.text, message_key, next_try_at_ms, keeps_order }
+    }
+
     pub(super) fn note_issuance(
         &mut self,
         rules: Rules,
@@ -34,7 +53,9 @@ impl State {
         if let (IssuanceStep::Order(order), Rules::Proposed) = (step, rules) {
             check_bounds(order)?;
             let others = self.orders().filter(|(name, _)| name != certificate).count();
-            bounded(others, ACME_ORDER_MAX_COUNT, "orders of certificates under way")?;
+            bounded(others, ACME_ORDER_MAX_COUNT, || {
+                message!("rejection.limit_orders", "ACME orders in progress")
+            })?;
         }
         let at_ms = command.at_ms;
         let mut issuance = self.issuances.get(certificate).cloned().unwrap_or_default();
@@ -49,7 +70,7 @@ impl State {
             }
             IssuanceStep::Order(order) => issuance.order = Some(Order::clone(order)),
             IssuanceStep::Schedule(renewal) => issuance.renewal = Some(renewal.clone()),
-            IssuanceStep::Fail { message, next_try_at_ms, keeps_order } => {
+            IssuanceStep::Fail { message, message_key, next_try_at_ms, keeps_order } => {
                 // It was asked for before, also where the clock of who did goes ahead.
                 issuance.asked_at_ms =
                     issuance.asked_at_ms.map(|asked_at_ms| asked_at_ms.min(at_ms));
@@ -59,6 +80,7 @@ impl State {
                     first_at_ms: before.map_or(at_ms, |it| it.first_at_ms),
                     last_at_ms: at_ms,
                     message: shortened(message),
+                    message_key: message_key.clone().filter(|key| fits(key)),
                     next_try_at_ms: *next_try_at_ms,
                 });
                 issuance.failed_revisions = Some(revisions);
@@ -134,11 +156,21 @@ impl State {
 
 /// Authorities choose what stands in orders, but not how much.
 fn check_bounds(order: &Order) -> Result<(), Rejection> {
-    bounded(order.url.len(), ACME_TEXT_MAX_BYTES + 1, "bytes in an order's URL")?;
+    at_most(order.url.len(), ACME_TEXT_MAX_BYTES, || {
+        message!("rejection.limit_order_url", "bytes in the URL of an ACME order")
+    })?;
     // Two for a name and for `*.` before it.
-    bounded(order.challenges.len(), 2 * ACME_NAME_MAX_COUNT + 1, "challenges of an order")?;
+    at_most(order.challenges.len(), 2 * ACME_NAME_MAX_COUNT, || {
+        message!("rejection.limit_challenges", "challenges in an ACME order")
+    })?;
     let longest = order.challenges.iter().map(|it| it.key_authorization.len().max(it.name.len()));
-    bounded(longest.max().unwrap_or(0), ACME_ANSWER_MAX_BYTES + 1, "bytes in a challenge")
+    at_most(longest.max().unwrap_or(0), ACME_ANSWER_MAX_BYTES, || {
+        message!("rejection.limit_challenge_bytes", "bytes in an ACME challenge")
+    })
+}
+
+fn fits(key: &MessageKey) -> bool {
+    serde_json::to_vec(key).is_ok_and(|json| json.len() <= KEY_MAX_BYTES)
 }
 
 fn shortened(message: &str) -> String {

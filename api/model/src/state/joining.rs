@@ -9,6 +9,7 @@ use super::{JoinTicket, State, bounded};
 use crate::command::{CommandBody, Edit, Rejection};
 use crate::config::{AnyDraft, Kind, Rules};
 use crate::limits::JOIN_TICKET_MAX_COUNT;
+use crate::message;
 use crate::resource::{Draft, ResourceRef};
 use crate::spec::node::NodeSpec;
 use crate::validate::FieldErrors;
@@ -31,7 +32,9 @@ impl State {
         };
         let tickets = &mut Arc::make_mut(&mut self.cluster).join_tickets;
         tickets.retain(|_, ticket| ticket.expires_at_ms > at_ms);
-        bounded(tickets.len(), JOIN_TICKET_MAX_COUNT, "join tokens")?;
+        bounded(tickets.len(), JOIN_TICKET_MAX_COUNT, || {
+            message!("rejection.limit_join_tokens", "unused join tokens")
+        })?;
         let secret_hash = secret_hash.clone();
         tickets.insert(id.clone(), JoinTicket { secret_hash, role, expires_at_ms, replaces });
         Ok(Vec::new())
@@ -68,7 +71,10 @@ impl State {
         };
         if self.cluster.key_change.is_some() {
             let mut errors = FieldErrors::default();
-            let why = "the cluster's keys are being changed: join once that is done";
+            let why = message!(
+                "rejection.join_during_key_rotation",
+                "the cluster's keys are being rotated; join again when the rotation is complete"
+            );
             errors.here("keys_change", why);
             return Err(Rejection::Invalid { errors: errors.into_vec() });
         }
@@ -135,9 +141,12 @@ impl State {
             let mut errors = FieldErrors::default();
             errors.here(
                 "name_mismatch",
-                format!(
-                    "the join token is for a new {0}, not for {name:?}: set name = \"{0}\" in the node's file",
-                    node.name
+                message!(
+                    "rejection.join_name_mismatch",
+                    "the join token is for replacing node {expected}, but this \
+                    node is named {name:?}; set name = \"{expected}\" in node.toml",
+                    expected = node.name,
+                    name
                 ),
             );
             return Err(Rejection::Invalid { errors: errors.into_vec() });

@@ -7,6 +7,7 @@ use crate::command::{CommandBody, Edit, EditAction, Rejection, TicketKey};
 use crate::config::{AnyDraft, Config};
 use crate::key_change::{KeyChange, KeyStep, NewKeys, Resealed};
 use crate::limits::TICKET_KEY_MAX_COUNT;
+use crate::message;
 use crate::resource::ResourceRef;
 use crate::spec::certificate::Sealed;
 use crate::validate::FieldErrors;
@@ -51,7 +52,11 @@ impl State {
                 && draft.sealed().is_some_and(|sealed| self.is_seal_lost(sealed))
             {
                 errors.of(edit.resource(), |errors| {
-                    let why = "its secret is from before the cluster's keys were replaced: declare it with the secret";
+                    let why = message!(
+                        "rejection.secret_gone",
+                        "its secret was encrypted with a cluster key that \
+                        has since been rotated; provide the secret again"
+                    );
                     errors.here("secret_gone", why);
                 });
             }

@@ -17,6 +17,8 @@ use super::{State, bounded};
 use crate::command::{Command, CommandBody, Edit, EditAction, Rejection};
 use crate::config::{AnyDraft, Kind, Rules};
 use crate::limits::PROVISIONAL_CHANGE_MAX_COUNT;
+use crate::message;
+use crate::message::Message;
 use crate::resource::ResourceRef;
 use crate::spec::pool::member_states::MemberStates;
 use crate::validate::FieldErrors;
@@ -139,7 +141,9 @@ impl State {
             }
         }
         let waiting_count = self.cluster.provisional.len();
-        bounded(waiting_count, PROVISIONAL_CHANGE_MAX_COUNT, "changes that wait to be confirmed")?;
+        bounded(waiting_count, PROVISIONAL_CHANGE_MAX_COUNT, || {
+            message!("rejection.limit_unconfirmed", "changes awaiting confirmation")
+        })?;
         let back = |it: &&ResourceRef| match before.resource(it.kind, &it.name) {
             Some(resource) => Edit::put(resource.to_draft(), resource.uid()),
             None => Edit::delete(it.kind, &it.name),
@@ -158,7 +162,11 @@ impl State {
         };
         if self.cluster.key_change.is_some() && waiting.edits_back.iter().any(holds_secret) {
             let mut errors = FieldErrors::default();
-            let why = "the cluster's keys are being changed: until that is done, a change of certificates can't wait to be confirmed";
+            let why = message!(
+                "rejection.confirm_during_key_rotation",
+                "a confirmed commit cannot change certificates or other secrets while the cluster's keys are being \
+                 rotated"
+            );
             errors.here("keys_change", why);
             return Err(Rejection::Invalid { errors: errors.into_vec() });
         }
@@ -244,8 +252,13 @@ fn check_kinds(edits: &[Edit]) -> Result<(), Rejection> {
     let mut errors = FieldErrors::default();
     for edit in edits.iter().filter(|edit| !edit.kind.is_declarable()) {
         errors.of(edit.resource(), |errors| {
-            let one = edit.kind.singular();
-            errors.here("not_allowed", format!("a change of a {one} can't wait to be confirmed"));
+            let kind = Message::kind(edit.kind);
+            let why = message!(
+                "rejection.confirm_kind",
+                "a confirmed commit cannot include {kind} changes",
+                kind
+            );
+            errors.here("not_allowed", why);
         });
     }
     if errors.is_empty() { Ok(()) } else { Err(Rejection::Invalid { errors: errors.into_vec() }) }

@@ -3,6 +3,7 @@
 use super::State;
 use crate::command::{Edit, Rejection};
 use crate::config::{AnyDraft, Kind};
+use crate::message;
 use crate::resource::ResourceRef;
 use crate::spec::node::{Availability, NodeRole};
 use crate::validate::FieldErrors;
@@ -46,7 +47,10 @@ impl State {
         let mut errors = FieldErrors::default();
         errors.of(resource.clone(), |errors| {
             errors.at("/spec/role", "not_allowed", || {
-                "must stay \"traffic\": no other node carries traffic".to_owned()
+                message!(
+                    "rejection.last_traffic_node",
+                    "must remain \"traffic\", because this is the only traffic node"
+                )
             });
         });
         Err(Rejection::Invalid { errors: errors.into_vec() })

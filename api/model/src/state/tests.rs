@@ -133,7 +133,7 @@ fn a_node_does_not_join_with_an_address_that_floats() {
     let refused = state.check(&join).unwrap_err();
     assert_eq!(
         refused.in_full(),
-        "/spec/cluster_address has 10.0.0.2, which floats with traffic group group-1"
+        "/spec/cluster_address must not use 10.0.0.2, which is a floating address of traffic group group-1"
     );
     // Older versions let both into the log: there it holds.
     assert!(matches!(state.apply(4, &join), Outcome::Applied { .. }));
@@ -296,7 +296,7 @@ fn a_secret_from_before_the_keys_were_replaced_is_refused_or_taken_from_what_is_
     assert!(matches!(state.apply(2, &put(&certificate(1))), Outcome::Applied { .. }));
     let mut past = certificate(9);
     let refused = state.check(&put(&past)).unwrap_err().in_full();
-    assert!(refused.contains("before the cluster's keys were replaced"), "{refused}");
+    assert!(refused.contains("has since been rotated"), "{refused}");
     past.refresh_seal(&state.config);
     assert!(past.is_in(&state.config));
 }

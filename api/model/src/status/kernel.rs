@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::message::MessageKey;
+
 /// The status of kernel forwarding on a node, for virtual servers in `nat`, `dr` and `tunnel` mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -37,6 +39,9 @@ pub struct KernelStatus {
     /// Human-readable reasons why interfaces with the XDP program attached are losing packets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub device_errors: Vec<String>,
+    /// The ID and parameters of each of `device_errors`, in the same order. Not sent by older versions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub device_error_keys: Vec<Option<MessageKey>>,
     /// Present while the node has a pending change that can reset its NICs. Nodes apply such changes one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attach_phase: Option<AttachPhase>,
@@ -146,6 +151,9 @@ pub struct KernelVirtualServer {
     /// Why the kernel does not serve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The ID and parameters of `reason`, for translating it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason_key: Option<Box<MessageKey>>,
     /// Packets forwarded from clients to members.
     #[serde(default)]
     pub packets_in: u64,

@@ -2,17 +2,31 @@
 
 use ballast_model::diagnostic::{Awaited, CheckFailure, MemberProblem, Received};
 
-pub(super) fn failure(failure: &CheckFailure) -> String {
+/// A failed check, with its HTTP request if that is known.
+pub(super) fn failure(failure: &CheckFailure, request: Option<&str>) -> String {
+    match (request, failure) {
+        (Some(request), CheckFailure::HttpStatus { status, took_ms, expected }) => {
+            format!(
+                "{request} 返回 {status}，预期为 {}（用时 {took_ms} 毫秒）",
+                expected.join("、")
+            )
+        }
+        (Some(request), _) => format!("{request}：{}", outcome(failure)),
+        (None, _) => outcome(failure),
+    }
+}
+
+fn outcome(failure: &CheckFailure) -> String {
     match failure {
         CheckFailure::TimedOut { address, awaited, timeout_ms } => {
             let awaited = match awaited {
-                Awaited::AgentLine => "代理的响应",
-                Awaited::Answer => "响应",
-                Awaited::Connection => "连接",
-                Awaited::Response => "完整响应",
-                Awaited::TlsHandshake => "TLS 握手",
+                Awaited::AgentLine => "未返回 agent 响应",
+                Awaited::Answer => "未响应",
+                Awaited::Connection => "未接受连接",
+                Awaited::Response => "未返回完整响应",
+                Awaited::TlsHandshake => "未完成 TLS 握手",
             };
-            format!("{address} 在 {timeout_ms} 毫秒内未完成{awaited}")
+            format!("{address} 在 {timeout_ms} 毫秒内{awaited}")
         }
         CheckFailure::TlsUnusable { error } => format!("服务器池的 TLS 设置无法使用：{error}"),
         CheckFailure::ConnectionRefused { address } => format!("{address} 拒绝连接"),
@@ -28,9 +42,9 @@ pub(super) fn failure(failure: &CheckFailure) -> String {
         CheckFailure::Unreachable { address, error } => format!("{address} 不可达：{error}"),
         CheckFailure::ConnectionClosed { address, received } => {
             let received = match received {
-                Received::Nothing => "未作响应",
-                Received::PartOfHeader => "在响应头中途",
-                Received::PartOfResponse => "在响应完整之前",
+                Received::Nothing => "未返回响应",
+                Received::PartOfHeader => "未发完响应头",
+                Received::PartOfResponse => "未发完响应",
             };
             format!("{address} {received}就关闭了连接")
         }
@@ -53,23 +67,23 @@ pub(super) fn failure(failure: &CheckFailure) -> String {
             )
         }
         CheckFailure::HttpStatus { status, took_ms, expected } => {
-            format!("HTTP {status}，用时 {took_ms} 毫秒；期望 {}", expected.join("、"))
+            format!("HTTP {status}，用时 {took_ms} 毫秒；预期为 {}", expected.join("、"))
         }
         CheckFailure::HttpBody { status, took_ms, text, read_bytes } => format!(
-            "HTTP {status}，用时 {took_ms} 毫秒，但响应体中没有 {text:?}（已查看 {read_bytes} 字节）"
+            "HTTP {status}，用时 {took_ms} 毫秒，但响应体不包含 {text:?}（已读取 {read_bytes} 字节）"
         ),
         CheckFailure::OtherProtocol { address, protocol, error } => {
-            format!("{address} 使用的不是 {protocol}：{error}")
+            format!("{address} 返回了无效的 {protocol} 响应：{error}")
         }
         CheckFailure::NotPassedOn { address, error } => {
-            format!("{address} 的响应不会转发给任何客户端：{error}")
+            format!("{address} 的响应无法转发给客户端：{error}")
         }
         CheckFailure::GrpcNotServing { service, serving_status, took_ms } => {
             let of = if service.is_empty() { String::new() } else { format!(" {service:?} ") };
-            format!("gRPC 健康状态{of}为 {serving_status}，用时 {took_ms} 毫秒；期望 SERVING")
+            format!("gRPC 健康状态{of}为 {serving_status}，用时 {took_ms} 毫秒；预期为 SERVING")
         }
         CheckFailure::GrpcServiceUnknown { service, took_ms } => {
-            format!("gRPC 健康服务不认识 {service:?}（NOT_FOUND），用时 {took_ms} 毫秒")
+            format!("gRPC 健康服务中没有服务 {service:?}（NOT_FOUND），用时 {took_ms} 毫秒")
         }
         CheckFailure::GrpcHealthMissing { took_ms } => {
             format!("该成员没有 gRPC 健康服务（UNIMPLEMENTED），用时 {took_ms} 毫秒")
@@ -81,12 +95,12 @@ pub(super) fn failure(failure: &CheckFailure) -> String {
             format!("{address} 在 {after_ms} 毫秒内未通过 UDP 响应")
         }
         CheckFailure::UdpPortClosed { address, after_ms } => {
-            format!("{address} 的 UDP 端口无人监听：{after_ms} 毫秒后收到 ICMP 端口不可达")
+            format!("{address} 的 UDP 端口未开放：{after_ms} 毫秒后收到 ICMP 端口不可达")
         }
         CheckFailure::UdpAnswer { answer_bytes, took_ms, pattern, answer } => format!(
             "UDP 响应 {answer_bytes} 字节，用时 {took_ms} 毫秒，与 {pattern:?} 不匹配：“{answer}”"
         ),
-        CheckFailure::AgentSaysDown { answer } => format!("代理报告：{answer}"),
+        CheckFailure::AgentSaysDown { answer } => format!("agent 报告：{answer}"),
         CheckFailure::UnexpectedAnswer { error } => format!("响应不符合要求：{error}"),
         CheckFailure::MonitorUnusable { error } => format!("健康检查设置无法使用：{error}"),
     }
@@ -104,7 +118,7 @@ pub(super) fn member(problem: &MemberProblem) -> String {
         }
         MemberProblem::Rechecking {} => "已重新启用：健康检查通过之前不接收新客户端".to_owned(),
         MemberProblem::NotProbed { target_max_count } => {
-            format!("未检查：一个节点最多检查 {target_max_count} 个目标")
+            format!("未检查：节点的健康检查目标已达上限（{target_max_count} 个）")
         }
     }
 }

@@ -17,11 +17,11 @@ pub(super) fn problem(problem: &HaProblem) -> String {
             format!("流量组 {group} 无持有者：{reasons}")
         }
         HaProblem::OwnerSilent { group, owner } => {
-            format!("流量组 {group}：能听到其持有者 {owner}，但它无响应")
+            format!("流量组 {group}：持有者 {owner} 仍在发送 VRRP 通告，但不响应集群请求")
         }
         HaProblem::GroupOwnedTwice { group, owners, hear_each_other } => {
-            let why = if *hear_each_other { "" } else { "：它们在网段上互相听不到" };
-            format!("流量组 {group} 同时被 {} 持有{why}", owners.join("、"))
+            let why = if *hear_each_other { "" } else { "：它们收不到彼此的 VRRP 通告" };
+            format!("流量组 {group} 同时被 {} 持有（脑裂）{why}", owners.join("、"))
         }
         HaProblem::NoStandby { group, owner, excluded_nodes } if !excluded_nodes.is_empty() => {
             let others = excluded_nodes.join(" 或 ");
@@ -30,7 +30,7 @@ pub(super) fn problem(problem: &HaProblem) -> String {
             )
         }
         HaProblem::NoStandby { group, owner, .. } => {
-            format!("流量组 {group} 没有备用节点：若 {owner} 故障，其地址将无人持有")
+            format!("流量组 {group} 没有备用节点：若 {owner} 故障，其浮动地址将无法访问")
         }
         HaProblem::StandbyUnable { group, node, cause: why } => {
             format!("流量组 {group}：{node} 无法接管：{}", cause(why))
@@ -42,14 +42,16 @@ pub(super) fn problem(problem: &HaProblem) -> String {
             format!("流量组 {group}：{node} 暂不接管：{}", cause(why))
         }
         HaProblem::OtherOwnerNotHeard { group, node, other } => {
-            format!("流量组 {group} 由 {node} 持有，{other} 也报告持有它；二者在网段上互相听不到")
+            format!(
+                "流量组 {group}：{node} 和 {other} 都报告持有该组（脑裂）；二者收不到彼此的 VRRP 通告"
+            )
         }
         HaProblem::NodeDegraded { group, node, causes } => {
             let causes: Vec<_> = causes.iter().map(cause).collect();
-            format!("流量组 {group}：{node} 降级：{}", causes.join("；"))
+            format!("流量组 {group}：{node} 已降级：{}", causes.join("；"))
         }
         HaProblem::NodeHeldDown { node, awaited } => {
-            format!("节点 {node} 尚不持有流量组：{awaited}")
+            format!("节点 {node} 正在启动，暂不能持有流量组：{awaited}")
         }
         HaProblem::HeartbeatLost { node, other } => format!("节点 {node} 收不到 {other} 的心跳"),
         HaProblem::NodeFault { node, cause: why } => format!("节点 {node}：{}", cause(why)),
@@ -72,28 +74,28 @@ pub(super) fn fault(fault: &HaFault) -> String {
             format!("VRRP 线程发生故障后已重新启动（共 {failure_count} 次）：{error}")
         }
         HaFault::NotRealtime { error } => format!(
-            "VRRP 线程没有实时优先级（{error}）：请授予进程 CAP_SYS_NICE，否则繁忙的机器可能被误认为已故障"
+            "VRRP 线程没有实时优先级（{error}）；请授予进程 CAP_SYS_NICE，否则 CPU 负载过高时可能误触发故障切换"
         ),
         HaFault::GatewayNotWatched { gateway, error } => {
-            format!("无法监视网关 {gateway}：{error}")
+            format!("无法探测网关 {gateway}：{error}")
         }
         HaFault::GatewaysNotWatched { gateway_count, watched_count } => {
-            format!("此处跟踪 {gateway_count} 个网关，仅监视前 {watched_count} 个")
+            format!("本节点跟踪 {gateway_count} 个网关，但只探测前 {watched_count} 个")
         }
-        HaFault::KernelRefused { error } => format!("未能执行：{error}"),
+        HaFault::KernelRefused { error } => format!("内核拒绝了操作：{error}"),
     }
 }
 
 pub(super) fn hindrance(hindrance: &Hindrance) -> String {
     match hindrance {
         Hindrance::NodeOffline {} => "节点被强制离线".to_owned(),
-        Hindrance::NotForwarding { error } => format!("数据平面不转发：{error}"),
+        Hindrance::NotForwarding { error } => format!("数据平面工作异常：{error}"),
         Hindrance::NodeStarting { awaited } => format!("节点正在启动：{awaited}"),
         Hindrance::NodeStopping {} => "节点正在停止".to_owned(),
         Hindrance::NotRunnable { error } => format!("无法在此节点运行：{error}"),
         Hindrance::NoInterface { address, error } => format!("{address} 没有可用的接口：{error}"),
         Hindrance::NoLink { device } => format!("{device} 无链路"),
-        Hindrance::NoAddress { device } => format!("{device} 没有自己的地址"),
+        Hindrance::NoAddress { device } => format!("{device} 没有自己的 IP 地址"),
         Hindrance::TrackedLost { kind, name, loss } => {
             let kind = match kind {
                 TrackedKind::Gateway => "网关",
@@ -102,19 +104,19 @@ pub(super) fn hindrance(hindrance: &Hindrance) -> String {
             };
             format!("{kind} {name}：{}", lost(loss))
         }
-        Hindrance::ConfigurationOld {} => "其配置可能已过时：尚未与集群取得联系".to_owned(),
+        Hindrance::ConfigurationOld {} => "节点启动后尚未连接到集群，配置可能已过时".to_owned(),
         Hindrance::InMaintenance {} => "节点在维护中".to_owned(),
-        Hindrance::VridTaken { by } => format!("其 VRID 正被 {by} 使用"),
+        Hindrance::VridTaken { by } => format!("该组的 VRID 已被 {by} 占用"),
         Hindrance::TakeoverPaused { takeover_count } => {
-            format!("本可接管该组，但一分钟内已有 {takeover_count} 个组回到此处")
+            format!("为防止抖动已暂停接管：一分钟内已有 {takeover_count} 个流量组切回本节点")
         }
         Hindrance::OwnerNotHeard { owner } => {
-            format!("在网段上听不到节点 {owner}，但它报告仍在服务：由它继续持有")
+            format!("收不到节点 {owner} 的 VRRP 通告，但它报告仍在提供服务，因此由它继续持有")
         }
-        Hindrance::NotInOrder {} => "不在该组的顺序中".to_owned(),
+        Hindrance::NotInOrder {} => "不在该组的节点顺序中".to_owned(),
         Hindrance::DeclaredOffline {} => "已离线".to_owned(),
         Hindrance::NotAnswering {} => "无响应".to_owned(),
-        Hindrance::GroupNotKnown {} => "尚不知道该组".to_owned(),
+        Hindrance::GroupNotKnown {} => "尚未收到该组的配置".to_owned(),
         Hindrance::HeldDown { awaited } => format!("正在等待：{awaited}"),
     }
 }
@@ -126,10 +128,10 @@ fn lost(loss: &Loss) -> String {
             format!("在 {device} 上未响应 {question}")
         }
         Loss::NoLink { device } => format!("{device} 无链路"),
-        Loss::NoDevice => "节点未指定其设备".to_owned(),
+        Loss::NoDevice => "节点未配置该网络的接口".to_owned(),
         Loss::MembersDown { up_percent, wanted_percent } => {
-            format!("{up_percent}% 的成员正常，应有 {wanted_percent}%")
+            format!("{up_percent}% 的成员正常，低于要求的 {wanted_percent}%")
         }
-        Loss::Recovering => "已恢复，但时间还不长".to_owned(),
+        Loss::Recovering => "已恢复，但稳定时间还不够长".to_owned(),
     }
 }

@@ -7,7 +7,7 @@ use super::span;
 pub(super) fn problem(problem: &IssuanceProblem) -> String {
     match problem {
         IssuanceProblem::NotObtained { certificate, error, next_try_in_s } => {
-            format!("证书 {certificate} 无法取得：{error}；{}", remedy(certificate, *next_try_in_s))
+            format!("证书 {certificate} 签发失败：{error}；{}", remedy(certificate, *next_try_in_s))
         }
         IssuanceProblem::NotRenewed { certificate, ends_in_s, error, next_try_in_s } => {
             let end = match ends_in_s {
@@ -18,14 +18,14 @@ pub(super) fn problem(problem: &IssuanceProblem) -> String {
             format!("证书 {certificate} 未能续期，{end}：{error}；{remedy}")
         }
         IssuanceProblem::Awaited { certificate } => {
-            format!("证书 {certificate} 正在申请：取得之前，客户端得不到证书")
+            format!("证书 {certificate} 正在申请中，CA 签发之前无法使用")
         }
     }
 }
 
 fn remedy(certificate: &str, next_try_in_s: i64) -> String {
     format!(
-        "请排除原因后运行 ballastctl certificate renew {certificate}，或等待 {}后的下次尝试",
+        "请排除故障后运行 `ballastctl certificate renew {certificate}`，或等待 {}后自动重试",
         span(next_try_in_s)
     )
 }

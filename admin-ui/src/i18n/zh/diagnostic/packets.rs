@@ -6,17 +6,16 @@ use ballast_model::diagnostic::PacketProblem;
 use super::{on, some_of};
 
 pub(super) fn problem(problem: &PacketProblem) -> String {
-    let why = |error: &str| error.to_owned();
     match problem {
         PacketProblem::NotForwarded { virtual_servers, nodes, error } => {
-            format!("虚拟服务器 {} 无法访问{}：{}", some_of(virtual_servers), on(nodes), why(error))
+            format!("虚拟服务器 {} 无法访问{}：{error}", some_of(virtual_servers), on(nodes))
         }
         PacketProblem::AtConnectionLimit { virtual_server, nodes } => format!(
             "虚拟服务器 {virtual_server} 正在丢弃新连接{}：它或其服务器池的所有可用成员已达到 connection_limit；请提高上限或添加成员",
             on(nodes)
         ),
         PacketProblem::PortsUsedUp { virtual_server, nodes } => format!(
-            "虚拟服务器 {virtual_server} 拒绝新客户端{}：source_addresses 的端口已用完，请添加地址",
+            "虚拟服务器 {virtual_server} 无法接受新客户端{}：source_addresses 的 SNAT 端口已耗尽；请添加地址",
             on(nodes)
         ),
         PacketProblem::HandshakesFailing {
@@ -62,29 +61,28 @@ pub(super) fn problem(problem: &PacketProblem) -> String {
             "节点 {node} 不为 nat 模式的成员转发流量，而其他节点会转发：{sysctl} 为 0；请运行 `sysctl -w {sysctl}=1` 并检查 /etc/sysctl.d"
         ),
         PacketProblem::DeviceLosesPackets { node, error } => {
-            format!("节点 {node} 正在丢包：{}", why(error))
+            format!("节点 {node} 正在丢包：{error}")
         }
         PacketProblem::ServedByWorkers { virtual_servers, nodes, error } => format!(
-            "虚拟服务器 {} 由工作线程而非内核提供服务{}，会占用更多 CPU：{}",
+            "虚拟服务器 {} 在用户态而非内核中处理{}，会占用更多 CPU：{error}",
             some_of(virtual_servers),
-            on(nodes),
-            why(error)
+            on(nodes)
         ),
         PacketProblem::MemberOffLink { pool, member, nodes } => format!(
-            "服务器池 {pool}：成员 {member} 收不到任何数据{}：中间隔着路由器，而模式 dr 要求在同一链路；请使用模式 tunnel",
+            "服务器池 {pool}：成员 {member} 收不到流量{}：它位于路由器之后，而 dr 模式要求处于同一二层网络；请使用 tunnel 模式",
             on(nodes)
         ),
         PacketProblem::MemberIsNode { pool, member, node } => format!(
             "服务器池 {pool}：成员 {member} 是节点 {node} 自己的地址，而节点不会把数据包转发给自己；请将该服务迁到其他主机，或使用模式 proxy"
         ),
         PacketProblem::FlowsNearlyFull { node, flow_count, flow_max_count } => format!(
-            "节点 {node} 已记住 {flow_count} 个流，上限 {flow_max_count}：超过后会忘记静默的连接；请在节点配置文件中调高 flow_max_count"
+            "节点 {node} 的流表即将占满（{flow_count}/{flow_max_count}），占满后空闲的流会被淘汰；请在 node.toml 中调高 flow_max_count"
         ),
         PacketProblem::FlowsNotReceived { node, from } => {
-            format!("节点 {node} 尚不知道 {from} 的全部连接：此时若由它接管，部分连接会中断")
+            format!("节点 {node} 尚未从 {from} 同步全部的流，此时发生故障切换会中断部分连接")
         }
         PacketProblem::CookiesOn { virtual_server, nodes } => format!(
-            "虚拟服务器 {virtual_server}：许多客户端发起连接却不响应{}；SYN cookie 使成员不受影响",
+            "虚拟服务器 {virtual_server}：大量客户端未完成 TCP 握手，已启用 SYN cookie{}；这些客户端不会到达成员",
             on(nodes)
         ),
     }

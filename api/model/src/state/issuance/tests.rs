@@ -42,7 +42,11 @@ struct Bench {
 
 impl Bench {
     fn new() -> Self {
-        let mut bench = Self::reading(FORMAT);
+        Self::with_certificate(FORMAT)
+    }
+
+    fn with_certificate(format: u32) -> Self {
+        let mut bench = Self::reading(format);
         bench.edit([account("https://ca.test/directory")]);
         bench.declare(certificate(&["shop.test"]));
         bench
@@ -107,7 +111,12 @@ impl Bench {
 
     fn fail(&mut self) {
         let (message, next_try_at_ms) = ("no such host".to_owned(), self.now_ms + HOUR_MS);
-        self.step(IssuanceStep::Fail { message, next_try_at_ms, keeps_order: false });
+        self.step(IssuanceStep::Fail {
+            message,
+            message_key: None,
+            next_try_at_ms,
+            keeps_order: false,
+        });
     }
 
     fn is_due(&self) -> bool {
@@ -299,6 +308,7 @@ fn a_node_that_leads_no_more_changes_nothing() {
     bench.order("https://ca.test/order/1");
     let late = IssuanceStep::Fail {
         message: "timed out".to_owned(),
+        message_key: None,
         next_try_at_ms: 0,
         keeps_order: false,
     };
@@ -325,7 +335,12 @@ fn authorities_do_not_choose_how_much_is_stored() {
     let outcome = bench.propose(body);
     assert!(matches!(outcome, Outcome::Rejected { .. }), "{outcome:?}");
     let (message, next_try_at_ms) = ("ü".repeat(ACME_TEXT_MAX_BYTES), 0);
-    bench.step(IssuanceStep::Fail { message, next_try_at_ms, keeps_order: false });
+    bench.step(IssuanceStep::Fail {
+        message,
+        message_key: None,
+        next_try_at_ms,
+        keeps_order: false,
+    });
     let failure = bench.state.issuances["shop"].failure.as_ref().unwrap();
     assert!(failure.message.len() <= ACME_TEXT_MAX_BYTES);
 }
@@ -355,7 +370,7 @@ fn nodes_of_older_versions_are_sent_nothing_of_it() {
     let edits = vec![account("https://ca.test/directory")];
     let outcome = bench.propose(CommandBody::Edit { edits });
     let Outcome::Rejected { rejection } = outcome else { panic!("{outcome:?}") };
-    assert!(rejection.in_full().contains("not known to lb1 yet"), "{}", rejection.in_full());
+    assert!(rejection.in_full().contains("not supported by lb1 yet"), "{}", rejection.in_full());
     let certificate = "shop".to_owned();
     let step = IssuanceStep::Ask;
     let body = CommandBody::NoteIssuance { certificate, known_order_url: None, step };
@@ -363,4 +378,21 @@ fn nodes_of_older_versions_are_sent_nothing_of_it() {
     assert!(matches!(outcome, Outcome::Rejected { rejection: Rejection::NotUnderstood { .. } }));
     let written = serde_json::to_value(&bench.state).unwrap();
     assert!(written.get("issuances").is_none() && written["config"].get("acme_accounts").is_none());
+}
+
+#[test]
+fn the_key_of_a_failure_is_stored_only_if_every_node_reads_it_and_it_is_small() {
+    let rejected = |name: &str| message!("test.rejected", "the CA rejected {name}", name);
+    let long = "x".repeat(KEY_MAX_BYTES);
+    for (format, name, has_key) in [
+        (FORMAT, "shop.test", true),
+        (OPERATIONS - 1, "shop.test", false),
+        (FORMAT, long.as_str(), false),
+    ] {
+        let mut bench = Bench::with_certificate(format);
+        bench.step(bench.state.failure_step(rejected(name), HOUR_MS, false));
+        let diagnostic = bench.state.issuance_diagnostic(bench.problem().unwrap());
+        assert!(diagnostic.message.contains("the CA rejected"), "{}", diagnostic.message);
+        assert_eq!(diagnostic.error_key().is_some(), has_key, "format {format}");
+    }
 }

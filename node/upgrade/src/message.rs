@@ -192,6 +192,6 @@ mod tests {
     #[test]
     fn another_node_is_refused() {
         let why = Hello::new("1.0.0", 3).accepts(&Hello::new("1.0.0", 4)).unwrap_err();
-        assert!(why.contains("number 3") && why.contains("number 4"), "{why}");
+        assert!(why.contains("node ID 3") && why.contains("node ID 4"), "{why}");
     }
 }

@@ -27,7 +27,7 @@ impl Unwanted {
             match tokio::net::TcpListener::from_std(socket) {
                 Ok(socket) => drop(tasks.spawn(reset_all(socket))),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot reject connections on an unused socket; clients will wait")
+                    tracing::warn!(%error, "cannot reject connections on an unused socket; clients will wait");
                 }
             }
         }

@@ -334,7 +334,7 @@ fn failure_on_trial_is_followed_by_another_trial_where_failures_in_a_row_are_wel
     let only_rates = OutlierEjection { consecutive_failures: 0, ..settings() };
     let pool = pool(3, only_rates);
     let state = &pool.members()[0].state;
-    state.eject(1_000, 30_000, 300_000, &ballast_model::Message::verbatim("so the test says"));
+    state.eject(1_000, 30_000, 300_000, &Message::verbatim("so the test says"));
     assert!(observe(&pool, 0, true, 40_000).is_none());
     let mut turns = PickState::default();
     let held: Vec<_> = (0..30).map(|_| pick(&pool, &mut turns, 40_000)).collect();
@@ -380,7 +380,7 @@ fn member_on_trial_does_not_get_what_others_are_only_too_busy_for() {
 fn a_clock_that_is_set_back_ends_an_ejection_and_the_slow_start_behind_it() {
     let pool = compiled(PoolSpec { slow_start_s: 100, ..pool(2, settings()).spec().clone() });
     let state = &pool.members()[0].state;
-    state.eject(3_600_000, 30_000, 300_000, &ballast_model::Message::verbatim("so the test says"));
+    state.eject(3_600_000, 30_000, 300_000, &Message::verbatim("so the test says"));
     assert!(state.ejection.is_active(3_599_000), "a worker whose clock is behind");
     assert!(!state.ejection.is_active(60_000));
     state.ejection.trial().pass();

@@ -257,7 +257,10 @@ async fn a_target_without_addresses_does_not_hide_the_others() {
     let answer = asked(spec.clone()).await.unwrap();
     assert_eq!(answer.found.into_keys().collect::<Vec<_>>(), [ipv4(1, 80), ipv4(2, 80)]);
     server.set("_http._tcp.test", SRV, vec![srv(10, 1, 80, "gone.test")]);
-    assert_eq!(asked(spec).await.unwrap_err(), "gone.test. name does not exist (NXDOMAIN)");
+    assert_eq!(
+        asked(spec).await.unwrap_err(),
+        "SRV target gone.test.: name does not exist (NXDOMAIN)"
+    );
 }
 
 /// Each address that had been removed stayed in service for as long as one target could not be resolved.

@@ -64,7 +64,7 @@ async fn a_thread_that_panics_is_started_again_and_told_everything() {
     applied(&ha, 4).await;
     let error = ha.plane_status().error.expect("status tells of it");
     assert!(
-        error.contains("started again (1 in all)") && error.contains("panic requested"),
+        error.contains("restarted (total failures: 1)") && error.contains("panic requested"),
         "{error}"
     );
     ha.shutdown().await;

@@ -164,7 +164,7 @@ async fn body_is_searched_however_it_is_framed() {
         "HTTP/1.1 200 OK\r\n\r\nnothing is well",
     ] {
         let probe = answered(&monitor, bad).await;
-        assert!(probe.facts.contains("body lacks \"all is well\""), "{}", probe.facts);
+        assert!(probe.facts.contains("body does not contain \"all is well\""), "{}", probe.facts);
     }
 }
 

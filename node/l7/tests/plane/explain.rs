@@ -47,7 +47,10 @@ async fn denied_regions() {
     .await;
     let told = foretold(&site, described("/admin")).await;
     assert_eq!(outcome(&told), (403, "policy_denied", "rules/near"));
-    assert_eq!((told.pool, told.verdict.as_str()), (None, "403 by rules/near: in region here"));
+    assert_eq!(
+        (told.pool, told.verdict.as_str()),
+        (None, "403 by rules/near: client is in region here")
+    );
     assert_eq!(outcome(&foretold(&site, described("/")).await), (0, "", "rules/all"));
 }
 

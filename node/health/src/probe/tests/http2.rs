@@ -67,7 +67,11 @@ async fn status_and_body_are_judged_as_by_http_1() {
     let (probe, _) = answered(&http_monitor(5_000, Some("well")), 200, "all is well").await;
     assert!(probe.passed, "{}", probe.facts);
     let (probe, _) = answered(&http_monitor(5_000, Some("well")), 200, "all is lost").await;
-    assert!(!probe.passed && probe.facts.contains("body lacks \"well\""), "{}", probe.facts);
+    assert!(
+        !probe.passed && probe.facts.contains("body does not contain \"well\""),
+        "{}",
+        probe.facts
+    );
 }
 
 #[tokio::test]

@@ -10,8 +10,8 @@ use std::io;
 use age::armor::{ArmoredReader, ArmoredWriter, Format};
 use age::secrecy::SecretString;
 use age::{DecryptError, Decryptor, EncryptError, Encryptor};
-use ballast_model::Backup;
 use ballast_model::backup::{BackupError, BackupLock};
+use ballast_model::{Backup, Message, message};
 use serde_json::Value;
 
 /// Shortest passphrase, in characters.
@@ -40,52 +40,95 @@ pub enum Key {
 
 /// Why there is no backup.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 #[non_exhaustive]
 pub enum SealError {
     /// Who may open it is not said, or not in a way that can be used.
-    #[error("{0}")]
-    Lock(String),
+    Lock(Message),
     /// It can't be written.
-    #[error("the backup can't be written")]
     Write(#[from] io::Error),
 }
 
 /// Why a backup can't be opened.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.to_message())]
 #[non_exhaustive]
 pub enum OpenError {
     /// Its content is not what was written.
-    #[error("the backup was altered or damaged: use another copy")]
     Altered,
     /// Its passphrase was made to cost more than may be spent on it.
-    #[error(
-        "checking its passphrase takes more memory than is given to it here: open it with `age -d`"
-    )]
     Costly,
     /// It is open, but can't be used.
-    #[error("the file {0}")]
     Content(#[from] BackupError),
     /// It is something else.
-    #[error("the file is no backup: it does not begin like a file of age")]
     Foreign,
     /// A secret key can't be read.
-    #[error("line {0} is no secret key of age, which begins with AGE-SECRET-KEY-")]
     Identity(usize),
     /// It is for recipients.
-    #[error("the backup was made for recipients: it opens with the secret key of one of them")]
     NeedsIdentity,
     /// It has a passphrase.
-    #[error("the backup opens with a passphrase, not with a key")]
     NeedsPassphrase,
     /// Its end is missing.
-    #[error("the backup is cut off: its end is missing. Copy it again")]
     Truncated,
     /// No key that was given opens it.
-    #[error("none of the secret keys opens this backup: it was made for others")]
     WrongIdentity,
     /// The passphrase is wrong.
-    #[error("the passphrase is wrong")]
     WrongPassphrase,
+}
+
+impl SealError {
+    /// The error with its key.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::Lock(message) => message.clone(),
+            Self::Write(_) => message!("backup_file.write_failed", "cannot write the backup"),
+        }
+    }
+}
+
+impl OpenError {
+    /// The error with its key.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::Altered => message!(
+                "backup_file.corrupt",
+                "the backup is corrupt or was modified; use another copy"
+            ),
+            Self::Costly => message!(
+                "backup_file.work_factor",
+                "checking the backup's passphrase would exceed the memory limit; decrypt the file with `age -d`"
+            ),
+            Self::Content(error) => {
+                message!("backup_file.unusable", "the file {cause}", cause = error.message())
+            }
+            Self::Foreign => {
+                message!("backup_file.not_age", "the file is not a backup: it has no age header")
+            }
+            Self::Identity(line) => message!(
+                "backup_file.invalid_identity",
+                "line {line} of the identity file is not an age secret key (AGE-SECRET-KEY-…)",
+                line
+            ),
+            Self::NeedsIdentity => message!(
+                "backup_file.needs_identity",
+                "the backup is encrypted to recipients; decrypt it with a recipient's secret key"
+            ),
+            Self::NeedsPassphrase => message!(
+                "backup_file.needs_passphrase",
+                "the backup is encrypted with a passphrase, not with a key"
+            ),
+            Self::Truncated => {
+                message!("backup_file.truncated", "the backup is truncated; copy it again")
+            }
+            Self::WrongIdentity => message!(
+                "backup_file.wrong_identity",
+                "none of the secret keys can decrypt the backup; it is encrypted to other recipients"
+            ),
+            Self::WrongPassphrase => {
+                message!("backup_file.wrong_passphrase", "incorrect passphrase")
+            }
+        }
+    }
 }
 
 /// Checks that somebody could open what `lock` locks.
@@ -94,16 +137,19 @@ pub enum OpenError {
 /// What is wrong with it.
 pub fn check(lock: &BackupLock) -> Result<(), SealError> {
     match (&lock.passphrase, lock.recipients.as_slice()) {
-        (None, []) => {
-            Err(SealError::Lock("a backup needs a passphrase or at least one recipient".to_owned()))
-        }
-        (Some(_), [_, ..]) => Err(SealError::Lock(
-            "a backup has either a passphrase or recipients, not both".to_owned(),
-        )),
+        (None, []) => Err(SealError::Lock(message!(
+            "backup_file.key_required",
+            "a backup requires a passphrase or at least one recipient"
+        ))),
+        (Some(_), [_, ..]) => Err(SealError::Lock(message!(
+            "backup_file.key_conflict",
+            "a backup can have a passphrase or recipients, but not both"
+        ))),
         (Some(passphrase), []) if passphrase.chars().count() < PASSPHRASE_MIN_CHARS => {
-            Err(SealError::Lock(format!(
-                "the passphrase must have at least {PASSPHRASE_MIN_CHARS} characters: whoever has the file can try \
-                 as often as they like"
+            Err(SealError::Lock(message!(
+                "backup_file.passphrase_too_short",
+                "the passphrase must be at least {min} characters long, because anyone with the file can guess it offline",
+                min = PASSPHRASE_MIN_CHARS
             )))
         }
         (Some(_), []) => Ok(()),
@@ -129,11 +175,11 @@ pub fn seal(backup: &Backup, lock: &BackupLock) -> Result<Vec<u8>, SealError> {
         Encryptor::with_recipients(recipients.iter().map(|it| &**it as &dyn age::Recipient));
     let encryptor = encryptor.map_err(|error| match error {
         EncryptError::Io(error) => SealError::Write(error),
-        EncryptError::IncompatibleRecipients { .. } => SealError::Lock(
-            "the recipients are of different kinds: take either keys that begin with age1pq1, or only others"
-                .to_owned(),
-        ),
-        other => SealError::Lock(other.to_string()),
+        EncryptError::IncompatibleRecipients { .. } => SealError::Lock(message!(
+            "backup_file.mixed_recipients",
+            "post-quantum recipients (age1pq1…) cannot be combined with other recipients"
+        )),
+        other => SealError::Lock(Message::verbatim(other)),
     })?;
     let mut file = Vec::new();
     let armor = ArmoredWriter::wrap_output(&mut file, Format::AsciiArmor)?;
@@ -229,7 +275,11 @@ fn unreadable(error: &io::Error) -> OpenError {
 )]
 fn recipients(texts: &[String]) -> Result<Vec<Box<dyn age::Recipient>>, SealError> {
     if texts.len() > RECIPIENT_MAX_COUNT {
-        let message = format!("a backup has at most {RECIPIENT_MAX_COUNT} recipients");
+        let message = message!(
+            "backup_file.too_many_recipients",
+            "a backup can have at most {max} recipients",
+            max = RECIPIENT_MAX_COUNT
+        );
         return Err(SealError::Lock(message));
     }
     let recipient = |(number, text): (usize, &String)| {
@@ -243,8 +293,10 @@ fn recipients(texts: &[String]) -> Result<Vec<Box<dyn age::Recipient>>, SealErro
         };
         // It is not repeated: it may be a secret key.
         recipient.map_err(|_| {
-            SealError::Lock(format!(
-                "recipient {number} is no public key of age, which begins with age1"
+            SealError::Lock(message!(
+                "backup_file.invalid_recipient",
+                "recipient {number} is not an age public key (age1…)",
+                number
             ))
         })
     };

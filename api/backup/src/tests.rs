@@ -96,10 +96,10 @@ fn what_is_cut_off_altered_or_something_else_is_told_apart() {
 #[test]
 fn nothing_is_locked_that_nobody_or_everybody_could_open() {
     let refused = |lock: &BackupLock| match check(lock) {
-        Err(SealError::Lock(why)) => why,
+        Err(SealError::Lock(why)) => why.text,
         other => panic!("{other:?}"),
     };
-    assert!(refused(&BackupLock::default()).contains("needs a passphrase"));
+    assert!(refused(&BackupLock::default()).contains("requires a passphrase"));
     let short = BackupLock { passphrase: Some("short".to_owned()), ..BackupLock::default() };
     assert!(refused(&short).contains("at least 12 characters"));
     let why = refused(&recipients(&[RECIPIENT, IDENTITY]));

@@ -214,7 +214,7 @@ fn kind(noun: &str) -> Result<Kind, String> {
     };
     kind.ok_or_else(|| {
         let nouns: Vec<_> = Kind::ALL.iter().map(|kind| kind.plural()).collect();
-        format!("the kinds are {}", nouns.join(", "))
+        format!("expected one of: {}", nouns.join(", "))
     })
 }
 
@@ -222,7 +222,7 @@ fn kind(noun: &str) -> Result<Kind, String> {
 fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("a label is KEY=VALUE".to_owned()),
+        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 
@@ -279,10 +279,10 @@ fn carried_out(not_applied: &[String]) -> Result<(), Failure> {
     for entry in not_applied {
         match entry.split_once('=') {
             Some((node, "unreachable")) => output::note(&format!(
-                "note: node {} does not answer; it catches up when it is back",
+                "note: node {} is not responding; it will catch up when it reconnects",
                 safe(node)
             )),
-            Some((node, "disk_full")) => late.push(format!("{node}, whose disk is full")),
+            Some((node, "disk_full")) => late.push(format!("{node} (disk full)")),
             Some((node, _)) => late.push(node.to_owned()),
             None => late.push(entry.clone()),
         }
@@ -291,7 +291,7 @@ fn carried_out(not_applied: &[String]) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::Unfinished(format!(
-        "the change is stored, but not carried out yet by {}; ballastctl status says why",
+        "the change was saved, but has not been applied on {} yet; run `ballastctl status` for details",
         late.join(", ")
     )))
 }

@@ -79,7 +79,7 @@ pub(crate) fn access(
     let Some(url) = environment.url.clone().or_else(|| stored.map(|stored| stored.url.clone()))
     else {
         return Err(Failure::Usage(
-            "you are not signed in: ballastctl login URL, or set BALLAST_URL and BALLAST_TOKEN"
+            "not signed in; run `ballastctl login URL`, or set BALLAST_URL and BALLAST_TOKEN"
                 .to_owned(),
         ));
     };
@@ -102,7 +102,7 @@ pub(crate) fn access(
         (None, Some(credential)) => credential.bearer().to_owned(),
         (None, None) => {
             return Err(Failure::Usage(format!(
-                "you are not signed in at {url}: ballastctl login {url}, or set BALLAST_TOKEN"
+                "not signed in to {url}; run `ballastctl login {url}`, or set BALLAST_TOKEN"
             )));
         }
     };
@@ -114,7 +114,7 @@ pub(crate) fn access(
 
 /// Refuses to send credentials in the clear.
 pub(crate) fn plain_http(url: &str) -> Failure {
-    Failure::Usage(format!("{url} is not https: credentials would cross the network in the clear"))
+    Failure::Usage(format!("{url} does not use HTTPS, so credentials would be sent unencrypted"))
 }
 
 #[cfg(test)]

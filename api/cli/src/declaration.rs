@@ -10,7 +10,7 @@ use ballast_client::ClientError;
 use ballast_model::api::ApplyReport;
 use ballast_model::diff::FieldDiff;
 use ballast_model::plan::{PlanAction, Warning};
-use ballast_model::{FieldError, Kind, Plan, Problem, ResourceRef, json};
+use ballast_model::{FieldError, Kind, Message, MessageKey, Plan, Problem, ResourceRef, json};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
@@ -127,7 +127,7 @@ impl Declaration {
             let file = declaration.names.len();
             declaration.names.push(name);
             let documents = documents(&source).unwrap_or_else(|error| {
-                errors.push(format!("reading {}: {error}", source.path.display()));
+                errors.push(format!("cannot read {}: {error}", source.path.display()));
                 Vec::new()
             });
             if documents.iter().all(|document| document.value.is_null()) {
@@ -175,7 +175,7 @@ impl Declaration {
         if self.skipped.len() > SKIPPED_MAX_COUNT {
             files += ", …";
         }
-        let message = format!("resources are deleted, and these files were skipped: {files}");
+        let message = format!("this plan deletes resources, and these files were skipped: {files}");
         Some(Warning::general("files_skipped", message))
     }
 
@@ -210,8 +210,7 @@ impl Declaration {
             // All of it is a comment.
             Value::Null => return Ok(()),
             _ => {
-                let why =
-                    "a declaration is an object of lists of resources, or a resource with its kind";
+                let why = "a configuration file must contain an object with lists of resources, or a resource with a kind";
                 return Err(self.fault(file, places.line, why));
             }
         };
@@ -225,8 +224,10 @@ impl Declaration {
             // A kind is named by an empty list, too: --prune goes by that.
             let known = self.lists.entry(key.clone()).or_insert_with(|| Value::Array(Vec::new()));
             if !known.is_array() {
-                let why =
-                    format!("{key} stands in {} already, and is no list there", self.place(&key));
+                let why = format!(
+                    "{key} is already defined at {}, and is not a list there",
+                    self.place(&key)
+                );
                 return Err(self.fault(file, place.line, &why));
             }
             for (i, resource) in list.into_iter().enumerate() {
@@ -249,8 +250,10 @@ impl Declaration {
             let kinds = Kind::ALL.iter().filter(|kind| kind.is_declarable());
             let kinds = kinds.map(|kind| kind.singular()).collect::<Vec<_>>().join(", ");
             let why = match resource.get("kind") {
-                Some(noun) => format!("{noun} is no kind of a declaration: {kinds}"),
-                None => format!("the resource needs a kind, one of {kinds}"),
+                Some(noun) => format!(
+                    "{noun} is not a valid kind in a configuration file; expected one of: {kinds}"
+                ),
+                None => format!("kind is required; expected one of: {kinds}"),
             };
             let line = origin.places.within("kind").unwrap_or(&origin.places).line;
             return Err(self.fault(origin.file, line, &why));
@@ -273,7 +276,7 @@ impl Declaration {
             let id = (key.to_owned(), name.clone());
             let place = format!("{}:{}", self.names[origin.file], origin.places.line);
             if let Some(first) = self.declared.insert(id, place) {
-                let why = format!("{key} {name:?} is declared in {first} already");
+                let why = format!("{key} {name:?} is already defined at {first}");
                 return Err(self.fault(origin.file, origin.places.line, &why));
             }
         }
@@ -314,7 +317,7 @@ impl Declaration {
             return Ok(());
         }
         if self.lists.contains_key(&key) {
-            let why = format!("{key} stands in {} already", self.place(&key));
+            let why = format!("{key} is already defined at {}", self.place(&key));
             return Err(self.fault(origin.file, origin.places.line, &why));
         }
         self.lists.insert(key.clone(), value);
@@ -342,10 +345,11 @@ impl Declaration {
 
     fn explained_problem(&self, mut problem: Problem) -> Problem {
         for error in &mut problem.errors {
-            error.message = self.hidden(&error.message);
+            error.set_message(self.hidden_message(error.to_message()));
             let Some((place, pointer, hint)) = self.locate(&error.pointer) else { continue };
             if let Some(hint) = hint.filter(|_| error.code == "invalid_type") {
-                error.message = format!("{}; {hint}", error.message);
+                let text = format!("{}; {hint}", error.message);
+                error.set_message(Message::from_parts(text, error.message_key.clone()));
             }
             // Editors and CI systems link what a line begins with.
             error.pointer = match error.resource.take() {
@@ -354,10 +358,11 @@ impl Declaration {
                 None => format!("{place}: {pointer}"),
             };
         }
-        problem.detail = match problem.errors.as_slice() {
-            [only] => format!("{} {}", only.pointer, only.message),
-            _ => self.hidden(&problem.detail),
-        };
+        problem.set_message(match problem.errors.as_slice() {
+            // The original key has the pointer without the file and line.
+            [only] => format!("{} {}", only.pointer, only.message).into(),
+            _ => self.hidden_message(problem.to_message()),
+        });
         if !problem.errors.is_empty() {
             problem.errors.extend(
                 self.false_spaces
@@ -421,6 +426,7 @@ impl Declaration {
         for diagnostic in &mut plan.diagnostics {
             diagnostic.message = self.hidden(&diagnostic.message);
             diagnostic.parameters.values_mut().for_each(|value| self.hide_in(value));
+            self.hide_in_key(diagnostic.message_key.as_deref_mut());
         }
         for item in &mut plan.items {
             let of_item = |(resource, taken): &(Option<ResourceRef>, Taken)| {
@@ -446,6 +452,18 @@ impl Declaration {
             Value::Object(values) => values.values_mut().for_each(|value| self.hide_in(value)),
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
+    }
+
+    /// A key's parameters repeat the values in the text, and `-o json` prints them.
+    fn hide_in_key(&self, key: Option<&mut MessageKey>) {
+        for value in key.into_iter().flat_map(|key| key.parameters.values_mut()) {
+            self.hide_in(value);
+        }
+    }
+
+    fn hidden_message(&self, mut message: Message) -> Message {
+        self.hide_in_key(message.key.as_deref_mut());
+        Message::from_parts(self.hidden(&message.text), message.key)
     }
 
     /// `text` without texts that came from outside.

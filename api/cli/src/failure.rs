@@ -25,7 +25,7 @@ pub(crate) enum Failure {
     #[error(transparent)]
     Client(#[from] ClientError),
     /// None, but the caller wants to know by the exit code that something would change.
-    #[error("something would change")]
+    #[error("there are changes to apply")]
     Differs,
     /// Files that the caller named can't be used: each error.
     #[error("{}", .0.join("\n"))]
@@ -40,7 +40,7 @@ pub(crate) enum Failure {
         source: io::Error,
     },
     /// Standard output could not be written.
-    #[error("writing to standard output")]
+    #[error("cannot write to standard output")]
     Output(#[source] io::Error),
     /// It was done, but not in time or not everywhere.
     #[error("{0}")]
@@ -66,7 +66,7 @@ impl Failure {
 
     /// A file that the caller named, or keeps the settings in, can't be read.
     pub(crate) fn unreadable(path: &Path, source: &io::Error) -> Self {
-        Self::Usage(format!("reading {}: {source}", path.display()))
+        Self::Usage(format!("cannot read {}: {source}", path.display()))
     }
 
     /// Whether the reader of standard output went away: that ends the work, but is no fault.
@@ -104,8 +104,8 @@ impl Failure {
             Self::Client(ClientError::Problem(problem)) => render_problem(problem),
             Self::Client(error) => {
                 let chain = error.chain();
-                let next = next_after_no_answer(error, &chain);
-                let next = next.map(|next| format!("\n  next: {next}")).unwrap_or_default();
+                let next = next_after_no_answer(error);
+                let next = next.map(|next| format!("\n  hint: {next}")).unwrap_or_default();
                 format!("{}{next}", safe(&chain))
             }
             Self::Files(errors) => {
@@ -125,7 +125,7 @@ impl Failure {
 fn render_problem(problem: &Problem) -> String {
     let mut text = match problem.errors.first() {
         // The line below says the same.
-        Some(first) if problem.detail == format!("{} {}", first.pointer, first.message) => {
+        Some(first) if problem.detail.ends_with(&first.message) => {
             safe(&problem.title).into_owned()
         }
         _ => format!("{}: {}", safe(&problem.title), safe(&problem.detail)),
@@ -146,55 +146,67 @@ fn render_problem(problem: &Problem) -> String {
         let _infallible = write!(text, ", request {}", safe(&problem.request_id));
     }
     if let Some(next) = next_after_problem(problem) {
-        let _infallible = write!(text, "\n  next: {next}");
+        let _infallible = write!(text, "\n  hint: {next}");
     }
     text
 }
 
 fn next_after_problem(problem: &Problem) -> Option<&'static str> {
     Some(match (problem.code.as_str(), problem.status) {
-        ("credentials_invalid", _) => "check name and password, and sign in again",
+        ("credentials_invalid", _) => "check the username and password, then sign in again",
         ("too_many_attempts", _) => "wait a minute, then try again",
-        (_, 401) => "sign in: ballastctl login URL (or renew BALLAST_TOKEN where that is set)",
-        ("forbidden", _) => "sign in as somebody whose role allows it, or ask an administrator",
-        ("not_found", _) if problem.detail.starts_with("there is no path /api/") => {
-            "the node may be too old for this command: ballastctl status shows its version"
+        (_, 401) => "run `ballastctl login URL`, or update BALLAST_TOKEN if it is set",
+        ("forbidden", _) => "sign in with a role that has this permission, or ask an administrator",
+        ("not_found", _) if is_unknown_path(problem) => {
+            "the node may be too old for this command; run `ballastctl status` to see its version"
         }
-        ("not_found", _) => "ballastctl get KIND lists what there is",
+        ("not_found", _) => "run `ballastctl get KIND` to list existing resources",
         ("revision_mismatch", _) => {
-            "read it again (ballastctl get KIND NAME -o json), then repeat with its new revision"
+            "fetch the current version with `ballastctl get KIND NAME -o json`, then retry with its revision"
         }
-        ("already_exists", _) => "read what is there first: ballastctl get KIND NAME -o json",
+        ("already_exists", _) => {
+            "inspect the existing resource with `ballastctl get KIND NAME -o json`"
+        }
         ("configuration_changed", _) => {
-            "look at the plan again (--dry-run), then apply it with the index that it prints"
+            "review the plan again with --dry-run, then apply with the index that it prints"
         }
-        ("empty_declaration", _) => "if that is meant: --allow-empty",
-        ("too_many_deletions", _) => "if that is meant: --delete-max-percent 100",
-        ("too_few_healthy_members", _) => "to drain it anyway: --force, without --min-healthy",
-        ("referenced", _) => "change or delete what uses it first",
+        ("empty_declaration", _) => "if this is intended, pass --allow-empty",
+        ("too_many_deletions", _) => "if this is intended, pass --delete-max-percent 100",
+        ("too_few_healthy_members", _) => "to drain it anyway, pass --force and omit --min-healthy",
+        ("referenced", _) => "first update or delete the resources that use it",
         ("no_quorum", _) => {
-            "nothing was changed, traffic flows on; ballastctl status says who is missing"
+            "nothing was changed and traffic is not affected; run `ballastctl status` to see which nodes are down"
         }
-        ("outcome_unknown", _) => "read before you repeat it: it may still take effect",
-        ("change_waits", _) => "ballastctl confirm or ballastctl undo, then try again",
-        ("too_large", _) => "apply it in parts",
-        ("internal", _) => "look for the request in the node's log",
+        ("outcome_unknown", _) => {
+            "the change may still take effect; check the current state before you retry"
+        }
+        ("change_waits", _) => "run `ballastctl confirm` or `ballastctl undo`, then try again",
+        ("too_large", _) => "apply the configuration in parts",
+        ("internal", _) => "search the node's log for the request ID",
         ("busy" | "not_ready" | "stopped", _) => {
-            "try again in a moment, or ask another node (BALLAST_URL)"
+            "try again in a moment, or set BALLAST_URL to another node"
         }
         _ => return None,
     })
 }
 
-fn next_after_no_answer(error: &ClientError, chain: &str) -> Option<&'static str> {
+fn is_unknown_path(problem: &Problem) -> bool {
+    match &problem.message_key {
+        Some(key) => key.id == "api.unknown_path",
+        // The wording of released nodes, which send no key.
+        None => problem.detail.starts_with("there is no path /api/"),
+    }
+}
+
+fn next_after_no_answer(error: &ClientError) -> Option<&'static str> {
     if !matches!(error, ClientError::Transport { .. }) {
         return None;
     }
-    Some(if chain.contains("certificate") || chain.contains("UnknownIssuer") {
-        "the server is not the one that you signed in at, or the cluster was made anew: compare \
-         the authority's fingerprint, then ballastctl login URL"
+    Some(if error.is_untrusted_certificate() {
+        "this is not the server that you signed in to, or the cluster was recreated; verify the CA fingerprint, then \
+         run `ballastctl login URL`"
     } else {
-        "is the node up, and the address right? Any other node does as well: BALLAST_URL=https://…"
+        "check that the node is running and the URL is correct, or use another node with BALLAST_URL=https://…"
     })
 }
 

@@ -64,6 +64,6 @@ fn run(cli: Cli) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|source| Failure::io("starting", source))?;
+        .map_err(|source| Failure::io("cannot start the async runtime", source))?;
     runtime.block_on(cli.run())
 }

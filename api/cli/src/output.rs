@@ -106,7 +106,7 @@ impl Output {
         if !self.is_terminal && !std::io::stdout().is_terminal() {
             return Ok(());
         }
-        let why = "this is no text: write it to a file, with > FILE behind the command";
+        let why = "refusing to write binary data to a terminal; redirect the output with > FILE";
         Err(Failure::Usage(why.to_owned()))
     }
 

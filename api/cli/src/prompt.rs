@@ -16,7 +16,7 @@ pub(crate) fn is_interactive() -> bool {
 
 /// Asks for a line.
 pub(crate) fn line(question: &str) -> Result<String, Failure> {
-    let failed = |source| Failure::io("asking at the terminal", source);
+    let failed = |source| Failure::io("cannot read from the terminal", source);
     let mut stderr = std::io::stderr();
     write!(stderr, "{question}").and_then(|()| stderr.flush()).map_err(failed)?;
     let mut answer = String::new();
@@ -33,7 +33,7 @@ pub(crate) fn confirm(question: &str) -> Result<bool, Failure> {
 /// Asks for a password without showing it.
 pub(crate) fn password(question: &str) -> Result<String, Failure> {
     rpassword::prompt_password(question)
-        .map_err(|source| Failure::io("asking at the terminal", source))
+        .map_err(|source| Failure::io("cannot read from the terminal", source))
 }
 
 /// A new password: from a file, or asked for twice.
@@ -43,12 +43,12 @@ pub(crate) fn new_password(file: Option<&Path>, user: &str) -> Result<String, Fa
     }
     if !is_interactive() {
         return Err(Failure::Usage(
-            "there is no terminal to ask for the password at: use --password-file".to_owned(),
+            "cannot prompt for the password without a terminal; use --password-file".to_owned(),
         ));
     }
-    let first = password(&format!("New password of {user}: "))?;
-    if password("Again: ")? != first {
-        return Err(Failure::Usage("the two passwords differ; nothing was changed".to_owned()));
+    let first = password(&format!("New password for {user}: "))?;
+    if password("Confirm password: ")? != first {
+        return Err(Failure::Usage("the passwords do not match; nothing was changed".to_owned()));
     }
     Ok(first)
 }
@@ -69,7 +69,7 @@ pub(crate) fn secret_of_file(path: &Path) -> Result<String, Failure> {
     let secret = secret.strip_suffix('\r').unwrap_or(secret);
     if secret.is_empty() || bytes.len() as u64 > SECRET_FILE_MAX_BYTES {
         return Err(Failure::Usage(format!(
-            "{} must hold 1 to {SECRET_FILE_MAX_BYTES} bytes",
+            "{} must contain between 1 and {SECRET_FILE_MAX_BYTES} bytes",
             path.display()
         )));
     }

@@ -78,7 +78,7 @@ impl Settings {
         warn_if_shared(path);
         let unusable = |why: &dyn std::fmt::Display| {
             Failure::Usage(format!(
-                "{} can't be used: {why}. Sign in anew: ballastctl login URL",
+                "cannot load {}: {why}; run `ballastctl login URL` to sign in again",
                 path.display()
             ))
         };
@@ -86,14 +86,17 @@ impl Settings {
         let settings: Self =
             toml::from_str(&text).map_err(|error: toml::de::Error| unusable(&error.message()))?;
         if settings.version != VERSION {
-            return Err(unusable(&format!("it has format {}, not {VERSION}", settings.version)));
+            return Err(unusable(&format!(
+                "unsupported format version {} (expected {VERSION})",
+                settings.version
+            )));
         }
         Ok(Some(settings))
     }
 
     /// Stores this at `path`, all of it or nothing.
     pub(crate) fn save(&self, path: &Path) -> Result<(), Failure> {
-        let failed = |source| Failure::io(format!("writing {}", path.display()), source);
+        let failed = |source| Failure::io(format!("cannot write {}", path.display()), source);
         let directory = path.parent().unwrap_or(Path::new("."));
         DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed)?;
         let text = toml::to_string(self).map_err(|error| failed(std::io::Error::other(error)))?;
@@ -109,7 +112,7 @@ impl Settings {
     pub(crate) fn remove(path: &Path) -> Result<(), Failure> {
         match std::fs::remove_file(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(Failure::io(format!("removing {}", path.display()), error))
+                Err(Failure::io(format!("cannot remove {}", path.display()), error))
             }
             _ => Ok(()),
         }
@@ -142,7 +145,7 @@ fn warn_if_shared(path: &Path) {
     if mode & 0o077 != 0 {
         let path = path.display();
         output::note(&format!(
-            "warning: {path} holds a credential and others can read it: chmod 600 {path}"
+            "warning: {path} contains credentials and is accessible by other users; run `chmod 600 {path}`"
         ));
     }
 }

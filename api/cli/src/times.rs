@@ -9,7 +9,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * SECOND_MS;
 /// A point in the past, in ms since the Unix epoch.
 pub(crate) fn past(text: &str) -> Result<u64, String> {
     read(text, now_ms()).ok_or_else(|| {
-        "a time is today, yesterday, 30m, 2h, 3d, 1w, 2026-12-01 or 2026-12-01T10:00:00Z".to_owned()
+        "expected a time such as today, yesterday, 30m, 2h, 3d, 1w, 2026-12-01 or 2026-12-01T10:00:00Z".to_owned()
     })
 }
 

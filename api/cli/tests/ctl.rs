@@ -257,7 +257,8 @@ async fn automator_signs_in_applies_looks_and_leaves() {
     assert!(cluster.fails(2, &["get", "pools"]).await.contains("not signed in"));
     let stranger = "00".repeat(32);
     let refused = [&as_admin[..], &["--ca-fingerprint", &stranger]].concat();
-    cluster.fails(1, &refused).await;
+    let untrusted = cluster.fails(1, &refused).await;
+    assert!(untrusted.contains("verify the CA fingerprint"), "{untrusted}");
     let unasked = cluster.fails(2, &as_admin).await;
     assert!(unasked.contains(&cluster.fingerprint), "{unasked}");
     let pinned = [&as_admin[..], &["--ca-fingerprint", &cluster.fingerprint]].concat();
@@ -269,7 +270,7 @@ async fn automator_signs_in_applies_looks_and_leaves() {
     let applied = cluster.succeeds(&["apply", "-f", &file, "--wait", "-m", "sale"]).await;
     assert!(applied.contains("applied as index"), "{applied}");
     let again = cluster.succeeds(&["apply", "-f", &file]).await;
-    assert!(again.contains("nothing changes"), "{again}");
+    assert!(again.contains("no changes"), "{again}");
     let wrong = cluster.file("wrong.json", &DECLARATION.replace("80", "0"));
     let errors = cluster.fails(1, &["apply", "-f", &wrong]).await;
     assert!(errors.contains("/pools/0/spec/members/0/port"), "{errors}");
@@ -281,7 +282,7 @@ async fn automator_signs_in_applies_looks_and_leaves() {
     let pool: serde_json::Value = serde_json::from_str(&pool).unwrap();
     assert_eq!(pool["spec"]["members"][0]["admin_state"], "draining");
     assert!(cluster.succeeds(&["get", "pools"]).await.contains("round_robin"));
-    assert!(cluster.succeeds(&["status"]).await.contains("all is as it should be"));
+    assert!(cluster.succeeds(&["status"]).await.contains("no problems found"));
     assert!(cluster.succeeds(&["cluster", "status"]).await.contains("leader"));
     let join = ["-m", "a third node", "cluster", "join-token", "--role", "traffic"];
     assert_eq!(cluster.succeeds(&join).await.split_whitespace().count(), 1, "only the token");
@@ -301,7 +302,7 @@ async fn automator_signs_in_applies_looks_and_leaves() {
     let by_token = ["login", url, "--token-file", &token, "--ca-fingerprint", &cluster.fingerprint];
     cluster.succeeds(&by_token).await;
     let again = cluster.succeeds(&["apply", "-f", &exported]).await;
-    assert!(again.contains("nothing changes"), "{again}");
+    assert!(again.contains("no changes"), "{again}");
     let refused = cluster.fails(1, &["delete", "user", "admin"]).await;
     assert!(refused.contains("code: forbidden (403)"), "{refused}");
     cluster.succeeds(&["delete", "pool", "web"]).await;
@@ -321,7 +322,7 @@ async fn automator_signs_in_applies_looks_and_leaves() {
     assert!(cluster.succeeds(&["get", "pool", "web"]).await.contains("10.0.0.1"));
     let trail = cluster.succeeds(&["audit", "--since", "1h"]).await;
     assert!(trail.contains("sale") && trail.contains("done for today"), "{trail}");
-    assert!(cluster.succeeds(&["audit", "verify"]).await.contains("whole"));
+    assert!(cluster.succeeds(&["audit", "verify"]).await.contains("is intact"));
     cluster.stop().await;
 }
 
@@ -350,7 +351,7 @@ async fn a_configuration_lives_in_files() {
     let wrong = cluster.file("wrong.yaml", &pool.replace("80", "on"));
     let said = cluster.fails(1, &["apply", "-f", &wrong]).await;
     assert!(said.contains("wrong.yaml:6: /spec/members/0/port"), "{said}");
-    assert!(said.contains("on is a text in YAML 1.2"), "{said}");
+    assert!(said.contains("on is a string in YAML 1.2"), "{said}");
 
     let kept = cluster.home.path().join("kept").display().to_string();
     cluster.succeeds(&["export", "--without-defaults", "--split", &kept]).await;
@@ -358,7 +359,7 @@ async fn a_configuration_lives_in_files() {
     assert!(text.starts_with("kind: pool\nname: web\n"), "{text}");
     assert!(text.contains("kept elsewhere") && !text.contains("weight"), "{text}");
     let again = cluster.succeeds(&["apply", "-f", &kept, "--prune"]).await;
-    assert!(again.contains("nothing changes"), "{again}");
+    assert!(again.contains("no changes"), "{again}");
     cluster.stop().await;
 }
 
@@ -388,16 +389,18 @@ async fn operator_looks_at_traffic_groups_and_puts_a_node_in_maintenance() {
     assert!(cluster.succeeds(&["apply", "-f", &file]).await.contains("traffic-groups/blue"));
 
     let status = cluster.succeeds(&["ha", "status"]).await;
-    assert!(status.contains("! nobody owns traffic group blue"), "{status}");
+    assert!(status.contains("! traffic group blue has no owner"), "{status}");
     let status = cluster.succeeds(&["ha", "status", "-o", "json"]).await;
     let status: serde_json::Value = serde_json::from_str(&status).unwrap();
     assert_eq!(status["groups"][0]["addresses"][0], "198.51.100.10");
-    assert!(cluster.succeeds(&["ha", "preview", "--down", "a"]).await.contains("nobody"));
+    assert!(cluster.succeeds(&["ha", "preview", "--down", "a"]).await.contains("  none  "));
     assert!(cluster.fails(1, &["ha", "preview", "--down", "zoe"]).await.contains("zoe"));
-    assert!(cluster.succeeds(&["ha", "events", "--group", "blue"]).await.contains("nothing"));
+    assert!(cluster.succeeds(&["ha", "events", "--group", "blue"]).await.contains("no events"));
     assert!(cluster.fails(1, &["ha", "failover", "blue"]).await.contains("not_able"));
     assert!(cluster.fails(1, &["ha", "failover", "red"]).await.contains("not_found"));
-    assert!(cluster.succeeds(&["ha", "standby", "a"]).await.contains("nothing to move"));
+    assert!(
+        cluster.succeeds(&["ha", "standby", "a"]).await.contains("no traffic groups to fail over")
+    );
     for (command, state) in
         [("maintenance", "maintenance"), ("offline", "offline"), ("available", "available")]
     {

@@ -104,7 +104,7 @@ impl Client {
     pub async fn metrics(&self) -> Result<String, ClientError> {
         let answer = self.send(&Request::root(Method::GET, "metrics")).await?;
         String::from_utf8(answer.body).map_err(|error| ClientError::Decode {
-            context: "the metrics".to_owned(),
+            context: "cannot parse the metrics".to_owned(),
             why: error.to_string(),
         })
     }

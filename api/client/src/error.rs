@@ -1,6 +1,6 @@
 //! What can go wrong with a call, by whose fault it is.
 
-use ballast_model::Problem;
+use ballast_model::{Message, Problem, message};
 #[cfg(not(target_arch = "wasm32"))]
 use reqwest::Error as TransportError;
 
@@ -55,6 +55,35 @@ impl ClientError {
         self.problem().map(|problem| problem.status)
     }
 
+    /// Whether the connection failed because the server's certificate was rejected.
+    #[cfg(not(target_arch = "wasm32"))]
+    pub fn is_untrusted_certificate(&self) -> bool {
+        let mut cause = std::error::Error::source(self);
+        while let Some(error) = cause {
+            if let Some(rustls::Error::InvalidCertificate(_)) = error.downcast_ref() {
+                return true;
+            }
+            // The `source` of an I/O error skips the error that it wraps.
+            cause = match error.downcast_ref().and_then(std::io::Error::get_ref) {
+                Some(wrapped) => Some(wrapped),
+                None => error.source(),
+            };
+        }
+        false
+    }
+
+    /// The error as a message, with a key if a console can translate it.
+    pub fn to_message(&self) -> Message {
+        match self {
+            Self::Problem(problem) => problem.to_message(),
+            Self::Decode { context, why } => {
+                let (context, why) = (Reason::keyed(context), Reason::keyed(why));
+                message!("client.decode", "{context}: {why}", context, why)
+            }
+            Self::Transport { .. } | Self::Settings(_) => Message::verbatim(self.chain()),
+        }
+    }
+
     /// The error and everything that caused it, in one line.
     pub fn chain(&self) -> String {
         let mut text = self.to_string();
@@ -74,5 +103,48 @@ impl ClientError {
 impl From<Problem> for ClientError {
     fn from(problem: Problem) -> Self {
         Self::Problem(Box::new(problem))
+    }
+}
+
+/// The fixed parts of [`ClientError::Decode`], whose public fields are plain strings.
+#[derive(Clone, Copy)]
+pub(crate) enum Reason {
+    InvalidResponse,
+    NotSent,
+    NotTheApi,
+    UnknownSettings,
+}
+
+impl Reason {
+    const ALL: [Self; 4] =
+        [Self::InvalidResponse, Self::NotSent, Self::NotTheApi, Self::UnknownSettings];
+
+    pub(crate) fn text(self) -> String {
+        self.message().text
+    }
+
+    /// The message that `text` was taken from. Any other text is a value, such as a parser's error.
+    fn keyed(text: &str) -> Message {
+        let mut messages = Self::ALL.into_iter().map(Self::message);
+        messages.find(|message| message.text == text).unwrap_or_else(|| text.into())
+    }
+
+    fn message(self) -> Message {
+        match self {
+            Self::InvalidResponse => message!(
+                "client.invalid_response",
+                "cannot parse the server's response; the client and server versions may differ"
+            ),
+            Self::NotSent => message!("client.not_sent", "the change was not sent"),
+            Self::NotTheApi => message!(
+                "client.not_the_api",
+                "the error response is not from the Ballast API; check the URL and any proxy in between"
+            ),
+            Self::UnknownSettings => message!(
+                "client.unknown_settings",
+                "it would replace list elements and lose settings that this version does not support; upgrade the \
+                 client, or edit the JSON document"
+            ),
+        }
     }
 }

@@ -80,5 +80,5 @@ impl EventStream {
 }
 
 fn broken(source: reqwest::Error) -> ClientError {
-    ClientError::Transport { context: "reading events".to_owned(), source }
+    ClientError::Transport { context: "cannot read the event stream".to_owned(), source }
 }

@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
-use crate::error::ClientError;
+use crate::error::{ClientError, Reason};
 use crate::tolerant;
 use crate::transport::{Answer, Client, Request};
 
@@ -257,12 +257,7 @@ fn is_within(stored: &Value, known: &Value) -> bool {
 }
 
 fn ambiguous() -> ClientError {
-    ClientError::Decode {
-        context: "the write was not sent".to_owned(),
-        why: "it replaces list elements with settings that this version does not know, which would be lost; \
-              upgrade the client, or edit the JSON document"
-            .to_owned(),
-    }
+    ClientError::Decode { context: Reason::NotSent.text(), why: Reason::UnknownSettings.text() }
 }
 
 #[cfg(test)]

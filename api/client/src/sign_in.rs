@@ -60,8 +60,9 @@ impl SignInSecret {
     /// The system has no randomness.
     pub fn new() -> Result<Self, ClientError> {
         let mut random = [0; 32];
-        aws_lc_rs::rand::fill(&mut random)
-            .map_err(|_| ClientError::Settings("the system has no randomness".to_owned()))?;
+        aws_lc_rs::rand::fill(&mut random).map_err(|_| {
+            ClientError::Settings("the system's random number generator failed".to_owned())
+        })?;
         let verifier = ballast_model::hex::encode(random);
         let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, verifier.as_bytes());
         Ok(Self { challenge: ballast_model::hex::encode(digest), verifier })

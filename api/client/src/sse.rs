@@ -52,7 +52,7 @@ impl Parser {
                 b'\n' | b'\r' => complete.extend(self.end_line()),
                 _ if self.line.len() == LINE_MAX_BYTES => {
                     return Err(ClientError::Decode {
-                        context: "the events".to_owned(),
+                        context: "cannot parse the event stream".to_owned(),
                         why: format!("a line is longer than {LINE_MAX_BYTES} bytes"),
                     });
                 }
@@ -96,7 +96,7 @@ impl Parser {
 /// Where it holds none, or one of a kind that this version does not know: see [`known_event`].
 pub fn event(data: &str) -> Result<Event, ClientError> {
     crate::tolerant::from_slice(data.as_bytes()).map_err(|error| ClientError::Decode {
-        context: "an event".to_owned(),
+        context: "cannot parse an event".to_owned(),
         why: error.to_string(),
     })
 }

@@ -54,7 +54,7 @@ impl TailEvent {
     /// Where `data` does not hold it.
     pub fn read(kind: &str, data: &str) -> Result<Option<Self>, ClientError> {
         let wrong = |error: serde_json::Error| ClientError::Decode {
-            context: "the live tail".to_owned(),
+            context: "cannot parse the live tail".to_owned(),
             why: error.to_string(),
         };
         Ok(match kind {
@@ -163,7 +163,7 @@ mod native {
     }
 
     fn broken(source: reqwest::Error) -> ClientError {
-        ClientError::Transport { context: "reading the live tail".to_owned(), source }
+        ClientError::Transport { context: "cannot read the live tail".to_owned(), source }
     }
 }
 

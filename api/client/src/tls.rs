@@ -46,11 +46,11 @@ pub async fn observe_fingerprints(url: &str) -> Result<Vec<String>, ClientError>
     }))?;
     let http = reqwest::Client::builder().tls_backend_preconfigured(config).build();
     let transport =
-        |source| ClientError::Transport { context: format!("connecting to {url}"), source };
+        |source| ClientError::Transport { context: format!("cannot connect to {url}"), source };
     http.map_err(transport)?.get(url).send().await.map_err(transport)?;
     let fingerprints = seen.lock().unwrap_or_else(PoisonError::into_inner).clone();
     if fingerprints.is_empty() {
-        return Err(ClientError::Settings(format!("{url} is reached without TLS")));
+        return Err(ClientError::Settings(format!("{url} does not use TLS")));
     }
     Ok(fingerprints)
 }
@@ -79,7 +79,7 @@ pub(crate) fn client_config(trust: &Trust) -> Result<Option<ClientConfig>, Clien
 
 fn trust_store(text: &str) -> Result<TrustStore, ClientError> {
     let read = pem::read(text, Content::Certificate)
-        .map_err(|fault| ClientError::Settings(format!("the authority's file {fault}")))?;
+        .map_err(|fault| ClientError::Settings(format!("the CA file {fault}")))?;
     let certificates = read.into_ders().into_iter().map(CertificateDer::from);
     TrustStore::new(certificates.collect()).map_err(|error| bad_certificate(&error))
 }
@@ -91,12 +91,12 @@ fn provider() -> CryptoProvider {
 fn believing(verifier: Arc<dyn ServerCertVerifier>) -> Result<ClientConfig, ClientError> {
     let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()
-        .map_err(|error| ClientError::Settings(format!("TLS can't be set up: {error}")))?;
+        .map_err(|error| ClientError::Settings(format!("cannot set up TLS: {error}")))?;
     Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
 }
 
 fn bad_certificate(error: &dyn std::error::Error) -> ClientError {
-    ClientError::Settings(format!("the authority's certificate can't be used: {error}"))
+    ClientError::Settings(format!("invalid CA certificate: {error}"))
 }
 
 /// A fingerprint as people paste it, in lower case without separators.
@@ -112,7 +112,8 @@ fn normalized(text: &str) -> Result<String, ClientError> {
         Ok(digits)
     } else {
         Err(ClientError::Settings(
-            "a fingerprint is a SHA-256: 64 hexadecimal digits, with or without colons".to_owned(),
+            "the fingerprint must be a SHA-256 hash: 64 hexadecimal digits, with or without colons"
+                .to_owned(),
         ))
     }
 }

@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::error::ClientError;
+use crate::error::{ClientError, Reason};
 use crate::options::{Match, WriteOptions, Written};
 use crate::tolerant;
 
@@ -282,7 +282,7 @@ impl Request {
 
     fn body(mut self, kind: &'static str, body: &impl Serialize) -> Result<Self, ClientError> {
         let bytes = serde_json::to_vec(body).map_err(|error| ClientError::Decode {
-            context: "writing the request".to_owned(),
+            context: "cannot encode the request".to_owned(),
             why: error.to_string(),
         })?;
         self.body = Some((kind, bytes));
@@ -333,7 +333,7 @@ impl Answer {
     /// Where it is none.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         tolerant::from_slice(&self.body).map_err(|error| ClientError::Decode {
-            context: "the server's answer can't be read; is it of the same version?".to_owned(),
+            context: Reason::InvalidResponse.text(),
             why: error.to_string(),
         })
     }
@@ -378,8 +378,8 @@ pub(crate) fn refusal(
         return problem.into();
     }
     ClientError::Decode {
-        context: context(),
-        why: format!("answered status {status} without saying why; is this a Ballast API?"),
+        context: Reason::NotTheApi.text(),
+        why: format!("{}: status {status}", context()),
     }
 }
 

@@ -63,7 +63,7 @@ impl Password {
         let change = PasswordChange { old_password, new_password };
         let session = client.change_password(&change).await?;
         keep_session(context, &client, &session.user)?;
-        output::note("your password is changed; your other sessions have ended");
+        output::note("password changed; your other sessions were signed out");
         Ok(())
     }
 }
@@ -81,15 +81,15 @@ impl Totp {
                 let second_factor_role = role.map(Into::into);
                 client.set_account_rules(&AccountRules { second_factor_role }).await?;
                 output::note(
-                    "done; this applies to local users only, not to LDAP or OpenID Connect users",
+                    "2FA requirement updated; it applies to local users only, not to LDAP or OpenID Connect users",
                 );
                 Ok(())
             }
             Self::Disable(command) => {
                 let password = present_password(command.password_file.as_deref())?;
-                let code = Some(prompt::line("A code of the app, or a recovery code: ")?);
+                let code = Some(prompt::line("Authenticator code or recovery code: ")?);
                 client.disable_second_factor(&SecondFactorRequest { password, code }).await?;
-                output::note("you sign in with your password alone");
+                output::note("2FA disabled; you now sign in with your password only");
                 Ok(())
             }
         }
@@ -99,16 +99,20 @@ impl Totp {
 async fn enable(context: &Context, client: &Client, password: String) -> Result<(), Failure> {
     let request = SecondFactorRequest { password, code: None };
     let offer = client.begin_second_factor(&request).await?;
-    output::note("Add this to your app, as a QR code of the address or by typing the secret:");
+    output::note(
+        "Add this account to your authenticator app. Scan the URI as a QR code, or enter the secret:",
+    );
     output::note(&format!("  {}", safe(&offer.otpauth_uri)));
     output::note(&format!("  {}", safe(&offer.secret)));
-    let code = prompt::line("The code that it shows: ")?;
+    let code = prompt::line("Authenticator code: ")?;
     let confirmation = SecondFactorConfirmation { enrolment: offer.enrolment, code };
     let codes = client.confirm_second_factor(&confirmation).await?;
     if context.output.is_json() {
         return context.output.json(&codes);
     }
-    output::note("Done. Keep these codes where your telephone is not; each signs you in once:");
+    output::note(
+        "2FA enabled. Store these recovery codes separately from your phone. Each can be used once:",
+    );
     let codes: Vec<_> = codes.recovery_codes.iter().map(|code| safe(code)).collect();
     context.output.print(&codes.join("\n"))
 }
@@ -116,9 +120,10 @@ async fn enable(context: &Context, client: &Client, password: String) -> Result<
 fn present_password(file: Option<&Path>) -> Result<String, Failure> {
     match file {
         Some(file) => prompt::secret_of_file(file),
-        None if prompt::is_interactive() => prompt::password("Your present password: "),
+        None if prompt::is_interactive() => prompt::password("Current password: "),
         None => Err(Failure::Usage(
-            "there is no terminal to ask for the password at: name a file with it".to_owned(),
+            "cannot prompt for the password without a terminal; pass it in a file (see --help)"
+                .to_owned(),
         )),
     }
 }

@@ -80,7 +80,7 @@ impl Apply {
         options.delete_max_percent =
             Some(self.delete_max_percent).filter(|percent| self.prune && *percent < 100);
         if self.detailed_exitcode && !self.dry_run {
-            let why = "--detailed-exitcode tells what a dry run has found: add --dry-run";
+            let why = "--detailed-exitcode requires --dry-run";
             return Err(Failure::Usage(why.to_owned()));
         }
         options.confirm_within_ms = self.confirm_within;
@@ -95,7 +95,7 @@ impl Apply {
                 let planned = client.apply_with(&declaration, &preview).await?.value;
                 let planned = declaration.shown(planned);
                 note(&plan::render(&planned.plan, context.output.colours()));
-                if !prompt::confirm(&format!("{}. Do it?", safe(&problem.detail)))? {
+                if !prompt::confirm(&format!("{}. Apply anyway?", safe(&problem.detail)))? {
                     return Err(ClientError::Problem(problem).into());
                 }
                 // A yes is for what was shown, not for what came since.
@@ -104,7 +104,10 @@ impl Apply {
                 client.apply_as(&declaration, &options).await?
             }
             Err(ClientError::Problem(problem)) if self.is_unlimited_there(&problem) => {
-                note("this node's version knows no --delete-max-percent: 100 asks for no limit");
+                note(
+                    "note: this node is too old to support --delete-max-percent; set it to 100 to apply without a \
+                    limit",
+                );
                 return Err(ClientError::Problem(problem).into());
             }
             written => written?,
@@ -161,13 +164,15 @@ impl Apply {
         let is_limited = self.prune && self.delete_max_percent < 100;
         is_limited
             && problem.code == "invalid_parameter"
+            // Nodes that old send no message key, and name the parameter only in the text.
+            && problem.message_key.is_none()
             && problem.detail.contains("delete_max_percent")
     }
 }
 
 fn read(report: &Value) -> Result<ApplyReport, ClientError> {
     tolerant::from_value(report).map_err(|error| ClientError::Decode {
-        context: "the server's report can't be read".to_owned(),
+        context: "cannot parse the server's apply report".to_owned(),
         why: error.to_string(),
     })
 }
@@ -182,7 +187,7 @@ fn of_newer_kinds(report: &Value) -> Vec<&Value> {
 
 pub(super) fn outcome(report: &ApplyReport, dry_run: bool, is_everywhere: bool) -> String {
     if report.plan.is_empty() {
-        return format!("nothing changes: index {} is as declared", report.index);
+        return format!("no changes: the configuration is up to date at index {}", report.index);
     }
     outcome_of_change(report, dry_run, is_everywhere)
 }
@@ -192,6 +197,6 @@ fn outcome_of_change(report: &ApplyReport, dry_run: bool, is_everywhere: bool) -
     if dry_run || !report.applied {
         return format!("dry run: nothing was written; compared with index {index}");
     }
-    let everywhere = if is_everywhere { ", carried out by every node" } else { "" };
+    let everywhere = if is_everywhere { ", active on all nodes" } else { "" };
     format!("applied as index {index}{everywhere}")
 }

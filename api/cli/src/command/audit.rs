@@ -54,7 +54,7 @@ impl Audit {
             return if report.is_intact {
                 Ok(())
             } else {
-                Err(Failure::Unfinished("the audit trail is not whole".to_owned()))
+                Err(Failure::Unfinished("the audit trail failed verification".to_owned()))
             };
         }
         let mut query = HistoryQuery::default();
@@ -81,12 +81,12 @@ impl Audit {
 }
 
 pub(super) fn render(entries: &[AuditEntry], colours: bool) -> String {
-    let mut table = Table::new(&["INDEX", "TIME", "BY", "FROM", "WHAT", "NOTE"]);
+    let mut table = Table::new(&["INDEX", "TIME", "ACTOR", "FROM", "ACTION", "NOTE"]);
     for entry in entries {
         let done = match (&entry.refusal, &entry.access) {
             (Some(refusal), _) => {
                 let times = repetitions(refusal.count);
-                let text = format!("refused {}: {}{times}", refusal.request, refusal.code);
+                let text = format!("denied {}: {}{times}", refusal.request, refusal.code);
                 Field::toned(text, Tone::Bad)
             }
             (None, Some(access)) => {
@@ -132,7 +132,7 @@ fn render_report(report: &AuditReport, colours: bool) -> String {
                 heads.refusals_sha256.as_str().into(),
                 heads.accesses_sha256.as_deref().unwrap_or("").into(),
             ],
-            None => vec![name, Field::toned("no answer", Tone::Between)],
+            None => vec![name, Field::toned("no response", Tone::Between)],
         });
     }
     let mut text = table.render(colours);
@@ -141,7 +141,7 @@ fn render_report(report: &AuditReport, colours: bool) -> String {
         text.push_str(&format!("{}\n", Tone::Bad.paint(&safe(fault), colours)));
     }
     if report.is_intact {
-        text.push_str("whole, and the same on every node that answered\n");
+        text.push_str("the audit trail is intact and identical on all responding nodes\n");
     }
     text
 }

@@ -128,10 +128,10 @@ impl Opening {
             (None, None) => {
                 if !ballast_backup::has_passphrase(&bytes).map_err(|error| unusable(&error))? {
                     let why =
-                        "the backup was made for recipients: give the secret key with --identity";
+                        "the backup is encrypted to recipients; pass a secret key with --identity";
                     return Err(Failure::Usage(why.to_owned()));
                 }
-                Key::Passphrase(ask("Passphrase of the backup: ")?)
+                Key::Passphrase(ask("Backup passphrase: ")?)
             }
         };
         ballast_backup::open(&bytes, &key).map_err(|error| unusable(&error))
@@ -143,9 +143,11 @@ fn new_passphrase(file: Option<&Path>) -> Result<String, Failure> {
     if let Some(file) = file {
         return prompt::secret_of_file(file);
     }
-    let passphrase = ask("New passphrase of the backup: ")?;
-    if ask("Again: ")? != passphrase {
-        return Err(Failure::Usage("the two passphrases differ: nothing was saved".to_owned()));
+    let passphrase = ask("New backup passphrase: ")?;
+    if ask("Confirm passphrase: ")? != passphrase {
+        return Err(Failure::Usage(
+            "the passphrases do not match; no backup was created".to_owned(),
+        ));
     }
     Ok(passphrase)
 }
@@ -154,7 +156,7 @@ fn ask(question: &str) -> Result<String, Failure> {
     if prompt::is_interactive() {
         return prompt::password(question);
     }
-    let why = "there is no terminal to ask for the passphrase at: use --passphrase-file";
+    let why = "cannot prompt for the passphrase without a terminal; use --passphrase-file";
     Err(Failure::Usage(why.to_owned()))
 }
 
@@ -168,14 +170,14 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     let file = File::open(path).map_err(unreadable)?;
     file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 > FILE_MAX_BYTES {
-        return Err(Failure::Usage(format!("{} is too large for a backup", path.display())));
+        return Err(Failure::Usage(format!("{} is too large to be a backup", path.display())));
     }
     Ok(bytes)
 }
 
 /// Writes a file that only its owner may read; it is whole or not there.
 pub(super) fn write_privately(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let failed = |source| Failure::io(format!("writing {}", path.display()), source);
+    let failed = |source| Failure::io(format!("cannot write {}", path.display()), source);
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new(".")));
     let mut file = file.map_err(failed)?;

@@ -46,7 +46,10 @@ impl Capture {
         };
         let file = context.client()?.capture_packets(&self.virtual_server, &query).await?;
         if file.len() <= EMPTY_BYTES {
-            note("no packet came; ballastctl status says whether the kernel serves it");
+            note(
+                "no packets captured; run `ballastctl status` to check that the kernel is forwarding for this \
+                virtual server",
+            );
         }
         output.bytes(&file)
     }

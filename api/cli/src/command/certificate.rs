@@ -59,7 +59,9 @@ impl Renew {
         let written = client.renew_certificate(&self.name).await?;
         if !self.wait {
             let name = &self.name;
-            let sentence = format!("{name} is being ordered: ballastctl certificate status {name}");
+            let sentence = format!(
+                "renewal of {name} requested; follow it with `ballastctl certificate status {name}`"
+            );
             return print_written(context.output, &written, &sentence);
         }
         let report = renewed(&client, &written.value).await?;
@@ -67,7 +69,7 @@ impl Renew {
             return context.output.json(&report);
         }
         let until = report.not_after_ms.map_or_else(String::new, utc);
-        context.output.print(&format!("{} is renewed, and good until {until}", safe(&self.name)))
+        context.output.print(&format!("{} renewed; valid until {until}", safe(&self.name)))
     }
 }
 
@@ -88,7 +90,10 @@ async fn renewed(client: &Client, before: &IssuanceReport) -> Result<IssuanceRep
             return Err(Failure::Unfinished(format!("{name} was not renewed: {why}")));
         }
     }
-    let why = format!("{name} is still being ordered: ballastctl certificate status {name}");
+    let why = format!(
+        "timed out waiting for {name} to be issued; the order continues, see `ballastctl certificate \
+        status {name}`"
+    );
     Err(Failure::Unfinished(why))
 }
 
@@ -113,7 +118,7 @@ impl Status {
             };
         }
         if reports.is_empty() {
-            note("no certificates that the cluster gets by itself");
+            note("no ACME certificates found");
             return Ok(());
         }
         let mut text = table(&reports).render(output.colours());
@@ -134,7 +139,7 @@ async fn all(client: &Client) -> Result<Vec<IssuanceReport>, Failure> {
 }
 
 fn table(reports: &[IssuanceReport]) -> Table {
-    let mut table = Table::new(&["NAME", "ACCOUNT", "STATE", "RENEWED", "GOOD UNTIL", "NEXT"]);
+    let mut table = Table::new(&["NAME", "ACCOUNT", "STATE", "RENEWED", "EXPIRES", "NEXT"]);
     let time = |at_ms: Option<u64>| at_ms.map(utc).unwrap_or_default();
     for report in reports {
         let tone = match report.state {
@@ -163,11 +168,11 @@ fn details(report: &IssuanceReport) -> String {
     let mut lines = Vec::new();
     if let Some(order) = &report.order {
         let asked = match (order.is_finalized, order.asked_names.as_slice()) {
-            (true, _) => "the authority makes the certificate".to_owned(),
-            (false, []) => "the authority knows whose the names are".to_owned(),
+            (true, _) => "waiting for the CA to issue the certificate".to_owned(),
+            (false, []) => "the CA has validated all names".to_owned(),
             (false, names) => {
                 format!(
-                    "the authority checks {} with {}",
+                    "the CA is validating {} with {}",
                     names.join(", "),
                     order.challenge.as_str()
                 )
@@ -178,11 +183,14 @@ fn details(report: &IssuanceReport) -> String {
     }
     if let Some(failure) = &report.failure {
         let (times, last) = (counted(failure.count, "time", "times"), utc(failure.last_at_ms));
-        lines.push(format!("failed   {times} in turn, last {last}: {}", failure.message));
+        lines.push(format!(
+            "failed   {times} in a row, most recently at {last}: {}",
+            failure.message
+        ));
     }
     if let Some(renewal) = &report.renewal {
         let (start, end) = (utc(renewal.window_start_ms), utc(renewal.window_end_ms));
-        lines.push(format!("renewal  the authority wants it between {start} and {end}"));
+        lines.push(format!("renewal  the CA suggests renewing between {start} and {end}"));
         lines.extend(renewal.explanation_url.as_ref().map(|url| format!("         {url}")));
     }
     lines.iter().map(|line| format!("\n{}", safe(line))).collect()

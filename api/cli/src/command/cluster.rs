@@ -88,9 +88,9 @@ pub(super) async fn status(context: &Context) -> Result<(), Failure> {
 pub(super) fn render(info: &ClusterInfo, colours: bool) -> String {
     let writable = match info.writable {
         true => Tone::Good.paint("yes", colours),
-        false => Tone::Bad.paint("no: no quorum; traffic flows on", colours),
+        false => Tone::Bad.paint("no (no quorum; traffic is not affected)", colours),
     };
-    let mut nodes = Table::new(&["NODE", "ID", "ROLE", "VOTES", "CLUSTER ADDRESS", "API"]);
+    let mut nodes = Table::new(&["NODE", "ID", "ROLE", "VOTER", "CLUSTER ADDRESS", "API"]);
     for node in &info.nodes {
         nodes.row(vec![
             node.name.as_str().into(),
@@ -117,8 +117,8 @@ pub(super) fn render(info: &ClusterInfo, colours: bool) -> String {
     let steps: String =
         info.steps.iter().map(|step| format!("\n{}", safe(&step.to_string()))).collect();
     format!(
-        "cluster      {}\nleader       {}\nwritable     {writable}\nauthority    {} (SHA-256)\n\
-         join tokens  {} waiting\nanswered by  {}\n{steps}{}\n{}",
+        "cluster      {}\nleader       {}\nwritable     {writable}\nCA           {} (SHA-256)\njoin tokens  {} \
+         unused\nreported by  {}\n{steps}{}\n{}",
         safe(&info.name),
         safe(info.leader.as_deref().unwrap_or("none")),
         safe(&info.ca_fingerprint_sha256),
@@ -136,7 +136,7 @@ impl JoinToken {
             NodeRoleName::Witness => NodeRole::Witness,
         };
         let info = context.client()?.create_join_token(role).await?;
-        let whom = format!("For one {} node,", info.role.as_str());
+        let whom = format!("This token lets one {} node join.", info.role.as_str());
         print_token(context, &info, &whom)
     }
 }
@@ -154,7 +154,7 @@ pub(super) fn print_token(
     // Alone on standard output, so that a script can capture it. Standard error often ends up in a log.
     context.output.print(&safe(&info.token))?;
     crate::output::note(&format!(
-        "\n{whom} until {}. On the new machine:\n  ballastd join --token TOKEN --peer {}\n  ballastd run",
+        "\n{whom} It expires at {}. On the new machine, run:\n  ballastd join --token TOKEN --peer {}\n  ballastd run",
         utc(info.expires_at_ms),
         safe(peer),
     ));
@@ -163,11 +163,11 @@ pub(super) fn print_token(
 
 impl RotateKeys {
     async fn run(self, context: &Context) -> Result<(), Failure> {
-        let question = "Replace the cluster's keys? Nodes start again one after the other, and everybody has to sign \
-                        in again. Remove a stolen node first.";
+        let question = "All nodes will restart one at a time, and all users will have to sign in again. If a node \
+            was stolen, remove it first. Rotate the cluster's keys?";
         let is_agreed = self.yes || (prompt::is_interactive() && prompt::confirm(question)?);
         if !is_agreed {
-            let why = "nothing was changed: confirm at a terminal, or with --yes";
+            let why = "not confirmed, so nothing was changed; confirm at the prompt or pass --yes";
             return Err(Failure::Usage(why.to_owned()));
         }
         let client = context.client()?;
@@ -191,7 +191,7 @@ impl RotateKeys {
         let mut text = render(&info, context.output.colours());
         if let Some(fingerprint) = new_authority(&info) {
             text += &format!(
-                "\nThe new authority is {} (SHA-256). Once the nodes use it, sign in again with\n  \
+                "\nThe new CA fingerprint is {} (SHA-256). Once the nodes have switched to it, sign in again:\n  \
                  ballastctl login URL --ca-fingerprint {}",
                 safe(fingerprint),
                 safe(fingerprint)
@@ -214,12 +214,12 @@ impl RemoveNode {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
         let question = format!(
-            "Take node {} out of the cluster for good? Its number is never used again.",
+            "Permanently remove node {} from the cluster? Its node ID will never be reused.",
             safe(&self.name)
         );
         let is_agreed = self.yes || (prompt::is_interactive() && prompt::confirm(&question)?);
         if !is_agreed {
-            let why = "nothing was changed: confirm at a terminal, or with --yes";
+            let why = "not confirmed, so nothing was changed; confirm at the prompt or pass --yes";
             return Err(Failure::Usage(why.to_owned()));
         }
         let written = client.remove_node(&self.name).await?;

@@ -52,7 +52,7 @@ impl Connections {
         let (listed_count, matched_count) = (list.connections.len(), list.matched_count);
         if matched_count > listed_count as u64 {
             note(&format!(
-                "{listed_count} of {matched_count} connections; add a filter or raise --limit"
+                "showing {listed_count} of {matched_count} connections; add a filter or raise --limit"
             ));
         }
         Ok(())

@@ -31,7 +31,8 @@ impl Delete {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         if self.kind == Kind::Node {
             return Err(Failure::Usage(format!(
-                "a node is taken out for good with: ballastctl cluster remove-node {}",
+                "nodes cannot be deleted with this command; to remove one permanently, run `ballastctl cluster \
+                 remove-node {}`",
                 self.name
             )));
         }

@@ -47,11 +47,11 @@ impl Events {
             match stream.next().await {
                 Ok(Some(event)) => print(context, &event)?,
                 Ok(None) => {
-                    output::note("the node stopped; trying again");
+                    output::note("the node stopped; reconnecting");
                     stream = reconnect(&client, &kinds, stream.last_id()).await?;
                 }
                 Err(ClientError::Transport { .. }) => {
-                    output::note("the connection to the node broke; trying again");
+                    output::note("connection to the node lost; reconnecting");
                     stream = reconnect(&client, &kinds, stream.last_id()).await?;
                 }
                 Err(error) => return Err(error.into()),
@@ -103,8 +103,8 @@ pub(super) fn render(event: &Event, colours: bool) -> String {
             let word = tone.paint(word, colours);
             format!("{}/{} {word}: {}", safe(pool), safe(member), safe(reason))
         }
-        EventBody::Leader { leader: Some(leader) } => format!("{} leads", safe(leader)),
-        EventBody::Leader { leader: None } => Tone::Bad.paint("nobody leads", colours),
+        EventBody::Leader { leader: Some(leader) } => format!("{} is the leader", safe(leader)),
+        EventBody::Leader { leader: None } => Tone::Bad.paint("no leader", colours),
         EventBody::Lagged => Tone::Between.paint("some events were missed", colours),
     };
     let (at, node, kind) = (utc(event.at_ms), safe(&event.node), event.body.kind());

@@ -112,7 +112,8 @@ fn sent(request: &ExplainRequest) -> ServerTestRequest {
 
 /// What came back: status, header and the beginning of the body.
 fn render_answer(answer: &ServerTestReport) -> String {
-    let status = answer.status.map_or_else(|| "no answer".to_owned(), |status| status.to_string());
+    let status =
+        answer.status.map_or_else(|| "no response".to_owned(), |status| status.to_string());
     let took_ms = answer.took_us / 1_000;
     let (address, node) = (safe(&answer.address), safe(&answer.node));
     let mut text = format!("{status} from {address} after {took_ms} ms, sent by {node}");
@@ -135,7 +136,7 @@ fn render_answer(answer: &ServerTestReport) -> String {
 fn render(report: &ExplainReport, colours: bool) -> String {
     let mut text = String::new();
     if !report.steps.is_empty() {
-        let mut table = Table::new(&["POLICY", "RULE", "MATCHES", "WHY, OR WHAT IT DOES"]);
+        let mut table = Table::new(&["POLICY", "RULE", "MATCHES", "REASON OR ACTIONS"]);
         for step in &report.steps {
             let (word, tone) =
                 if step.matched { ("yes", Tone::Good) } else { ("no", Tone::Between) };
@@ -156,7 +157,7 @@ fn render(report: &ExplainReport, colours: bool) -> String {
     let none = || "none".to_owned();
     let _infallible = write!(
         text,
-        "verdict  {}\nanswer   {}\npool     {}\nmember   {} ({})",
+        "verdict   {}\nresponse  {}\npool      {}\nmember    {} ({})",
         safe(&report.verdict),
         safe(&answer(report)),
         safe(&report.pool.clone().unwrap_or_else(none)),
@@ -168,7 +169,7 @@ fn render(report: &ExplainReport, colours: bool) -> String {
 
 /// Who answers, and if it is the node, what and why.
 fn answer(report: &ExplainReport) -> String {
-    let Some(status) = report.status else { return "the member's".to_owned() };
+    let Some(status) = report.status else { return "from the member".to_owned() };
     let reason = report.reason.as_ref().map(|reason| format!(" {reason}")).unwrap_or_default();
     // Where there is a pool, its rule only sent the request there.
     let rule = report.rule.as_ref().filter(|_| report.pool.is_none());
@@ -180,7 +181,7 @@ fn answer(report: &ExplainReport) -> String {
 fn header(text: &str) -> Result<(String, String), String> {
     match text.split_once(':') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.trim().to_owned())),
-        _ => Err("a header field is NAME: VALUE".to_owned()),
+        _ => Err("expected NAME: VALUE".to_owned()),
     }
 }
 
@@ -188,7 +189,7 @@ fn header(text: &str) -> Result<(String, String), String> {
 fn cookie(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("a cookie is NAME=VALUE".to_owned()),
+        _ => Err("expected NAME=VALUE".to_owned()),
     }
 }
 

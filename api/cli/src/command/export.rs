@@ -57,12 +57,12 @@ impl Export {
         let known = written.iter().chain(kept.iter().map(|(_, file)| file)).cloned().collect();
         for old in others(folder, &known)? {
             note(&format!(
-                "note: {} is not part of this export: applied again, it makes its resource anew",
+                "note: {} is not part of this export; applying it would recreate its resource",
                 safe(&old.display().to_string())
             ));
         }
         let mut summary =
-            format!("{} in {}", counted(written.len(), "file", "files"), folder.display());
+            format!("wrote {} to {}", counted(written.len(), "file", "files"), folder.display());
         if !kept.is_empty() {
             summary += &format!("; {} not exported", counted(kept.len(), "resource", "resources"));
         }
@@ -91,7 +91,7 @@ fn split(document: &Value, folder: &Path, in_json: bool) -> Result<Split, Failur
             let name = resource.get("name").and_then(Value::as_str).unwrap_or_default();
             if !is_file_name(&plural) || !is_file_name(name) {
                 let why = format!(
-                    "the server has a resource called {plural}/{name:?}, which is not a valid name"
+                    "the server returned a resource with an invalid name: {plural}/{name:?}"
                 );
                 return Err(Failure::Unfinished(why));
             }
@@ -114,7 +114,7 @@ fn split(document: &Value, folder: &Path, in_json: bool) -> Result<Split, Failur
     let path = folder.join(format!("kinds.{extension}"));
     if path.exists() && !only_names_kinds(&path) {
         note(&format!(
-            "note: {} holds more than empty lists, and is left as it is",
+            "note: {} was not overwritten, because it contains more than empty lists",
             safe(&path.display().to_string())
         ));
     } else {
@@ -128,7 +128,7 @@ fn split(document: &Value, folder: &Path, in_json: bool) -> Result<Split, Failur
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
     let written =
         path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(path, text));
-    written.map_err(|error| Failure::io(format!("writing {}", path.display()), error))
+    written.map_err(|error| Failure::io(format!("cannot write {}", path.display()), error))
 }
 
 fn text_of(document: &Value, in_json: bool) -> Result<String, Failure> {
@@ -136,7 +136,7 @@ fn text_of(document: &Value, in_json: bool) -> Result<String, Failure> {
         return Ok(yaml::write(document));
     }
     let text = serde_json::to_string_pretty(document);
-    text.map(|text| text + "\n").map_err(|error| Failure::io("writing JSON", error.into()))
+    text.map(|text| text + "\n").map_err(|error| Failure::io("cannot encode JSON", error.into()))
 }
 
 /// A name that leads nowhere else: the server is trusted with the configuration, not with this machine's files.

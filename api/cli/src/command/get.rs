@@ -23,6 +23,7 @@ use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
 
 mod packets;
+mod rules;
 
 /// Most host names of a certificate that are shown.
 const SHOWN_NAME_MAX_COUNT: usize = 3;
@@ -77,9 +78,11 @@ impl Get {
             let request = Request::api(Method::GET, [self.kind.plural(), name]);
             let request = match self.kind {
                 // Members are shown as each node sees them, certificates with what they say of themselves.
-                Kind::Certificate | Kind::Pool | Kind::Token | Kind::VirtualServer => {
-                    request.query("status", "true")
-                }
+                Kind::Certificate
+                | Kind::Policy
+                | Kind::Pool
+                | Kind::Token
+                | Kind::VirtualServer => request.query("status", "true"),
                 _ => request,
             };
             let value = client.send(&request).await?.json()?;
@@ -93,7 +96,7 @@ impl Get {
             return output.json(&values.into_iter().map(document).collect::<Vec<_>>());
         }
         if values.is_empty() {
-            crate::output::note(&format!("no {}", self.kind.plural()));
+            crate::output::note(&format!("no {} found", self.kind.plural()));
             return Ok(());
         }
         output.print(&render(self.kind, values, output.colours())?)
@@ -124,6 +127,9 @@ pub(super) fn render_one(kind: Kind, value: Value, colours: bool) -> Result<Stri
     if kind == Kind::VirtualServer {
         text += &packets::render(&value["status"], colours);
     }
+    if kind == Kind::Policy {
+        text += &rules::render(&value, colours);
+    }
     if kind == Kind::Pool {
         // Without it the members are shown as declared.
         let observed = tolerant::from_value::<Observed>(&value["status"]).unwrap_or_default();
@@ -138,10 +144,12 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
         Kind::AcmeAccount => rows(values, &["DIRECTORY", "CHALLENGE", "CONTACTS"], acme_account),
         Kind::Certificate => certificates(values),
         Kind::IdentityProvider => {
-            rows(values, &["TYPE", "AT", "GROUPS", "STATE"], identity_provider)
+            rows(values, &["TYPE", "URL", "GROUPS", "STATE"], identity_provider)
         }
         Kind::JwtProvider => rows(values, &["ISSUER", "AUDIENCES", "KEYS"], jwt_provider),
-        Kind::Monitor => rows(values, &["TYPE", "EVERY", "TIMEOUT", "RISE/FALL", "CHECK"], monitor),
+        Kind::Monitor => {
+            rows(values, &["TYPE", "INTERVAL", "TIMEOUT", "RISE/FALL", "CHECK"], monitor)
+        }
         Kind::Node => rows(values, &["ID", "ROLE", "CLUSTER ADDRESS", "API"], node),
         Kind::Policy => rows(values, &["RULES", "POOLS"], policy),
         Kind::Pool => rows(values, &["ALGORITHM", "MEMBERS", "MONITORS"], pool),
@@ -151,9 +159,9 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
             let headings = &["VRID", "ADDRESSES", "HA ORDER", "ADVERTS", "FAILBACK", "STATE"];
             rows(values, headings, traffic_group)
         }
-        Kind::User => rows(values, &["ROLE", "SCOPE", "SECOND FACTOR", "STATE"], user),
+        Kind::User => rows(values, &["ROLE", "SCOPE", "2FA", "STATE"], user),
         Kind::VirtualServer => {
-            let headings = &["PROTOCOL", "LISTENS ON", "POOL", "PERSISTENCE", "STATE"];
+            let headings = &["PROTOCOL", "LISTENERS", "POOL", "PERSISTENCE", "STATE"];
             rows(values, headings, virtual_server)
         }
     }
@@ -164,7 +172,7 @@ fn rows<S: Spec>(
     headings: &[&'static str],
     fields: fn(&S) -> Vec<Field>,
 ) -> Result<Table, Failure> {
-    let mut table = Table::new(&[&["NAME"], headings, &["REVISION", "CHANGED"]].concat());
+    let mut table = Table::new(&[&["NAME"], headings, &["REVISION", "UPDATED"]].concat());
     for value in values {
         let resource: Resource<S> = match read(&value) {
             Ok(resource) => resource,
@@ -187,7 +195,8 @@ fn rows<S: Spec>(
 
 fn read<S: Spec>(value: &Value) -> Result<Resource<S>, Failure> {
     let unreadable = |error: serde_json::Error| ClientError::Decode {
-        context: "the server's answer can't be read; is it of the same version?".to_owned(),
+        context: "cannot parse the server's response; the client and server versions may differ"
+            .to_owned(),
         why: error.to_string(),
     };
     tolerant::from_value(value).map_err(|error| unreadable(error).into())
@@ -203,7 +212,7 @@ struct Leaf {
 
 fn certificates(values: Vec<Value>) -> Result<Table, Failure> {
     let headings =
-        ["NAME", "FOR", "GOOD UNTIL", "STATE", "FINGERPRINT (SHA-256)", "REVISION", "CHANGED"];
+        ["NAME", "DOMAINS", "EXPIRES", "STATE", "FINGERPRINT (SHA-256)", "REVISION", "UPDATED"];
     let mut table = Table::new(&headings);
     for value in values {
         // Servers of older versions don't tell.
@@ -244,7 +253,7 @@ fn certificates(values: Vec<Value>) -> Result<Table, Failure> {
 
 fn acme_account(spec: &AcmeAccountSpec) -> Vec<Field> {
     let challenge = match &spec.dns {
-        Some(dns) => format!("{} by {}", spec.challenge.as_str(), dns.hook),
+        Some(dns) => format!("{} ({})", spec.challenge.as_str(), dns.hook),
         None => spec.challenge.as_str().to_owned(),
     };
     vec![spec.directory_url.as_str().into(), challenge.into(), spec.contacts.join(" ").into()]
@@ -283,14 +292,14 @@ fn policy(spec: &PolicySpec) -> Vec<Field> {
 fn region(spec: &RegionSpec) -> Vec<Field> {
     let mut count = spec.cidrs.len().to_string();
     if !spec.temporary.is_empty() {
-        count += &format!(" and {} for a while", spec.temporary.len());
+        count += &format!(" (+{} temporary)", spec.temporary.len());
     }
     vec![count.into()]
 }
 
 fn monitor(spec: &MonitorSpec) -> Vec<Field> {
     let check = match spec.kind {
-        MonitorKind::Agent => format!("asks port {}", spec.port.unwrap_or_default()),
+        MonitorKind::Agent => format!("query port {}", spec.port.unwrap_or_default()),
         MonitorKind::Grpc => match spec.grpc.as_ref().map(|grpc| grpc.service.as_str()) {
             None | Some("") => "SERVING".to_owned(),
             Some(service) => format!("{service} SERVING"),
@@ -299,11 +308,11 @@ fn monitor(spec: &MonitorSpec) -> Vec<Field> {
             None => "GET /".to_owned(),
             Some(probe) => format!("{} {}", probe.method, probe.path),
         },
-        MonitorKind::Tcp => "connects".to_owned(),
+        MonitorKind::Tcp => "connect".to_owned(),
         MonitorKind::Tls => "handshake, certificate".to_owned(),
         MonitorKind::Udp => match spec.udp.as_ref().is_none_or(|udp| udp.answer_required) {
-            true => "answers".to_owned(),
-            false => "no ICMP fault".to_owned(),
+            true => "response".to_owned(),
+            false => "no ICMP error".to_owned(),
         },
     };
     vec![
@@ -327,7 +336,7 @@ fn node(spec: &NodeSpec) -> Vec<Field> {
 fn traffic_group(spec: &TrafficGroupSpec) -> Vec<Field> {
     let addresses: Vec<_> = spec.addresses.iter().map(|a| a.address.to_string()).collect();
     let order =
-        if spec.nodes.is_empty() { "every traffic node".to_owned() } else { spec.nodes.join(" ") };
+        if spec.nodes.is_empty() { "all traffic nodes".to_owned() } else { spec.nodes.join(" ") };
     let failback = match spec.failback {
         Failback { enabled: true, delay_s } => format!("after {delay_s} s"),
         Failback { enabled: false, .. } => "off".to_owned(),
@@ -356,7 +365,7 @@ fn members(spec: &PoolSpec, observed: &Observed) -> Table {
         "MEMBER",
         "ADDRESS",
         "WEIGHT",
-        "WANTED",
+        "ADMIN STATE",
         "NODE",
         "HEALTH",
         "IN FLIGHT",
@@ -417,12 +426,12 @@ fn resolved(dns: &DnsMember, observed: &Observed, table: &mut Table) {
             let count = seen.addresses.len();
             let (word, tone, reason) = match &seen.error {
                 Some(error) => {
-                    let stay = counted(count, "address stays", "addresses stay");
+                    let stay = counted(count, "address kept", "addresses kept");
                     ("stale", Tone::Bad, format!("{error}; {stay}"))
                 }
                 None => {
                     let addresses = counted(count, "address", "addresses");
-                    ("resolved", Tone::Good, format!("{addresses} for {} s", seen.ttl_s))
+                    ("resolved", Tone::Good, format!("{addresses}, TTL {} s", seen.ttl_s))
                 }
             };
             let mut row = declared(dns.admin_state.as_str());
@@ -460,7 +469,7 @@ fn resolved(dns: &DnsMember, observed: &Observed, table: &mut Table) {
 
 fn tokens(values: Vec<Value>) -> Result<Table, Failure> {
     let headings =
-        ["NAME", "ROLE", "SCOPE", "PREFIX", "EXPIRES", "LAST USED", "REVISION", "CHANGED"];
+        ["NAME", "ROLE", "SCOPE", "PREFIX", "EXPIRES", "LAST USED", "REVISION", "UPDATED"];
     let mut table = Table::new(&headings);
     for value in values {
         // As far as nodes have seen it since they started.
@@ -485,7 +494,7 @@ fn tokens(values: Vec<Value>) -> Result<Table, Failure> {
 fn user(spec: &UserSpec) -> Vec<Field> {
     let factor = match (&spec.second_factor, spec.second_factor_required) {
         (Some(_), _) => "yes",
-        (None, true) => "to be added",
+        (None, true) => "setup required",
         (None, false) => "no",
     };
     vec![
@@ -499,7 +508,7 @@ fn user(spec: &UserSpec) -> Vec<Field> {
 fn virtual_server(spec: &VirtualServerSpec) -> Vec<Field> {
     let listeners: Vec<_> = spec.listener_spans().map(|span| span.to_string()).collect();
     let protocol = match spec.mode.forwards_packets() {
-        true => format!("{} by {}", spec.protocol.as_str(), spec.mode.as_str()),
+        true => format!("{} ({})", spec.protocol.as_str(), spec.mode.as_str()),
         false => spec.protocol.as_str().to_owned(),
     };
     vec![

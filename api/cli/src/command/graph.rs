@@ -54,7 +54,7 @@ fn subject(noun: &str) -> Result<Subject, String> {
         Ok(Kind::Pool) => Ok(Subject::Pool),
         Ok(Kind::VirtualServer) => Ok(Subject::VirtualServer),
         _ if matches!(noun, "member" | "members") => Ok(Subject::Member),
-        _ => Err("it is virtual-server, pool or member".to_owned()),
+        _ => Err("expected virtual-server, pool or member".to_owned()),
     }
 }
 
@@ -72,7 +72,7 @@ impl Graph {
         };
         output.print(&text)?;
         for part in &measured.missing {
-            note(&format!("{} is not in it: {}", safe(&part.node), safe(&part.why)));
+            note(&format!("warning: no data from node {}: {}", safe(&part.node), safe(&part.why)));
         }
         Ok(())
     }
@@ -87,7 +87,7 @@ impl Graph {
                 (query.pool, query.member) = (Some(pool.clone()), Some(name.clone()));
             }
             _ => {
-                let why = "say what to look at: virtual-server NAME, pool NAME or member POOL NAME";
+                let why = "expected virtual-server NAME, pool NAME or member POOL NAME";
                 return Err(Failure::Usage(why.to_owned()));
             }
         }

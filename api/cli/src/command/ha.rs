@@ -1,5 +1,6 @@
 //! `ha`: who owns which traffic group, what became of it, what would, and moving it.
 
+mod reason;
 mod render;
 
 use ballast_client::HaEventsQuery;
@@ -131,7 +132,7 @@ fn print_report(context: &Context, report: &FailoverReport) -> Result<(), Failur
         0 => Ok(()),
         count => {
             let all = counted(report.moves.len(), "traffic group", "traffic groups");
-            Err(Failure::Unfinished(format!("not moved: {count} of {all}")))
+            Err(Failure::Unfinished(format!("failover failed for {count} of {all}")))
         }
     }
 }

@@ -76,7 +76,7 @@ pub(super) fn resource(text: &str) -> Result<ResourceRef, String> {
         Some((noun, name)) if !name.is_empty() => {
             Ok(ResourceRef { kind: kind(noun)?, name: name.to_owned() })
         }
-        _ => Err("a resource is KIND/NAME, such as pool/web".to_owned()),
+        _ => Err("expected KIND/NAME, such as pool/web".to_owned()),
     }
 }
 
@@ -103,7 +103,11 @@ impl History {
         }
         output.print(&render(&page.items, output.colours()))?;
         if page.items.len() < page.total {
-            note(&format!("{} of {} changes; --limit shows more", page.items.len(), page.total));
+            note(&format!(
+                "showing {} of {} changes; raise --limit to see more",
+                page.items.len(),
+                page.total
+            ));
         }
         Ok(())
     }
@@ -124,7 +128,7 @@ fn heading(entry: &HistoryEntry) -> String {
 }
 
 pub(super) fn render(entries: &[HistoryEntry], colours: bool) -> String {
-    let mut table = Table::new(&["INDEX", "TIME", "BY", "CHANGE", "NOTE"]);
+    let mut table = Table::new(&["INDEX", "TIME", "ACTOR", "CHANGE", "NOTE"]);
     for entry in entries {
         let changed: Vec<String> = entry.changed.iter().map(ToString::to_string).collect();
         table.row(vec![
@@ -141,7 +145,7 @@ pub(super) fn render(entries: &[HistoryEntry], colours: bool) -> String {
 /// What was done, in a few words.
 pub(super) fn what(action: &str, subject: &str, changed: &[String], count: usize) -> String {
     if action == "require_second_factor" && matches!(subject, "" | "off") {
-        return "stop requiring a second factor".to_owned();
+        return "stop requiring 2FA".to_owned();
     }
     let mut text = action.replace("go_on_alone", "continued alone").replace('_', " ");
     if !subject.is_empty() {
@@ -165,7 +169,10 @@ impl Diff {
             return output.json(&diff);
         }
         if diff.items.is_empty() {
-            return output.print(&format!("nothing differs between {} and {}", diff.from, diff.to));
+            return output.print(&format!(
+                "no differences between index {} and index {}",
+                diff.from, diff.to
+            ));
         }
         let plan = Plan { index: diff.to, items: diff.items, ..Plan::default() };
         output.print(&plan::render(&plan, output.colours()))
@@ -176,7 +183,10 @@ impl Rollback {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, output) = (context.client()?, context.output);
         if let Some(other) = self.resource.iter().find(|it| !it.kind.is_declarable()) {
-            return Err(Failure::Usage(format!("{other} is no part of a declaration: it stays")));
+            return Err(Failure::Usage(format!(
+                "cannot roll back {other}: its kind is not managed by configuration \
+                files"
+            )));
         }
         let wanted = RollbackRequest { to: self.to, resources: self.resource, note: None };
         let mut options = write_options(self.wait);
@@ -185,10 +195,10 @@ impl Rollback {
             let preview = client.roll_back(&wanted, None, &options.clone().dry_run()).await?.value;
             if !preview.plan.is_empty() {
                 note(&plan::render(&preview.plan, output.colours()));
-                let is_agreed =
-                    prompt::is_interactive() && prompt::confirm("Do it, as a new change?")?;
+                let is_agreed = prompt::is_interactive()
+                    && prompt::confirm("Roll back? This is recorded as a new change.")?;
                 if !is_agreed {
-                    let why = "nothing was changed: confirm at a terminal, or with --yes";
+                    let why = "not confirmed, so nothing was changed; confirm at the prompt or pass --yes";
                     return Err(Failure::Usage(why.to_owned()));
                 }
             }

@@ -46,7 +46,7 @@ impl Test {
         let password = match (&self.password_file, &self.user) {
             (Some(file), _) => Some(prompt::secret_of_file(file)?),
             (None, Some(user)) if self.password => {
-                Some(prompt::password(&format!("Password of {}: ", safe(user)))?)
+                Some(prompt::password(&format!("Password for {}: ", safe(user)))?)
             }
             _ => None,
         };
@@ -69,6 +69,6 @@ impl Test {
         if report.ok {
             return Ok(());
         }
-        Err(Failure::Unfinished(format!("{} does not work like this", self.name)))
+        Err(Failure::Unfinished(format!("identity provider {} failed the test", self.name)))
     }
 }

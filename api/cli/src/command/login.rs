@@ -61,8 +61,7 @@ impl Login {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let Some(path) = &context.environment.settings_path else {
             return Err(Failure::Usage(
-                "HOME is not set, so there is no place to keep the session: set BALLAST_URL and \
-                 BALLAST_TOKEN instead"
+                "cannot save the session because HOME is not set; set BALLAST_URL and BALLAST_TOKEN instead"
                     .to_owned(),
             ));
         };
@@ -86,7 +85,7 @@ impl Login {
         };
         Settings::new(url, &user, credential, trust).save(path)?;
         let role = role.as_str();
-        output::note(&format!("signed in at {} as {} ({role})", safe(url), safe(&user)));
+        output::note(&format!("signed in to {} as {} ({role})", safe(url), safe(&user)));
         Ok(())
     }
 
@@ -101,16 +100,19 @@ impl Login {
         }
         let user = match &self.username {
             Some(user) => user.clone(),
-            None if interactive => prompt::line("User: ")?,
-            None => return Err(Failure::Usage("say who signs in: --username".to_owned())),
+            None if interactive => prompt::line("Username: ")?,
+            None => {
+                return Err(Failure::Usage(
+                    "cannot prompt for the username without a terminal; use --username".to_owned(),
+                ));
+            }
         };
         let password = match &self.password_file {
             Some(file) => prompt::secret_of_file(file)?,
-            None if interactive => prompt::password(&format!("Password of {}: ", safe(&user)))?,
+            None if interactive => prompt::password(&format!("Password for {}: ", safe(&user)))?,
             None => {
                 return Err(Failure::Usage(
-                    "there is no terminal to ask for the password at: use --password-file, or \
-                     --token-file"
+                    "cannot prompt for the password without a terminal; use --password-file or --token-file"
                         .to_owned(),
                 ));
             }
@@ -126,7 +128,7 @@ impl Login {
                 Err(error)
                     if error.code() == Some("code_required") && code.is_none() && interactive =>
                 {
-                    code = Some(prompt::line("Code of your app, or a recovery code: ")?);
+                    code = Some(prompt::line("Authenticator code or recovery code: ")?);
                 }
                 Err(error) => return Err(refused(client, error).await),
             }
@@ -143,7 +145,9 @@ impl Login {
             None => {
                 let names: Vec<_> = providers.iter().map(|it| it.name.as_str()).collect();
                 let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-                Err(Failure::Usage(format!("there is no provider {name}; there is {known}")))
+                Err(Failure::Usage(format!(
+                    "identity provider {name} not found; available providers: {known}"
+                )))
             }
         }
     }
@@ -155,8 +159,8 @@ fn opened(
     session: SessionInfo,
 ) -> Result<(String, ballast_model::Role, Credential), Failure> {
     let bearer = client.bearer().ok_or_else(|| ClientError::Decode {
-        context: "signing in".to_owned(),
-        why: "the server opened no session".to_owned(),
+        context: "sign-in failed".to_owned(),
+        why: "the server did not return a session".to_owned(),
     })?;
     Ok((session.user, session.role, Credential::Session(bearer)))
 }
@@ -168,8 +172,8 @@ async fn refused(client: &Client, error: ClientError) -> Failure {
     {
         let url = client.base_url();
         return Failure::Unfinished(format!(
-            "nobody has that name and password, and a one-time setup code waits to be used: open \
-             {url}/ and enter the one that ballastd printed"
+            "invalid username or password, and initial setup is not complete; open {url}/ and enter the one-time \
+             setup code that ballastd printed"
         ));
     }
     error.into()
@@ -213,24 +217,29 @@ async fn ask_for_trust(url: &str) -> Result<StoredTrust, Failure> {
     }
     let fingerprints = observe_fingerprints(url).await?;
     let Some(authority) = fingerprints.last() else {
-        return Err(Failure::Usage(format!("{url} shows no certificate")));
+        return Err(Failure::Usage(format!("{url} did not present a certificate")));
     };
     if !prompt::is_interactive() {
         return Err(Failure::Usage(format!(
-            "nobody vouches for {url}, and there is no terminal to ask at: use --ca-fingerprint \
-             with what `ballastd init` printed (the server shows {authority}; don't copy that \
-             without comparing it)"
+            "the certificate of {url} is not signed by a trusted CA, and there is no terminal to confirm it; pass \
+             --ca-fingerprint with the value that `ballastd init` printed (the server presented {authority}; verify \
+             it before you use it)"
         )));
     }
-    output::note(&format!("The server at {} shows certificates with these SHA-256:", safe(url)));
+    output::note(&format!(
+        "The server at {} presented certificates with these SHA-256 fingerprints:",
+        safe(url)
+    ));
     for (i, fingerprint) in fingerprints.iter().enumerate() {
-        let whose = if i + 1 == fingerprints.len() { "authority" } else { "server" };
-        output::note(&format!("  {whose:<9}  {fingerprint}"));
+        let whose = if i + 1 == fingerprints.len() { "CA" } else { "server" };
+        output::note(&format!("  {whose:<6}  {fingerprint}"));
     }
-    output::note("`ballastd init` printed the authority's on the first node.");
-    if prompt::confirm("Is it the same?")? {
+    output::note(
+        "Compare the CA fingerprint with the one that `ballastd init` printed on the first node.",
+    );
+    if prompt::confirm("Do they match?")? {
         Ok(StoredTrust::CaFingerprint { sha256: authority.clone() })
     } else {
-        Err(Failure::Usage("not signed in: the server is not believed".to_owned()))
+        Err(Failure::Usage("sign-in canceled: the server's certificate is not trusted".to_owned()))
     }
 }

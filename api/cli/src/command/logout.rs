@@ -15,13 +15,15 @@ pub(crate) struct Logout {}
 impl Logout {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let Some(path) = &context.environment.settings_path else {
-            return Err(Failure::Usage("HOME is not set, so nobody is signed in".to_owned()));
+            return Err(Failure::Usage(
+                "not signed in: HOME is not set, so there is no saved session".to_owned(),
+            ));
         };
         let stored = Settings::load(path);
         // Forgotten first: whatever the server says, this machine keeps nothing.
         Settings::remove(path)?;
         let Some(settings) = stored? else {
-            output::note("nobody was signed in");
+            output::note("not signed in");
             return Ok(());
         };
         if let Credential::Session(session) = &settings.credential {
@@ -29,13 +31,15 @@ impl Logout {
             client.set_note(context.note.clone());
             match client.log_out().await {
                 Err(error) if error.status() != Some(401) => output::note(&format!(
-                    "the session is forgotten here, but the server did not end it:\n{}",
+                    "the saved session was removed, but the server could not end it:\n{}",
                     Failure::from(error).render()
                 )),
                 _ => {}
             }
         } else {
-            output::note("the token is forgotten here; it works until it is deleted");
+            output::note(
+                "the saved token was removed; it remains valid until it is deleted from the cluster",
+            );
         }
         Ok(())
     }

@@ -23,6 +23,6 @@ impl Manual {
                     .map(drop)
             })
         });
-        written.map_err(|source| Failure::io("writing the manual", source))
+        written.map_err(|source| Failure::io("cannot write the manual pages", source))
     }
 }

@@ -137,7 +137,7 @@ impl Member {
         let name = member.name();
         if !has_enabled_member(&written.value.spec) {
             note(&format!(
-                "note: pool {} has no enabled member, and rejects new clients",
+                "note: pool {} has no enabled members and will reject new clients",
                 safe(pool)
             ));
         }
@@ -262,7 +262,7 @@ fn warn_of_other_uses(nodes: &[NodeReport], pool: &str, member: &MemberSpec) {
         .collect();
     if !others.is_empty() {
         let others = Vec::from_iter(others).join(", ");
-        note(&format!("warning: {address} still gets traffic as member {}", safe(&others)));
+        note(&format!("warning: {address} still receives traffic as member {}", safe(&others)));
     }
 }
 

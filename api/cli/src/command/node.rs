@@ -36,9 +36,9 @@ impl Node {
                 let info = context.client()?.create_replacement_token(&name).await?;
                 let name = safe(&name);
                 let whom = format!(
-                    "For a new {name}, which gets its role, labels, devices, capacity and place in traffic \
-                     groups. The old one is barred as soon as it joins. Set name = \"{name}\" in its node's \
-                     file. Good"
+                    "This token lets a new machine replace {name} and inherit its role, labels, interfaces, capacity \
+                     and position in traffic groups. Set name = \"{name}\" in its node.toml. The old node is locked \
+                     out as soon as the new one joins."
                 );
                 cluster::print_token(context, &info, &whom)
             }
@@ -52,6 +52,9 @@ impl Node {
 async fn set_role(context: &Context, target: &Target, role: NodeRole) -> Result<(), Failure> {
     let name = &target.name;
     let written = context.client()?.set_node_role(name, role).await?;
-    let sentence = format!("{name} is a {} node; its ballastd restarts for that", role.as_str());
+    let sentence = format!(
+        "{name} is now a {} node; its ballastd restarts to apply the change",
+        role.as_str()
+    );
     print_written(context.output, &written, &sentence)
 }

@@ -58,15 +58,15 @@ impl Region {
                     })
                     .await?;
                 let until = until_ms.map(|until_ms| format!(" until {}", utc(until_ms)));
-                (change, written, format!("in it{}", until.unwrap_or_default()))
+                (change, written, format!("added{}", until.unwrap_or_default()))
             }
             Self::Remove(change) => {
                 let written = change.make(&client, take_out).await?;
-                (change, written, "not in it".to_owned())
+                (change, written, "removed".to_owned())
             }
         };
         let networks: Vec<_> = change.networks.iter().map(ToString::to_string).collect();
-        let sentence = format!("region {}: {}: {sentence}", change.region, networks.join(", "));
+        let sentence = format!("region {}: {} {sentence}", change.region, networks.join(", "));
         print_written(context.output, &written, &sentence)
     }
 }
@@ -91,8 +91,8 @@ impl Change {
                 written => return Ok(written?),
             }
         }
-        let why =
-            "others change the region all the time: try again, or name several networks at once";
+        let why = "cannot update the region because of concurrent changes; try again, or pass several networks in one \
+             command";
         Err(Failure::Unfinished(why.to_owned()))
     }
 }
@@ -105,7 +105,8 @@ fn take_out(region: &mut RegionSpec, network: Cidr) -> Result<(), String> {
     };
     match region.networks(now_ms()).find(holds) {
         Some(larger) => Err(format!(
-            "{network} is part of {larger}, which is in the region: remove that, and add what is to stay"
+            "cannot remove {network}: it is part of {larger}, which is in the region; remove {larger}, then add back \
+             the networks to keep"
         )),
         None => Ok(()),
     }

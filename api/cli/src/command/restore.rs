@@ -101,12 +101,11 @@ impl Restore {
         if !self.yes {
             note(&plan::render(&preview.plan, output.colours()));
             if !prompt::is_interactive() {
-                let why =
-                    "there is no terminal to ask at: nothing was changed. --yes restores unasked";
+                let why = "cannot ask for confirmation without a terminal, so nothing was changed; pass --yes to restore";
                 return Err(Failure::Usage(why.to_owned()));
             }
-            if !prompt::confirm("Restore this?")? {
-                note("nothing was changed");
+            if !prompt::confirm("Restore the backup with these changes?")? {
+                note("restore canceled; nothing was changed");
                 return Ok(());
             }
         }

@@ -18,8 +18,9 @@ impl Schema {
     #[expect(clippy::unused_self, reason = "every command is run this way")]
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
         let openapi = serde_json::from_str(OPENAPI);
-        let openapi = openapi
-            .map_err(|error| Failure::io("reading the built-in OpenAPI document", error.into()))?;
+        let openapi = openapi.map_err(|error| {
+            Failure::io("cannot read the built-in OpenAPI document", error.into())
+        })?;
         context.output.json(&of_files(&openapi))
     }
 }

@@ -64,7 +64,7 @@ fn failing_count(status: &ClusterStatus, level: Level) -> usize {
 pub(super) fn render(status: &ClusterStatus, colours: bool) -> String {
     let mut text = String::new();
     if status.problems.is_empty() {
-        text.push_str(&Tone::Good.paint("all is as it should be", colours));
+        text.push_str(&Tone::Good.paint("no problems found", colours));
         text.push('\n');
     }
     for problem in &status.problems {
@@ -72,10 +72,10 @@ pub(super) fn render(status: &ClusterStatus, colours: bool) -> String {
         let _infallible = writeln!(text, "{}", Tone::Bad.paint(&line, colours));
     }
     let writable = if status.writable { "writable" } else { "read-only" };
-    let leader = status.leader.as_deref().unwrap_or("nobody");
+    let leader = status.leader.as_deref().unwrap_or("none");
     let _infallible = writeln!(
         text,
-        "\ncluster {}: index {}, {writable}, {} leads",
+        "\ncluster {}: index {}, {writable}, leader {}",
         safe(&status.cluster_name),
         status.index,
         safe(leader)
@@ -141,7 +141,7 @@ fn silent_row(report: &NodeReport) -> Vec<Field> {
     let mut row: Vec<Field> = vec![
         report.name.as_str().into(),
         report.role.as_str().into(),
-        Field::toned("no answer", Tone::Bad),
+        Field::toned("no response", Tone::Bad),
     ];
     row.extend((0..4).map(|_| Field::from("")));
     row
@@ -149,7 +149,8 @@ fn silent_row(report: &NodeReport) -> Vec<Field> {
 
 /// Members that do not get all traffic, as each node sees them.
 fn members(status: &ClusterStatus) -> Table {
-    let mut table = Table::new(&["POOL", "MEMBER", "WANTED", "HEALTH", "SINCE", "NODE", "REASON"]);
+    let mut table =
+        Table::new(&["POOL", "MEMBER", "ADMIN STATE", "HEALTH", "SINCE", "NODE", "REASON"]);
     for report in &status.nodes {
         let members = report.status.iter().flat_map(|node| &node.members);
         for member in members.filter(|member| !gets_traffic(member)) {

@@ -68,7 +68,7 @@ impl Tail {
                 Ok(Some(event)) => event,
                 Ok(None) => break,
                 Err(ClientError::Transport { .. }) => {
-                    let why = "the connection to the node broke; requests since then are not shown";
+                    let why = "connection to the node lost; later requests are not shown";
                     return Err(Failure::Unfinished(why.to_owned()));
                 }
                 Err(error) => return Err(error.into()),
@@ -81,10 +81,17 @@ impl Tail {
                     context.output.print(&render(&record, context.output.colours()))?;
                 }
                 TailEvent::LeftOut { node, left_out_count } => {
-                    output::note(&format!("{}: {left_out_count} more are not shown", safe(&node)));
+                    output::note(&format!(
+                        "{}: {left_out_count} more requests not shown",
+                        safe(&node)
+                    ));
                 }
                 TailEvent::Unreachable { node, why } => {
-                    output::note(&format!("{} is not shown: {}", safe(&node), safe(&why)));
+                    output::note(&format!(
+                        "warning: requests on node {} are not shown: {}",
+                        safe(&node),
+                        safe(&why)
+                    ));
                 }
             }
         }

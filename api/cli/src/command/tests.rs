@@ -209,9 +209,9 @@ fn apply_says_what_became_of_the_plan() {
         apply::outcome(&report(applied, plan), dry_run, everywhere)
     };
     assert_eq!(said(true, &plan, false, false), "applied as index 7");
-    assert_eq!(said(true, &plan, false, true), "applied as index 7, carried out by every node");
+    assert_eq!(said(true, &plan, false, true), "applied as index 7, active on all nodes");
     assert!(said(false, &plan, true, false).starts_with("dry run: nothing was written"));
-    assert!(said(false, &Plan::default(), false, false).starts_with("nothing changes"));
+    assert!(said(false, &Plan::default(), false, false).starts_with("no changes"));
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn whoever_has_to_confirm_is_told_until_when_and_how() {
     }
     assert_eq!(
         reminder(Some(141), AT_MS),
-        "undone at 2023-11-14T22:13:20Z unless somebody runs: ballastctl confirm 141"
+        "will be rolled back at 2023-11-14T22:13:20Z unless you run: ballastctl confirm 141"
     );
 }
 
@@ -247,7 +247,7 @@ fn pool() -> serde_json::Value {
 fn a_list_has_a_row_for_each_resource() {
     let text = get::render(Kind::Pool, vec![pool()], false).unwrap();
     insta::assert_snapshot!(text, @"
-    NAME  ALGORITHM    MEMBERS  MONITORS    REVISION  CHANGED
+    NAME  ALGORITHM    MEMBERS  MONITORS    REVISION  UPDATED
     web   round_robin  2        alive deep  42        2023-11-14T22:13:20Z
     ");
     let server = json!({
@@ -257,7 +257,7 @@ fn a_list_has_a_row_for_each_resource() {
     });
     let text = get::render(Kind::VirtualServer, vec![server], false).unwrap();
     insta::assert_snapshot!(text, @"
-    NAME  PROTOCOL  LISTENS ON          POOL  PERSISTENCE  STATE     REVISION  CHANGED
+    NAME  PROTOCOL  LISTENERS           POOL  PERSISTENCE  STATE     REVISION  UPDATED
     shop  http      0.0.0.0:80 [::]:80  web   cookie       disabled  7         2023-11-14T22:13:20Z
     ");
 }
@@ -266,13 +266,13 @@ fn a_list_has_a_row_for_each_resource() {
 fn a_single_pool_shows_its_members_as_declared_and_as_seen() {
     let text = get::render_one(Kind::Pool, pool(), false).unwrap();
     insta::assert_snapshot!(text, @r"
-    NAME  ALGORITHM    MEMBERS  MONITORS    REVISION  CHANGED
+    NAME  ALGORITHM    MEMBERS  MONITORS    REVISION  UPDATED
     web   round_robin  2        alive deep  42        2023-11-14T22:13:20Z
 
     description  Two\u{1b}[2J servers
     labels       team=shop
 
-    MEMBER       ADDRESS           WEIGHT  WANTED                               NODE  HEALTH  IN FLIGHT  REASON
+    MEMBER       ADDRESS           WEIGHT  ADMIN STATE                          NODE  HEALTH  IN FLIGHT  REASON
     10.0.0.1:80  10.0.0.1:80       1       enabled                              -     -       -          -
     b            [2001:db8::1]:80  5       draining until 2023-11-14T22:13:20Z  -     -       -          -
     ");
@@ -302,7 +302,7 @@ fn certificates_show_whom_they_are_for_and_until_when() {
     let expired = json!({ "names": names, "not_after_ms": AT_MS, "state": "expired" });
     let values = vec![certificate(expired), certificate(json!(null))];
     insta::assert_snapshot!(get::render(Kind::Certificate, values, false).unwrap(), @r"
-    NAME  FOR                              GOOD UNTIL            STATE    FINGERPRINT (SHA-256)  REVISION  CHANGED
+    NAME  DOMAINS                          EXPIRES               STATE    FINGERPRINT (SHA-256)  REVISION  UPDATED
     shop  a.test b.test c.test and 1 more  2023-11-14T22:13:20Z  expired  ab12                   7         2023-11-14T22:13:20Z
     shop  -                                -                     -        ab12                   7         2023-11-14T22:13:20Z
     ");
@@ -371,6 +371,7 @@ fn cluster_status() -> ClusterStatus {
                 role,
                 status,
                 error,
+                error_key: None,
             })
             .to_vec(),
     }
@@ -381,15 +382,15 @@ fn status_shows_problems_first_then_nodes_then_members_without_traffic() {
     insta::assert_snapshot!(status::render(&cluster_status(), false), @r"
     ! node w does not answer: connection refused
 
-    cluster prod: index 9, writable, lb1 leads
+    cluster prod: index 9, writable, leader lb1
 
-    NODE  ROLE     STATE      APPLIED  MEMBERS UP  REQUESTS  VERSION
-    lb1   traffic  leader     8        2/3         0         0.1.0
-    w     witness  no answer  -        -           -         -
+    NODE  ROLE     STATE        APPLIED  MEMBERS UP  REQUESTS  VERSION
+    lb1   traffic  leader       8        2/3         0         0.1.0
+    w     witness  no response  -        -           -         -
 
-    POOL  MEMBER  WANTED    HEALTH  SINCE                 NODE  REASON
-    web   b       enabled   down    2023-11-14T22:13:20Z  lb1   connection refused\n3 in a row
-    web   c       draining  up      2023-11-14T22:13:20Z  lb1   connection refused\n3 in a row
+    POOL  MEMBER  ADMIN STATE  HEALTH  SINCE                 NODE  REASON
+    web   b       enabled      down    2023-11-14T22:13:20Z  lb1   connection refused\n3 in a row
+    web   c       draining     up      2023-11-14T22:13:20Z  lb1   connection refused\n3 in a row
     ");
 }
 
@@ -399,7 +400,7 @@ fn a_status_without_problems_says_so() {
     status.problems.clear();
     status.nodes.clear();
     let text = status::render(&status, false);
-    assert!(text.starts_with("all is as it should be\n") && !text.contains("REASON"), "{text}");
+    assert!(text.starts_with("no problems found\n") && !text.contains("REASON"), "{text}");
 }
 
 #[test]
@@ -428,14 +429,14 @@ fn cluster_status_shows_who_votes() {
     insta::assert_snapshot!(cluster::render(&info, false), @"
     cluster      prod
     leader       none
-    writable     no: no quorum; traffic flows on
-    authority    abcd (SHA-256)
-    join tokens  1 waiting
-    answered by  lb1
+    writable     no (no quorum; traffic is not affected)
+    CA           abcd (SHA-256)
+    join tokens  1 unused
+    reported by  lb1
 
     node lb2 has joined and votes once it runs and has caught up
 
-    NODE  ID  ROLE     VOTES    CLUSTER ADDRESS  API
+    NODE  ID  ROLE     VOTER    CLUSTER ADDRESS  API
     lb1   1   traffic  yes      lb1:7400         lb1:7443
     lb2   12  traffic  not yet  lb2:7400         lb2:7443
     ");
@@ -464,8 +465,8 @@ fn events_are_lines() {
     insta::assert_snapshot!(lines.join("\n"), @r"
     2023-11-14T22:13:20Z  lb1  config  pools/web changed by ada (index 9)
     2023-11-14T22:13:20Z  lb1  health  web/a down: refused\u{7}
-    2023-11-14T22:13:20Z  lb1  leader  nobody leads
-    2023-11-14T22:13:20Z  lb1  leader  lb2 leads
+    2023-11-14T22:13:20Z  lb1  leader  no leader
+    2023-11-14T22:13:20Z  lb1  leader  lb2 is the leader
     2023-11-14T22:13:20Z  lb1  lagged  some events were missed
     ");
 }

@@ -54,9 +54,9 @@ impl Token {
             return context.output.json(&written);
         }
         let spec = &written.token.spec;
-        let until = spec.expires_at_ms.map_or_else(|| "deleted".to_owned(), utc);
+        let until = spec.expires_at_ms.map_or_else(|| "it is deleted".to_owned(), utc);
         output::note(&format!(
-            "Token {} ({}), until {until}. Its secret is not shown again:",
+            "Created token {} ({}), valid until {until}. Copy the secret now; it will not be shown again:",
             safe(&command.name),
             spec.role.as_str(),
         ));

@@ -29,7 +29,7 @@ impl Confirm {
         let client = context.client()?;
         let change = waiting(&client, self.change).await?;
         let written = client.confirm(change).await?;
-        print_written(context.output, &written, &format!("confirmed: change {change} stays"))
+        print_written(context.output, &written, &format!("confirmed change {change}"))
     }
 }
 
@@ -41,14 +41,14 @@ impl Undo {
         let names = |list: &[ballast_model::ResourceRef]| {
             list.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
         };
-        let mut sentence = format!("undone: what change {change} touched is as it was before");
+        let mut sentence = format!("rolled back change {change}");
         if !written.value.overwritten.is_empty() {
             let overwritten = names(&written.value.overwritten);
-            sentence.push_str(&format!("; later changes went with it: {overwritten}"));
+            sentence.push_str(&format!("; also reverted later changes to {overwritten}"));
         }
         if !written.value.left.is_empty() {
             let left = names(&written.value.left);
-            sentence.push_str(&format!("; what others use of it stays: {left}"));
+            sentence.push_str(&format!("; kept resources that are still in use: {left}"));
         }
         print_written(context.output, &written, &sentence)
     }
@@ -61,7 +61,7 @@ async fn waiting(client: &Client, named: Option<u64>) -> Result<u64, Failure> {
     }
     let changes = client.unconfirmed().await?;
     match changes.as_slice() {
-        [] => Err(Failure::Unfinished("no change waits to be confirmed".to_owned())),
+        [] => Err(Failure::Unfinished("no changes are awaiting confirmation".to_owned())),
         [only] => Ok(only.change),
         several => {
             let shown = |it: &ballast_model::api::UnconfirmedChange| {
@@ -69,7 +69,9 @@ async fn waiting(client: &Client, named: Option<u64>) -> Result<u64, Failure> {
             };
             let several: Vec<_> = several.iter().map(shown).collect();
             let several = several.join(", ");
-            Err(Failure::Unfinished(format!("several changes wait; say which: {several}")))
+            Err(Failure::Unfinished(format!(
+                "several changes are awaiting confirmation; specify one of: {several}"
+            )))
         }
     }
 }
@@ -77,11 +79,11 @@ async fn waiting(client: &Client, named: Option<u64>) -> Result<u64, Failure> {
 /// What to do so that a change stays, which is undone at `until_ms` otherwise.
 pub(super) fn reminder(change: Option<u64>, until_ms: u64) -> String {
     let change = change.map(|change| format!(" {change}")).unwrap_or_default();
-    format!("undone at {} unless somebody runs: ballastctl confirm{change}", utc(until_ms))
+    format!("will be rolled back at {} unless you run: ballastctl confirm{change}", utc(until_ms))
 }
 
 /// A time with its unit, such as `90s`, `5m` or `1h`, in ms.
 pub(super) fn duration_ms(text: &str) -> Result<u64, String> {
     let ms = times::duration_ms(text);
-    ms.ok_or_else(|| "a time is a number with its unit, such as 90s, 5m or 1h".to_owned())
+    ms.ok_or_else(|| "expected a duration such as 90s, 5m or 1h".to_owned())
 }

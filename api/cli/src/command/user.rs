@@ -66,7 +66,7 @@ impl User {
             Self::ResetSecondFactor(Named { name }) => reset_second_factor(context, &name).await,
             Self::EndSessions(Named { name }) => {
                 context.client()?.end_sessions_of(&name).await?;
-                context.output.print(&format!("ended the sessions of {}", safe(&name)))
+                context.output.print(&format!("ended all sessions of user {}", safe(&name)))
             }
         }
     }
@@ -77,7 +77,7 @@ async fn reset_second_factor(context: &Context, name: &str) -> Result<(), Failur
     let patch = json!({ "spec": { "second_factor": { "enrolled_at_ms": 0 } } });
     let client = context.client()?;
     let written = client.patch::<UserSpec>(name, &patch, &WriteOptions::new()).await?;
-    print_written(context.output, &written, &format!("{name} signs in without a second factor"))
+    print_written(context.output, &written, &format!("reset 2FA for user {name}"))
 }
 
 impl Add {
@@ -103,6 +103,10 @@ impl SetPassword {
         let password = prompt::new_password(self.password_file.as_deref(), &safe(&self.name))?;
         let patch = json!({ "spec": { "password": password } });
         let written = client.patch::<UserSpec>(&self.name, &patch, &WriteOptions::new()).await?;
-        print_written(context.output, &written, &format!("changed the password of {}", self.name))
+        print_written(
+            context.output,
+            &written,
+            &format!("changed the password of user {}", self.name),
+        )
     }
 }

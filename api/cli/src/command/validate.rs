@@ -48,7 +48,9 @@ impl Validate {
         }
         if fails {
             let warnings = counted(checked.warnings.len(), "warning", "warnings");
-            return Err(Failure::Unfinished(format!("{warnings}, and --strict allows none")));
+            return Err(Failure::Unfinished(format!(
+                "validation failed: {warnings} treated as errors (--strict)"
+            )));
         }
         Ok(())
     }

@@ -54,7 +54,7 @@ fn a_session_is_not_sent_where_nothing_proves_the_cluster() {
     let pem = "x".to_owned();
     for trust in [StoredTrust::System, StoredTrust::Insecure, StoredTrust::CaCertificate { pem }] {
         let said = refusal(&environment(Some(LB2), None, None), Some(&stored(trust.clone())));
-        assert!(said.contains("not signed in at https://lb2:7443"), "{said}");
+        assert!(said.contains("not signed in to https://lb2:7443"), "{said}");
         let token = environment(Some(LB2), Some("blst_x"), None);
         assert_eq!(access(&token, Some(&stored(trust))).unwrap().trust, StoredTrust::System);
     }
@@ -72,12 +72,12 @@ fn nobody_signed_in_is_told_how() {
 #[test]
 fn no_credential_goes_over_plain_http() {
     let said = refusal(&environment(Some("http://lb1:7443"), Some("blst_x"), None), None);
-    assert!(said.contains("in the clear"), "{said}");
+    assert!(said.contains("unencrypted"), "{said}");
     let said = refusal(
         &environment(Some("https://lb1:7443, HTTP://lb2:7443"), Some("blst_x"), None),
         None,
     );
-    assert!(said.contains("in the clear"), "{said}");
+    assert!(said.contains("unencrypted"), "{said}");
 }
 
 #[test]

@@ -80,7 +80,7 @@ impl Declaration {
                 errors.push(
                     key,
                     "unknown_field",
-                    format!("is not known; the lists are {}", kinds.join(", ")),
+                    format!("is not a known field; expected one of: {}", kinds.join(", ")),
                 );
                 continue;
             };
@@ -97,14 +97,14 @@ impl Declaration {
                             errors.at(
                                 &format!("{pointer}/spec/{field}"),
                                 "server_only_field",
-                                || "is set by the server only; leave it out".to_owned(),
+                                || "is set by the server; remove it".to_owned(),
                             );
                         }
                         drafts.push((pointer, draft));
                     }
                     Err(found) => found
                         .into_iter()
-                        .for_each(|it| errors.at(&it.pointer, &it.code, || it.message)),
+                        .for_each(|it| errors.at(&it.pointer, &it.code, || it.to_message())),
                 }
             }
         }
@@ -127,7 +127,7 @@ impl Declaration {
                     let place = self.locate(&pointer).map(|(place, ..)| place).unwrap_or_default();
                     let target = self.hidden(&target.to_string());
                     warnings.insert(format!(
-                        "{place}: {target} is not in these files, so the cluster must have it"
+                        "{place}: {target} is not defined in these files, so it must already exist in the cluster"
                     ));
                 }
             }

@@ -42,7 +42,7 @@ pub(super) fn read(given: &[PathBuf], skipped: &mut Vec<PathBuf>) -> Result<Vec<
     for path in given {
         let text = path.to_string_lossy();
         if text.starts_with("http://") || text.starts_with("https://") {
-            let why = "a declaration is read from files: get it first, as curl URL | ballastctl apply -f -";
+            let why = "URLs are not supported; download the file first, for example: curl URL | ballastctl apply -f -";
             return Err(Failure::Usage(format!("{text}: {why}")));
         }
         if is_standard_input(path) || !path.is_dir() {
@@ -53,7 +53,9 @@ pub(super) fn read(given: &[PathBuf], skipped: &mut Vec<PathBuf>) -> Result<Vec<
         folder(path, &mut Vec::new(), &mut paths, skipped)?;
         if paths.len() == before {
             let ends = EXTENSIONS.join(", .");
-            return Err(Failure::Usage(format!("{text} holds no file that ends in .{ends}")));
+            return Err(Failure::Usage(format!(
+                "{text} contains no configuration files (.{ends})"
+            )));
         }
     }
     let mut seen = BTreeSet::new();
@@ -81,7 +83,9 @@ fn source(path: PathBuf, left_bytes: &mut u64) -> Result<Source, Failure> {
     let length = read.map_err(|error| Failure::unreadable(&path, &error))?;
     *left_bytes = left_bytes.checked_sub(length as u64).ok_or_else(|| {
         let most = TOTAL_MAX_BYTES / 1024 / 1024;
-        let why = format!("a declaration has {most} MiB at most: apply it in parts");
+        let why = format!(
+            "the configuration files exceed the limit of {most} MiB in total; apply them in parts"
+        );
         Failure::Usage(format!("{}: {why}", path.display()))
     })?;
     Ok(Source { path, bytes })
@@ -121,7 +125,9 @@ fn folder(
             skipped.push(entry);
         }
         if found.len() > FILE_MAX_COUNT {
-            let why = format!("holds more than {FILE_MAX_COUNT} files: is it the right folder?");
+            let why = format!(
+                "contains more than {FILE_MAX_COUNT} files; check that this is the right directory"
+            );
             return Err(Failure::Usage(format!("{} {why}", path.display())));
         }
     }

@@ -84,7 +84,9 @@ impl Outside<'_> {
                 _ => self.text(argument).and_then(|text| match yaml::plain(&text) {
                     Ok((value, _)) => Ok(value),
                     // What it says would show the value.
-                    Err(_) => Err(format!("{argument:?} holds a number that could mean another")),
+                    Err(_) => Err(format!(
+                        "the value of {argument:?} is an ambiguous or out-of-range number"
+                    )),
                 }),
             };
             *value = match found {
@@ -133,7 +135,7 @@ impl Outside<'_> {
         }
         if !argument.contains('$') {
             return Err(format!(
-                "{argument:?} is no name of a variable; a text with variables has them as ${{NAME}} or \
+                "{argument:?} is not a valid variable name; to use variables in a string, write ${{NAME}} or \
                  ${{NAME:-default}}"
             ));
         }
@@ -147,14 +149,14 @@ impl Outside<'_> {
             }
             let inner = after.strip_prefix('{').and_then(|after| after.split_once('}'));
             let (inner, after) = inner.ok_or_else(|| {
-                format!("a variable is written ${{NAME}} and a dollar $$ in {argument:?}")
+                format!("invalid $ in {argument:?}; write ${{NAME}} for a variable, or $$ for a dollar sign")
             })?;
             let (name, default) = match inner.split_once(":-") {
                 Some((name, default)) => (name, Some(default)),
                 None => (inner, None),
             };
             if !is_name(name) {
-                return Err(format!("{name:?} is no name of a variable"));
+                return Err(format!("{name:?} is not a valid variable name"));
             }
             let value = self.variable(name).or_else(|| default.map(ToOwned::to_owned));
             text.push_str(&value.ok_or_else(|| not_set(name))?);
@@ -178,13 +180,11 @@ impl Outside<'_> {
         let mut bytes = Vec::new();
         let file = File::open(&path);
         let read = file.and_then(|file| file.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes));
-        let length = read.map_err(|error| format!("reading {shown}: {error}"))?;
+        let length = read.map_err(|error| format!("cannot read {shown}: {error}"))?;
         if length as u64 > FILE_MAX_BYTES {
-            return Err(format!(
-                "{shown} is larger than {FILE_MAX_BYTES} bytes: no field takes it"
-            ));
+            return Err(format!("{shown} exceeds the limit of {FILE_MAX_BYTES} bytes for a field"));
         }
-        let text = json::decode(&bytes).map_err(|error| format!("reading {shown}: {error}"))?;
+        let text = json::decode(&bytes).map_err(|error| format!("cannot read {shown}: {error}"))?;
         if text.trim().is_empty() {
             return Err(format!("{shown} is empty"));
         }

@@ -35,12 +35,12 @@ impl Tagged {
             }
             let unclear = |why: String| {
                 Failure::Usage(format!(
-                    "{} may take secrets from outside, and {why}; nothing was exported",
+                    "nothing was exported: {} may refer to external secrets, but {why}",
                     source.path.display()
                 ))
             };
-            let documents =
-                documents(&source).map_err(|error| unclear(format!("can't be read: {error}")))?;
+            let documents = documents(&source)
+                .map_err(|error| unclear(format!("it cannot be parsed: {error}")))?;
             for document in documents {
                 tagged.add(&source.path, &document.value, None).map_err(unclear)?;
             }
@@ -73,7 +73,7 @@ impl Tagged {
                 let mut all = Asked::default();
                 outside.fill(&mut resource, &Places::default(), &mut String::new(), &mut all);
                 if let Some(missing) = all.missing.iter().find(|it| it.pointer == "/name") {
-                    return Err(format!("a resource's name is not known: {}", missing.why));
+                    return Err(format!("a resource's name cannot be resolved: {}", missing.why));
                 }
                 let list = list.or_else(|| Some(kind_of(&resource)?.field()));
                 let (list, name) =

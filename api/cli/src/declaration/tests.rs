@@ -43,12 +43,16 @@ fn both_styles_and_all_files_become_one_declaration() {
 fn a_resource_that_stands_twice_is_refused_with_both_places() {
     let again = "{\n \"pools\": [\n  {\"name\": \"web\"}]}";
     let said = refused(&[("a.yaml", LISTS), ("b.json", again)]);
-    assert_eq!(said, "b.json:3: pools \"web\" is declared in a.yaml:2 already");
+    assert_eq!(said, "b.json:3: pools \"web\" is already defined at a.yaml:2");
     assert!(
-        refused(&[("a.yaml", "kind: user\nname: ada")]).contains("a.yaml:1: \"user\" is no kind")
+        refused(&[("a.yaml", "kind: user\nname: ada")])
+            .contains("a.yaml:1: \"user\" is not a valid kind")
     );
-    assert!(refused(&[("a.yaml", "- a")]).contains("a.yaml:1: a declaration is an object"));
-    assert!(refused(&[("-", "")]).contains("the text is empty"));
+    assert!(
+        refused(&[("a.yaml", "- a")])
+            .contains("a.yaml:1: a configuration file must contain an object")
+    );
+    assert!(refused(&[("-", "")]).contains("the input is empty"));
 }
 
 #[test]
@@ -66,7 +70,7 @@ fn faults_lead_to_the_line_of_the_right_file() {
     let explained = declaration.explained_problem(Problem::invalid(faults));
     let shown: Vec<_> =
         explained.errors.iter().map(|it| format!("{} {}", it.pointer, it.message)).collect();
-    let hint = "on is a text in YAML 1.2: write true or false";
+    let hint = "on is a string in YAML 1.2; write true or false";
     assert_eq!(
         shown,
         [
@@ -94,12 +98,19 @@ fn what_came_from_outside_is_in_no_plan_and_no_message() {
     let warnings = vec!["s3cret \"word\"".to_owned()];
     let mut diagnostic = Diagnostic::text_only(&warnings[0]);
     diagnostic.parameters.insert("hosts".to_owned(), json!([{ "name": warnings[0] }]));
+    let keyed = ballast_model::message!("test.value", "got {value}", value = warnings[0]);
+    diagnostic.message_key.clone_from(&keyed.key);
     let mut plan = Plan { index: 1, items: vec![item], warnings, diagnostics: vec![diagnostic] };
     declaration.hide(&mut plan);
     let shown = serde_json::to_string(&plan).unwrap();
     assert!(!shown.contains("s3cret") && !shown.contains("the old one"), "{shown}");
     let problem = Problem::new(422, "invalid", "Wrong", format!("string {:?}", "s3cret \"word\""));
     assert_eq!(declaration.explained_problem(problem).detail, "string \"(not shown)\"");
+    let error = FieldError::new("/certificates/0/spec/note", "invalid", keyed.clone());
+    for problem in [Problem::invalid(vec![error]), Problem::new(422, "invalid", "Wrong", keyed)] {
+        let shown = serde_json::to_string(&declaration.explained_problem(problem)).unwrap();
+        assert!(shown.contains("test.value") && !shown.contains("s3cret"), "{shown}");
+    }
 }
 
 #[test]
@@ -150,8 +161,8 @@ fn all_errors_of_all_files_come_in_one_run_and_name_no_break_spaces() {
 #[test]
 fn an_empty_file_is_skipped_unless_it_is_all_there_is() {
     assert!(declared(&[("a.yaml", LISTS), ("b.yaml", ""), ("c.json", "\n")]).is_ok());
-    assert!(refused(&[("b.yaml", "")]).contains("the text is empty"));
-    assert!(refused(&[("a.yaml", LISTS), ("-", "")]).contains("the text is empty"));
+    assert!(refused(&[("b.yaml", "")]).contains("the input is empty"));
+    assert!(refused(&[("a.yaml", LISTS), ("-", "")]).contains("the input is empty"));
 }
 
 #[test]

@@ -75,19 +75,19 @@ impl<'a> Reader<'a> {
                 line: error.marker().line(),
                 column: error.marker().col() + 1,
             }),
-            None => Err(fault(Span::default(), "the text is cut off")),
+            None => Err(fault(Span::default(), "unexpected end of file")),
         }
     }
 
     fn value(&mut self, (event, span): (Event<'a>, Span), depth: usize) -> Result<Read, JsonError> {
         if depth > DEPTH_MAX {
-            return Err(fault(span, "lists and objects are nested too deep"));
+            return Err(fault(span, "lists and objects are nested too deeply"));
         }
         let (read, anchor) = match event {
             Event::Alias(anchor) => {
                 let repeated = self.anchors.get(&anchor).cloned();
                 let repeated = repeated.ok_or_else(|| {
-                    fault(span, "the alias stands in what it repeats: that would have no end")
+                    fault(span, "recursive alias: it refers to a value that contains it")
                 })?;
                 self.repeat(repeated.bytes, span)?;
                 return Ok(repeated);
@@ -119,7 +119,10 @@ impl<'a> Reader<'a> {
     fn repeat(&mut self, bytes: usize, span: Span) -> Result<(), JsonError> {
         self.repeated_bytes = self.repeated_bytes.saturating_add(bytes);
         if self.repeated_bytes > REPEATED_MAX_BYTES {
-            return Err(fault(span, "aliases repeat too much: write out less by them"));
+            return Err(fault(
+                span,
+                "aliases expand to too much data; use fewer or smaller aliases",
+            ));
         }
         Ok(())
     }
@@ -153,7 +156,7 @@ impl<'a> Reader<'a> {
                     let is_merge = text == "<<" && style == ScalarStyle::Plain && tag.is_none();
                     (text.into_owned(), is_merge)
                 }
-                _ => return Err(fault(at, "a key must be a text")),
+                _ => return Err(fault(at, "a key must be a string")),
             };
             let next = self.next()?;
             self.keys.push(key.clone());
@@ -162,12 +165,15 @@ impl<'a> Reader<'a> {
             bytes += read.bytes + key.len();
             if is_merge {
                 if merged.replace((read, at)).is_some() {
-                    return Err(fault(at, "<< stands twice: give it a list, as <<: [*one, *two]"));
+                    return Err(fault(
+                        at,
+                        "duplicate merge key <<; use a list instead, such as <<: [*one, *two]",
+                    ));
                 }
                 continue;
             }
             if let Some(first) = places.get(&key) {
-                let why = format!("{key:?} stands twice; the first is in line {}", first.line);
+                let why = format!("duplicate key {key:?}; first defined on line {}", first.line);
                 return Err(fault(at, why));
             }
             places.insert(key.clone(), Places { line: at.start.line(), ..read.places });
@@ -197,7 +203,10 @@ fn merge(
     };
     for source in sources {
         let (Value::Object(values), Within::Fields(mut from)) = source else {
-            return Err(fault(at, "<< takes an object or a list of them, as <<: *name"));
+            return Err(fault(
+                at,
+                "the merge key << requires an object or a list of objects, such as <<: *name",
+            ));
         };
         for (key, value) in values {
             if !fields.contains_key(&key) {
@@ -224,8 +233,10 @@ fn check_tag(tag: Option<&Tag>, usual: &str, span: Span) -> Result<(), JsonError
 
 fn unknown(tag: &Tag, span: Span) -> JsonError {
     let tag = if tag.is_yaml_core_schema() { format!("!!{}", tag.suffix) } else { tag.to_string() };
-    let why =
-        format!("{tag:?} does not fit here; the tags are !env, !env-value and !file, for texts");
+    let why = format!(
+        "tag {tag:?} is not valid here; the supported tags are !env, !env-value and !file, followed by a \
+            string"
+    );
     fault(span, why)
 }
 
@@ -290,11 +301,11 @@ pub(super) fn plain(text: &str) -> Result<(Value, Option<Box<str>>), String> {
     };
     let hint = match &value {
         Value::Null if text.is_empty() => None,
-        Value::Null => Some(format!("{text} without quotes is no value: as text it is \"{text}\"")),
+        Value::Null => Some(format!("unquoted {text} is null; write \"{text}\" for a string")),
         Value::Bool(_) => {
-            Some(format!("{text} without quotes is no text: as text it is \"{text}\""))
+            Some(format!("unquoted {text} is a boolean; write \"{text}\" for a string"))
         }
-        _ => Some(format!("{text} without quotes is a number: as text it is \"{text}\"")),
+        _ => Some(format!("unquoted {text} is a number; write \"{text}\" for a string")),
     };
     Ok((value, hint.map(String::into_boxed_str)))
 }
@@ -305,8 +316,8 @@ fn hint_of_text(text: &str) -> Option<Box<str>> {
         ["y", "n", "yes", "no", "on", "off"].iter().any(|it| it.eq_ignore_ascii_case(text));
     let is_numeric = text.bytes().all(|byte| byte.is_ascii_digit() || b":_,.".contains(&byte));
     let hint = match (is_switch, is_numeric) {
-        (true, _) => format!("{text} is a text in YAML 1.2: write true or false"),
-        (false, true) => format!("{text} is a text: a number has digits alone"),
+        (true, _) => format!("{text} is a string in YAML 1.2; write true or false"),
+        (false, true) => format!("{text} is a string; a number must contain only digits"),
         (false, false) => return None,
     };
     Some(hint.into_boxed_str())
@@ -314,8 +325,7 @@ fn hint_of_text(text: &str) -> Option<Box<str>> {
 
 fn number(text: &str) -> Result<Option<Number>, String> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let too_large =
-        || format!("{text} is too large for a number: if it is a text, put it in quotes");
+    let too_large = || format!("{text} is too large for a number; quote it if it is a string");
     let based = [("0x", 16), ("0o", 8)].into_iter().find_map(|(prefix, base)| {
         let digits = text.strip_prefix(prefix)?;
         let fits = !digits.is_empty() && digits.chars().all(|digit| digit.is_digit(base));
@@ -326,7 +336,7 @@ fn number(text: &str) -> Result<Option<Number>, String> {
         return Ok(Some(number.into()));
     }
     if matches!(digits, ".inf" | ".Inf" | ".INF") || matches!(text, ".nan" | ".NaN" | ".NAN") {
-        return Err(format!("{text} is no number that can be declared: a text stands in quotes"));
+        return Err(format!("{text} is not a supported number; quote it if it is a string"));
     }
     if digits.is_empty() || !digits.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
         return Ok(None);
@@ -334,8 +344,8 @@ fn number(text: &str) -> Result<Option<Number>, String> {
     if digits.bytes().all(|byte| byte.is_ascii_digit()) {
         if digits.len() > 1 && digits.starts_with('0') {
             return Err(format!(
-                "{text} begins with 0, which some take for octal: write \"{text}\" if it is a text, and leave out \
-                 the 0 if it is a number"
+                "{text} has a leading zero, which some parsers read as octal; write \"{text}\" for a string, or \
+                 remove the zero for a number"
             ));
         }
         let unsigned = text.strip_prefix('+').unwrap_or(text);

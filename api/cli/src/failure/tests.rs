@@ -23,7 +23,7 @@ fn every_fault_of_an_input_is_shown_with_its_pointer() {
         fault("/monitors", "is \x1b[2J", None),
     ]);
     insta::assert_snapshot!(rendered(problem), @r"
-    ballastctl: The input can't be accepted: 2 fields are at fault; see errors
+    ballastctl: Validation failed: 2 fields are invalid
       pools/web /spec/members/0/weight: is 300; the range is 0 to 256 (out_of_range)
       /monitors: is \u{1b}[2J (out_of_range)
       code: invalid (422), request r-1
@@ -41,7 +41,7 @@ fn referrers_are_listed() {
     ballastctl: The resource is in use: pools/web is in use by …
       used by virtual-servers/shop
       code: referenced (409), request r-1
-      next: change or delete what uses it first
+      hint: first update or delete the resources that use it
     ");
 }
 
@@ -49,20 +49,20 @@ fn referrers_are_listed() {
 fn what_to_do_next_is_said() {
     for (status, code, next) in [
         (401, "unauthenticated", "ballastctl login"),
-        (401, "credentials_invalid", "name and password"),
+        (401, "credentials_invalid", "username and password"),
         (403, "forbidden", "role"),
         (404, "not_found", "ballastctl get"),
-        (412, "revision_mismatch", "read it again"),
-        (503, "no_quorum", "traffic flows on"),
-        (504, "outcome_unknown", "read before you repeat"),
+        (412, "revision_mismatch", "fetch the current version"),
+        (503, "no_quorum", "traffic is not affected"),
+        (504, "outcome_unknown", "before you retry"),
     ] {
         let said = rendered(Problem::new(status, code, "Title", "detail"));
         assert!(said.contains(&format!("code: {code} ({status}), request r-1")), "{said}");
         let last = said.lines().last().unwrap();
-        assert!(last.starts_with("  next: ") && last.contains(next), "{said}");
+        assert!(last.starts_with("  hint: ") && last.contains(next), "{said}");
     }
     let said = rendered(Problem::new(418, "teapot", "A teapot", "short and stout"));
-    assert!(!said.contains("next:"), "{said}");
+    assert!(!said.contains("hint:"), "{said}");
 }
 
 #[test]
@@ -87,4 +87,13 @@ fn a_single_invalid_field_is_printed_once() {
         resource: None,
     };
     assert_eq!(rendered(Problem::invalid(vec![error])).matches("is missing").count(), 1);
+}
+
+#[test]
+fn an_unknown_path_is_recognized_by_its_key_or_from_a_released_node() {
+    let keyed =
+        ballast_model::Message::new("api.unknown_path", "any wording".to_owned(), Vec::new());
+    for detail in [keyed, "there is no path /api/v1/connections".into()] {
+        assert!(rendered(Problem::new(404, "not_found", "Title", detail)).contains("too old"));
+    }
 }

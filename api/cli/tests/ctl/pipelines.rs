@@ -73,7 +73,10 @@ async fn files_are_validated_without_a_node() {
         ),
     );
     let warned = cluster.fails(0, &["validate", "-f", &site]).await;
-    assert!(warned.contains("other.yaml:7: pools/elsewhere is not in these files"), "{warned}");
+    assert!(
+        warned.contains("other.yaml:7: pools/elsewhere is not defined in these files"),
+        "{warned}"
+    );
     assert!(warned.contains("other.yaml:11: the variable UNSET is not set"), "{warned}");
     cluster.fails(1, &["validate", "--strict", "-f", &site]).await;
 

@@ -31,7 +31,7 @@ fn unknown_settings_follow_their_list_elements() {
     assert_eq!(members[0]["weight"], 7);
 
     let moved = sent(&stored, |pool: &mut PoolSpec| pool.members[0].port = 9);
-    assert!(moved.unwrap_err().to_string().contains("would be lost"));
+    assert!(moved.unwrap_err().to_string().contains("lose settings"));
 }
 
 #[test]

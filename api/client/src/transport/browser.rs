@@ -31,7 +31,7 @@ impl Client {
     /// Where `origin` is none.
     pub fn browser(origin: &str) -> Result<Self, ClientError> {
         if !origin.starts_with("http") {
-            return Err(ClientError::Settings(format!("{origin:?} is no http or https address")));
+            return Err(ClientError::Settings(format!("{origin:?} is not an HTTP or HTTPS URL")));
         }
         let http = Http { origin: origin.to_owned(), clock: Mutex::default() };
         Ok(Self::assemble(http, Credentials::default()))
@@ -101,7 +101,7 @@ impl Client {
         }
         let fetching = Fetching(AbortController::new()?);
         init.set_signal(Some(&fetching.0.signal()));
-        let window = web_sys::window().ok_or("there is no window")?;
+        let window = web_sys::window().ok_or("the browser window is not available")?;
         let answer = window.fetch_with_str_and_init(&self.url(&request), &init);
         let response: Response = JsFuture::from(answer).await?.dyn_into()?;
         let begun_ms = browser_ms();
@@ -136,7 +136,7 @@ impl Header for Headers {
 fn said(error: &JsValue) -> String {
     match error.dyn_ref::<Error>() {
         Some(error) => String::from(error.message()),
-        None => error.as_string().unwrap_or_else(|| "the browser does not say why".to_owned()),
+        None => error.as_string().unwrap_or_else(|| "unknown browser error".to_owned()),
     }
 }
 

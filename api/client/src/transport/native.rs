@@ -83,7 +83,7 @@ impl Client {
                 Err(source) => {
                     let mut context = format!("{} {}", request.method, url_at(&bases[at], request));
                     if at != first {
-                        context += " (the nodes tried before it accept no connection)";
+                        context += " (connecting to the other nodes tried also failed)";
                     }
                     return Err(ClientError::Transport { context, source });
                 }
@@ -155,7 +155,7 @@ impl ClientBuilder {
             .user_agent(format!("ballast-client/{} (format {FORMAT})", env!("CARGO_PKG_VERSION")))
             .build()
             .map_err(|source| ClientError::Transport {
-                context: "setting up the HTTP client".to_owned(),
+                context: "cannot set up the HTTP client".to_owned(),
                 source,
             })?;
         let credentials = Credentials { bearer: self.bearer, ..Credentials::default() };
@@ -186,15 +186,18 @@ fn header_value(name: &str, value: &str) -> Result<HeaderValue, ClientError> {
         CSRF_TOKEN => "the CSRF token",
         other => other,
     };
-    HeaderValue::from_str(value)
-        .map_err(|_| ClientError::Settings(format!("{what} holds characters that can't be sent")))
+    HeaderValue::from_str(value).map_err(|_| {
+        ClientError::Settings(format!(
+            "{what} contains characters that are not valid in an HTTP header"
+        ))
+    })
 }
 
 fn parse_base(url: &str) -> Result<Url, ClientError> {
     let parsed = Url::parse(url)
-        .map_err(|error| ClientError::Settings(format!("{url:?} is no address: {error}")))?;
+        .map_err(|error| ClientError::Settings(format!("{url:?} is not a valid URL: {error}")))?;
     if !matches!(parsed.scheme(), "http" | "https") || parsed.host().is_none() {
-        return Err(ClientError::Settings(format!("{url:?} is no http or https address")));
+        return Err(ClientError::Settings(format!("{url:?} is not an HTTP or HTTPS URL")));
     }
     Ok(parsed)
 }

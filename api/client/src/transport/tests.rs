@@ -105,3 +105,13 @@ fn addresses_that_are_none_are_refused() {
         assert!(Client::builder(url).trust(crate::Trust::Insecure).build().is_err(), "{url}");
     }
 }
+
+#[test]
+fn the_error_page_of_a_proxy_has_a_key_and_names_the_status() {
+    let error = refusal(502, &HeaderMap::new(), b"<html>", || "GET /".to_owned());
+    let message = error.to_message();
+    assert_eq!(message.text, error.to_string());
+    let parameters = message.key.unwrap().parameters;
+    assert_eq!(parameters["context"]["key"]["id"], "client.not_the_api");
+    assert_eq!(parameters["why"]["text"], "GET /: status 502");
+}

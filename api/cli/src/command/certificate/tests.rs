@@ -28,7 +28,11 @@ fn report() -> IssuanceReport {
 #[test]
 fn what_an_authority_says_is_shown_and_drives_no_terminal() {
     let text = details(&report());
-    assert!(text.contains("3 times in turn, last 2023-11-14T22:13:20Z: connection refused"));
+    assert!(
+        text.contains(
+            "3 times in a row, most recently at 2023-11-14T22:13:20Z: connection refused"
+        )
+    );
     assert!(!text.contains('\u{1b}'), "{text:?}");
 }
 
@@ -42,6 +46,6 @@ fn an_order_tells_what_it_waits_for() {
         is_finalized: false,
     };
     let told = |order: OrderReport| details(&IssuanceReport { order: Some(order), ..report() });
-    assert!(told(order.clone()).contains("checks a.test, b.test with http-01"));
-    assert!(told(OrderReport { is_finalized: true, ..order }).contains("makes the certificate"));
+    assert!(told(order.clone()).contains("is validating a.test, b.test with http-01"));
+    assert!(told(OrderReport { is_finalized: true, ..order }).contains("to issue the certificate"));
 }

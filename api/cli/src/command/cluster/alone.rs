@@ -17,7 +17,7 @@ pub(crate) struct ContinueAlone {
 impl ContinueAlone {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         if self.cluster_name.is_none() && !prompt::is_interactive() {
-            let why = "nothing was changed: confirm at a terminal, or with --cluster-name";
+            let why = "not confirmed, so nothing was changed; confirm at the prompt or pass --cluster-name";
             return Err(Failure::Usage(why.to_owned()));
         }
         let client = context.client()?;

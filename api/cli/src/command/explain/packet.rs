@@ -18,10 +18,10 @@ pub(super) async fn explain(
 ) -> Result<(), Failure> {
     let usage = |why: &str| Failure::Usage(why.to_owned());
     if asked.send {
-        return Err(usage("the virtual server forwards packets: --send is for requests"));
+        return Err(usage("--send is not supported for a virtual server in a kernel mode"));
     }
     let source = asked.source.ok_or_else(|| {
-        usage("the virtual server forwards packets: say whose with --source, such as --source 203.0.113.9")
+        usage("--source is required for a virtual server in a kernel mode, for example --source 203.0.113.9")
     })?;
     let question = PacketQuestion {
         virtual_server: asked.virtual_server,
@@ -43,7 +43,7 @@ pub(super) fn render(report: &PacketReport) -> String {
     let warnings = report.diagnostics.iter().map(|it| format!("\nwarning {}", safe(&it.message)));
     let warnings: String = warnings.collect();
     format!(
-        "packet  {packet}\nmember  {}\nwhy     {why}\nnode    {}{warnings}",
+        "packet  {packet}\nmember  {}\nreason  {why}\nnode    {}{warnings}",
         safe(member),
         safe(&report.node)
     )

@@ -18,7 +18,7 @@ fn what_the_node_answers_itself_is_told_with_reason_and_rule() {
         lines(&refused),
         [
             "verdict  429 by shop/few: too many; one may come in 3 s",
-            "answer   429 rate_limited, by shop/few",
+            "response  429 rate_limited, by shop/few",
             "pool     none",
             "member   none (no member is asked)",
         ]
@@ -31,14 +31,14 @@ fn what_the_node_answers_itself_is_told_with_reason_and_rule() {
         why: "chosen by round_robin, one of 2 that it could be".to_owned(),
         ..ExplainReport::default()
     };
-    assert_eq!(lines(&served)[1], "answer   the member's");
+    assert_eq!(lines(&served)[1], "response  from the member");
     let full = ExplainReport {
         status: Some(503),
         reason: Some("circuit_open".to_owned()),
         member: None,
         ..served
     };
-    assert_eq!(lines(&full)[1], "answer   503 circuit_open");
+    assert_eq!(lines(&full)[1], "response  503 circuit_open");
 }
 
 #[test]

@@ -143,9 +143,9 @@ pub(super) fn charts(measured: &Measurements, colours: bool) -> String {
     let steps = steps(measured);
     let Measurements { since_ms, until_ms, step_ms, .. } = measured;
     let mut text =
-        format!("{} to {}, {} s a column\n\n", utc(*since_ms), utc(*until_ms), step_ms / 1_000);
+        format!("{} to {}, {} s per column\n\n", utc(*since_ms), utc(*until_ms), step_ms / 1_000);
     if measured.points.is_empty() {
-        text.push_str("nothing was measured then\n");
+        text.push_str("no data for this period\n");
     }
     for measure in &MEASURES {
         let values: Vec<_> = steps.iter().map(|(_, point)| (measure.value)((*point)?)).collect();
@@ -163,7 +163,7 @@ pub(super) fn charts(measured: &Measurements, colours: bool) -> String {
         // Writing to a `String` can't fail.
         let _infallible = writeln!(
             text,
-            "{:<12} {}  {}, at most {}{}",
+            "{:<12} {}  {}, max {}{}",
             measure.name,
             match is_failure {
                 true => Tone::Bad.paint(&bars(&values, most), colours),
@@ -219,7 +219,8 @@ fn marks(marks: &[Mark], colours: bool) -> String {
     let mut text = String::new();
     let left_out_count = marks.len().saturating_sub(MARK_MAX_COUNT);
     if left_out_count > 0 {
-        let _infallible = writeln!(text, "\n{left_out_count} earlier events; -o json has them");
+        let _infallible =
+            writeln!(text, "\n{left_out_count} earlier events omitted; use -o json to see all");
     }
     for mark in &marks[left_out_count..] {
         let what = match &mark.body {
@@ -230,7 +231,7 @@ fn marks(marks: &[Mark], colours: bool) -> String {
                 safe(&format!("{changed} changed by {actor} (index {index}){why}")).into_owned()
             }
             MarkBody::Ha { node, group, reason } => {
-                safe(&format!("{node} took {group} over: {reason}")).into_owned()
+                safe(&format!("{node} took over {group}: {reason}")).into_owned()
             }
             MarkBody::Health { node, pool, member, health, reason } => {
                 let (word, tone) = health_word(*health);

@@ -37,7 +37,7 @@ fn measured() -> Measurements {
             latency: Some(MeasuredTimes { p99_us: 18_000, ..MeasuredTimes::default() }),
             ..point(0, 150, 5)
         }),
-        marks: vec![Mark { at_ms: START_MS + 12_000, body }],
+        marks: vec![Mark { at_ms: START_MS + 12_000, diagnostic: None, body }],
         missing: Vec::new(),
     }
 }
@@ -49,11 +49,11 @@ fn charts_show_gaps_and_what_changed() {
         let mut lines = text.lines();
         lines.find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("{name}: {text}"))
     };
-    assert_eq!(line("requests/s"), "requests/s   ▅█ ▁  0, at most 10");
-    assert_eq!(line("failed/s"), "failed/s     ▁█ ▁  0, at most 0.50");
-    assert_eq!(line("p99"), "p99          ██    20.0 ms, at most 20.0 ms, overall 18.0 ms");
-    assert_eq!(line("sent"), "sent         ▅█ ▁  0 B/s, at most 200 KiB/s");
-    assert_eq!(line("members up"), "members up   ██ █  2, at most 2");
+    assert_eq!(line("requests/s"), "requests/s   ▅█ ▁  0, max 10");
+    assert_eq!(line("failed/s"), "failed/s     ▁█ ▁  0, max 0.50");
+    assert_eq!(line("p99"), "p99          ██    20.0 ms, max 20.0 ms, overall 18.0 ms");
+    assert_eq!(line("sent"), "sent         ▅█ ▁  0 B/s, max 200 KiB/s");
+    assert_eq!(line("members up"), "members up   ██ █  2, max 2");
     assert!(text.contains("\n              ^\n"), "{text}");
     assert!(text.ends_with("2023-11-14T22:13:32Z  pools/web changed by ada (index 141)\n"));
 }
@@ -71,5 +71,5 @@ fn a_table_has_a_row_for_each_step() {
 #[test]
 fn nothing_at_all_is_said_so() {
     let empty = Measurements { points: Vec::new(), marks: Vec::new(), ..measured() };
-    assert!(render::charts(&empty, false).contains("nothing was measured then"));
+    assert!(render::charts(&empty, false).contains("no data for this period"));
 }

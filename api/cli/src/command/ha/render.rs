@@ -15,19 +15,19 @@ use crate::text::{safe, utc};
 pub(super) fn status(overview: &HaOverview, colours: bool) -> String {
     let mut text = String::new();
     if overview.problems.is_empty() {
-        text.push_str(&Tone::Good.paint("all is as it should be", colours));
+        text.push_str(&Tone::Good.paint("no problems found", colours));
         text.push('\n');
     }
     warn(&mut text, &overview.problems, colours);
     if overview.groups.is_empty() {
-        text.push_str("\nthere is no traffic group");
+        text.push_str("\nno traffic groups configured");
     } else {
         let mut table = Table::new(&["GROUP", "ADDRESSES", "OWNER", "NEXT"]);
         for group in &overview.groups {
             table.row(group_row(group));
         }
         let _infallible = write!(text, "\n{}", table.render(colours));
-        let mut table = Table::new(&["GROUP", "NODE", "STATE", "PRIORITY", "SINCE", "WHY"]);
+        let mut table = Table::new(&["GROUP", "NODE", "STATE", "PRIORITY", "SINCE", "REASON"]);
         for group in &overview.groups {
             for part in &group.parts {
                 table.row(part_row(&group.group, part));
@@ -41,7 +41,7 @@ pub(super) fn status(overview: &HaOverview, colours: bool) -> String {
             let _infallible = write!(text, "\n\n{}", table.render(colours));
         }
     }
-    let mut table = Table::new(&["NODE", "AVAILABILITY", "ANSWERS", "HEARTBEATS FROM"]);
+    let mut table = Table::new(&["NODE", "AVAILABILITY", "RESPONDING", "HEARTBEATS FROM"]);
     for node in &overview.nodes {
         let (answers, tone) = if node.answers { ("yes", Tone::Good) } else { ("no", Tone::Bad) };
         let alive = node.heartbeats.iter().filter(|heartbeat| heartbeat.alive);
@@ -85,15 +85,15 @@ fn group_row(group: &GroupOverview) -> Vec<Field> {
     let mut backups = group.parts.iter().filter(|part| part.status.state == GroupState::Backup);
     let owner = match group.owners.as_slice() {
         [] => match backups.find_map(|part| part.status.heard.as_ref()) {
-            Some(heard) => Field::toned(format!("{heard} (heard by VRRP)"), Tone::Between),
-            None => Field::toned("nobody", Tone::Bad),
+            Some(heard) => Field::toned(format!("{heard} (seen via VRRP)"), Tone::Between),
+            None => Field::toned("none", Tone::Bad),
         },
         [owner] => Field::toned(owner, Tone::Good),
         several => Field::toned(several.join(", "), Tone::Bad),
     };
     let next = match &group.next {
         Some(next) => Field::from(next.as_str()),
-        None => Field::toned("nobody", Tone::Bad),
+        None => Field::toned("none", Tone::Bad),
     };
     vec![group.group.as_str().into(), group.addresses.join(", ").into(), owner, next]
 }
@@ -111,11 +111,11 @@ fn part_row(group: &str, part: &GroupPart) -> Vec<Field> {
         GroupState::Active => Field::toned("active", Tone::Between),
         GroupState::Backup if is_held_back => Field::toned("backup", Tone::Between),
         GroupState::Backup => Field::from("backup"),
-        GroupState::Initialize => Field::toned("takes no part", Tone::Bad),
+        GroupState::Initialize => Field::toned("not participating", Tone::Bad),
     };
     let priority = match (status.priority, status.manual) {
         (0, _) => String::new(),
-        (priority, true) => format!("{priority} (moved by hand)"),
+        (priority, true) => format!("{priority} (planned failover)"),
         (priority, false) => priority.to_string(),
     };
     let why = if let Some(clash) = &status.clash {
@@ -128,9 +128,11 @@ fn part_row(group: &str, part: &GroupPart) -> Vec<Field> {
             None => wait.message.clone(),
         }
     } else if let (Some(other), GroupState::Active) = (&status.unheard_owner, status.state) {
-        format!("{other} reports to own it too, and is not heard on the segment")
+        format!(
+            "{other} also claims to be the owner, but its advertisements are not received on this network"
+        )
     } else if status.degraded.is_empty() {
-        status.reason.clone()
+        super::reason::describe(&status.reason).to_owned()
     } else {
         let dated: Vec<_> = status.degraded.iter().map(|why| dated(why, &status.tracked)).collect();
         format!("degraded: {}", dated.join("; "))
@@ -157,16 +159,17 @@ fn dated(why: &str, tracked: &[TrackedStatus]) -> String {
 pub(super) fn events(timeline: &HaTimeline, colours: bool) -> String {
     let missing = timeline.missing.iter();
     let missing: Vec<_> = missing
-        .map(|node| format!("node {node} does not answer; what it did is missing"))
+        .map(|node| format!("node {node} is not responding; its events are not shown"))
         .collect();
     let mut text = String::new();
     warn(&mut text, &missing, colours);
-    let mut table = Table::new(&["AT", "GROUP", "NODE", "CHANGE", "SILENCE", "TOOK", "WHY"]);
+    let mut table =
+        Table::new(&["TIME", "GROUP", "NODE", "CHANGE", "SILENCE", "DURATION", "REASON"]);
     for item in &timeline.items {
         table.row(event_row(item));
     }
     if table.len() == 0 {
-        text.push_str("nothing happened");
+        text.push_str("no events found");
     } else {
         text.push_str(&table.render(colours));
     }
@@ -209,22 +212,29 @@ fn ms(us: u64) -> String {
 pub(super) fn preview(preview: &Preview, colours: bool) -> String {
     let mut text = String::new();
     warn(&mut text, &preview.warnings, colours);
-    let mut table = Table::new(&["GROUP", "FROM", "TO", "WHY"]);
+    let mut table = Table::new(&["GROUP", "FROM", "TO", "REASON"]);
     for moved in &preview.moves {
         let to = match &moved.to {
             Some(to) => Field::toned(to, Tone::Good),
-            None => Field::toned("nobody", Tone::Bad),
+            None => Field::toned("none", Tone::Bad),
         };
         let from = moved.from.as_deref().unwrap_or("");
         table.row(vec![moved.group.as_str().into(), from.into(), to, moved.why.as_str().into()]);
     }
     if table.len() == 0 {
-        text.push_str("no traffic group would move");
+        text.push_str("no traffic group would fail over");
     } else {
         text.push_str(&table.render(colours));
     }
-    let mut table =
-        Table::new(&["NODE", "CAPACITY", "LOAD NOW", "THEN", "CONNECTIONS NOW", "THEN", "GROUPS"]);
+    let mut table = Table::new(&[
+        "NODE",
+        "CAPACITY",
+        "LOAD",
+        "LOAD AFTER",
+        "CONNECTIONS",
+        "CONNECTIONS AFTER",
+        "GROUPS",
+    ]);
     for node in &preview.nodes {
         table.row(load_row(node));
     }
@@ -253,26 +263,26 @@ fn load_row(node: &NodeLoad) -> Vec<Field> {
 /// Each move in a line.
 pub(super) fn report(report: &FailoverReport, colours: bool) -> String {
     if report.moves.is_empty() {
-        return "there was nothing to move".to_owned();
+        return "no traffic groups to fail over".to_owned();
     }
     let lines: Vec<_> = report.moves.iter().map(|moved| report_line(moved, colours)).collect();
     lines.join("\n")
 }
 
 fn report_line(moved: &MoveReport, colours: bool) -> String {
-    let MoveReport { group, from, to, quiesced_ms, moved_ms, error } = moved;
+    let MoveReport { group, from, to, quiesced_ms, moved_ms, error, .. } = moved;
     if let Some(error) = error {
-        let line = format!("{}: not moved: {}", safe(group), safe(error));
+        let line = format!("{}: failover failed: {}", safe(group), safe(error));
         return Tone::Bad.paint(&line, colours);
     }
     let (group, to) = (safe(group), safe(to));
     match from {
-        Some(from) if from == &moved.to => format!("{group}: {to} has it already"),
+        Some(from) if from == &moved.to => format!("{group}: {to} is already the owner"),
         Some(from) => format!(
-            "{group}: {} → {to} in {moved_ms} ms, after {quiesced_ms} ms for idle connections",
+            "{group}: {} → {to} in {moved_ms} ms, after waiting {quiesced_ms} ms for connections to become idle",
             safe(from)
         ),
-        None => format!("{group}: {to} took it in {moved_ms} ms"),
+        None => format!("{group}: {to} took over in {moved_ms} ms"),
     }
 }
 

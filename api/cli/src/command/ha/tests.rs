@@ -16,7 +16,7 @@ fn overview() -> HaOverview {
     let owner = GroupStatus {
         state: GroupState::Active,
         since_ms: 1_700_000_000_000,
-        reason: "nobody else was heard".to_owned(),
+        reason: "nobody_heard".to_owned(),
         priority: 254,
         manual: true,
         ..GroupStatus::default()
@@ -79,11 +79,11 @@ fn status_tells_faults_owners_and_why_each_node_has_its_part() {
     assert!(text.starts_with("! traffic group blue: lb2 is degraded\n"), "{text}");
     has_row(&text, &["blue", "198.51.100.10, 2001:db8::10", "lb1", "lb2"]);
     let since = "2023-11-14T22:13:20Z";
-    let manual = "254 (moved by hand)";
-    has_row(&text, &["blue", "lb1", "active", manual, since, "nobody else was heard"]);
+    let manual = "254 (planned failover)";
+    has_row(&text, &["blue", "lb1", "active", manual, since, "no advertisements from other nodes"]);
     let degraded = "degraded: gateway 192.0.2.1 is lost since 2023-11-14T22:13:20Z; the node is in maintenance";
     has_row(&text, &["blue", "lb2", "backup", "80", "-", degraded]);
-    has_row(&text, &["blue", "lb3", "takes no part", "-", "-", "the link of eth0 is down"]);
+    has_row(&text, &["blue", "lb3", "not participating", "-", "-", "the link of eth0 is down"]);
     has_row(&text, &["lb1", "available", "yes", "lb2"]);
 }
 
@@ -93,11 +93,11 @@ fn a_group_without_owner_and_one_with_two_stand_out() {
     overview.groups[0].owners.clear();
     overview.groups[0].next = None;
     let text = render::status(&overview, true);
-    assert_eq!(text.matches("nobody\u{1b}").count(), 2, "{text:?}");
+    assert_eq!(text.matches("none\u{1b}").count(), 2, "{text:?}");
     overview.groups[0].owners = vec!["lb1".to_owned(), "lb2".to_owned()];
     assert!(render::status(&overview, false).contains("lb1, lb2"));
     let calm = render::status(&HaOverview::default(), false);
-    assert!(calm.starts_with("all is as it should be\n") && calm.contains("no traffic group"));
+    assert!(calm.starts_with("no problems found\n") && calm.contains("no traffic group"));
 }
 
 #[test]
@@ -133,13 +133,13 @@ fn events_tell_the_gap_and_steps_that_failed() {
     failed.steps.push(step("announced", 1_300, Some("no such device")));
     let timeline = HaTimeline { items: vec![failed, taken], missing: vec!["lb3".to_owned()] };
     let text = render::events(&timeline, false);
-    assert!(text.starts_with("! node lb3 does not answer"), "{text}");
+    assert!(text.starts_with("! node lb3 is not responding"), "{text}");
     let at = "2023-11-14T22:13:20Z";
     let change = "backup → active";
     has_row(&text, &[at, "blue", "lb2", change, "612.3 ms", "1.2 ms", "lb1 fell silent"]);
     let why = "lb1 fell silent; announced failed: no such device";
     has_row(&text, &[at, "blue", "lb2", change, "612.3 ms", "1.3 ms", why]);
-    assert_eq!(render::events(&HaTimeline::default(), false), "nothing happened");
+    assert_eq!(render::events(&HaTimeline::default(), false), "no events found");
 }
 
 #[test]
@@ -151,6 +151,7 @@ fn preview_tells_moves_and_overload() {
             from: Some("lb1".to_owned()),
             to: None,
             why: "no other node".to_owned(),
+            why_key: None,
         }],
         nodes: vec![NodeLoad {
             node: "lb2".to_owned(),
@@ -162,13 +163,16 @@ fn preview_tells_moves_and_overload() {
             connections_then: 9,
             ..NodeLoad::default()
         }],
-        warnings: vec!["nobody would own traffic group blue".to_owned()],
+        warnings: vec!["traffic group blue would have no owner".to_owned()],
+        warning_keys: Vec::new(),
     };
     let text = render::preview(&previewed, false);
-    assert!(text.starts_with("! nobody would own"), "{text}");
-    has_row(&text, &["blue", "lb1", "nobody", "no other node"]);
+    assert!(text.starts_with("! traffic group blue would have no owner"), "{text}");
+    has_row(&text, &["blue", "lb1", "none", "no other node"]);
     has_row(&text, &["lb2", "100", "60", "120", "5", "9", "green"]);
-    assert!(render::preview(&Previewed::default(), false).contains("no traffic group would move"));
+    assert!(
+        render::preview(&Previewed::default(), false).contains("no traffic group would fail over")
+    );
 }
 
 #[test]
@@ -179,7 +183,7 @@ fn a_report_names_each_move_and_counts_those_that_failed() {
         to: "lb2".to_owned(),
         quiesced_ms: 40,
         moved_ms: 3,
-        error: None,
+        ..MoveReport::default()
     };
     let there = MoveReport { from: Some("lb2".to_owned()), ..moved.clone() };
     let taken = MoveReport { from: None, ..moved.clone() };
@@ -187,13 +191,13 @@ fn a_report_names_each_move_and_counts_those_that_failed() {
     let report = FailoverReport { moves: vec![moved, there, taken, failed] };
     assert_eq!(
         render::report(&report, false),
-        "blue: lb1 → lb2 in 3 ms, after 40 ms for idle connections\n\
-         blue: lb2 has it already\n\
-         blue: lb2 took it in 3 ms\n\
-         blue: not moved: lb2 is gone"
+        "blue: lb1 → lb2 in 3 ms, after waiting 40 ms for connections to become idle\n\
+         blue: lb2 is already the owner\n\
+         blue: lb2 took over in 3 ms\n\
+         blue: failover failed: lb2 is gone"
     );
     assert_eq!(unmoved(&report), 1);
-    assert_eq!(render::report(&FailoverReport::default(), false), "there was nothing to move");
+    assert_eq!(render::report(&FailoverReport::default(), false), "no traffic groups to fail over");
 }
 
 #[test]
@@ -219,7 +223,8 @@ fn what_a_backup_waits_for_and_a_second_owner_that_is_not_heard_are_told() {
     let text = render::status(&overview, false);
     has_row(&text, &["blue", "lb2", "backup", "209", "-", "node lb1 is not heard"]);
     has_row(&text, &["blue", "lb3", "backup", "209", "-", "it is preferred: 42 s"]);
-    let twice = "lb1 reports to own it too, and is not heard on the segment";
+    let twice =
+        "lb1 also claims to be the owner, but its advertisements are not received on this network";
     has_row(&text, &["blue", "lb4", "active", "220", "-", twice]);
 }
 

@@ -23,27 +23,28 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest request line with its header, in bytes.
 const REQUEST_MAX_BYTES: usize = 32 * 1024;
 
-const PAGE: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Ballast</title>\
-    <p>The command line goes on. You can close this page.</p></html>\n";
+const PAGE: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Ballast</title><p>You can close \
+    this page and return to the terminal.</p></html>\n";
 
 /// Has a browser sign in at `url`.
 pub(super) async fn sign_in(client: &Client, url: &str) -> Result<SessionInfo, Failure> {
     // Desktops open files and programs, too.
     if !url.starts_with("https://") && !url.starts_with("http://") {
         return Err(Failure::Unfinished(format!(
-            "{url:?} is no page to sign in at: see public_url"
+            "{url:?} is not a valid sign-in URL; check the identity provider's public_url"
         )));
     }
     let secret = SignInSecret::new()?;
-    let failed = |source| Failure::io("listening for the browser on 127.0.0.1", source);
+    let failed =
+        |source| Failure::io("cannot listen on 127.0.0.1 for the browser callback", source);
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(failed)?;
     let port = listener.local_addr().map_err(failed)?.port();
     let url = format!("{url}?port={port}&challenge={}", secret.challenge);
-    output::note("Sign in with a browser on this machine:");
+    output::note("To sign in, open this URL in a browser on this machine:");
     output::note(&format!("  {}", safe(&url)));
     open_browser(&url);
     let Ok(ticket) = timeout(SIGN_IN_TIMEOUT, ticket(&listener)).await else {
-        return Err(Failure::Unfinished("nobody signed in within 10 minutes".to_owned()));
+        return Err(Failure::Unfinished("sign-in timed out after 10 minutes".to_owned()));
     };
     let request = TicketRequest { ticket: ticket?, verifier: secret.verifier };
     Ok(client.redeem_ticket(&request).await?)
@@ -54,7 +55,7 @@ async fn ticket(listener: &TcpListener) -> Result<String, Failure> {
     loop {
         let accepted = listener.accept().await;
         let (mut stream, _) =
-            accepted.map_err(|source| Failure::io("waiting for the browser", source))?;
+            accepted.map_err(|source| Failure::io("cannot accept the browser callback", source))?;
         let Ok(Some(target)) = timeout(REQUEST_TIMEOUT, target(&mut stream)).await else {
             continue;
         };
@@ -73,7 +74,7 @@ async fn ticket(listener: &TcpListener) -> Result<String, Failure> {
             return Ok(ticket);
         }
         if let Some(error) = parameter(&target, "error") {
-            return Err(Failure::Unfinished(format!("signing in failed: {error}")));
+            return Err(Failure::Unfinished(format!("sign-in failed: {error}")));
         }
     }
 }

@@ -32,7 +32,9 @@ fn folders_give_their_declarations_in_order_and_each_file_once() {
 #[test]
 fn what_holds_no_declaration_is_a_mistake() {
     let folder = tempfile::tempdir().unwrap();
-    assert!(names(&[folder.path().to_owned()]).unwrap_err().contains("holds no file"));
-    assert!(names(&[folder.path().join("none.yaml")]).unwrap_err().contains("reading"));
+    assert!(
+        names(&[folder.path().to_owned()]).unwrap_err().contains("contains no configuration files")
+    );
+    assert!(names(&[folder.path().join("none.yaml")]).unwrap_err().contains("cannot read"));
     assert!(names(&[PathBuf::from("https://example.com/a.yaml")]).unwrap_err().contains("curl"));
 }

@@ -50,7 +50,7 @@ fn files_are_found_beside_the_declaration() {
     assert_eq!(of("password"), Ok(json!("s3cret")));
     assert_eq!(of("key.pem"), Ok(json!("a\nb\n")));
     assert!(of("empty").unwrap_err().contains("is empty"));
-    assert!(of("none").unwrap_err().starts_with("7: reading "));
+    assert!(of("none").unwrap_err().starts_with("7: cannot read "));
 }
 
 #[test]
@@ -60,9 +60,9 @@ fn what_is_missing_or_unclear_is_an_error_with_its_line() {
         ("NONE", "7: the variable NONE is not set"),
         ("NOTHING", "the variable NOTHING is not set"),
         ("a ${NONE}", "the variable NONE is not set"),
-        ("a $HOST", "a variable is written ${NAME}"),
-        ("${a-b}", "\"a-b\" is no name of a variable"),
-        ("a b", "\"a b\" is no name of a variable"),
+        ("a $HOST", "write ${NAME} for a variable"),
+        ("${a-b}", "\"a-b\" is not a valid variable name"),
+        ("a b", "\"a b\" is not a valid variable name"),
     ] {
         let said = filled(none, json!({ "$env": text })).unwrap_err();
         assert!(said.contains(why), "{text}: {said}");

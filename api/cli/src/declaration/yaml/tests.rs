@@ -36,16 +36,16 @@ fn texts_stay_texts_that_older_readers_change() {
 
 #[test]
 fn what_could_mean_two_things_is_refused_where_it_stands() {
-    assert!(refused("port: 012").starts_with("line 1 column 7: 012 begins with 0"));
+    assert!(refused("port: 012").starts_with("line 1 column 7: 012 has a leading zero"));
     assert!(
         refused("a: 1\nb: 2\na: 3")
-            .contains("line 3 column 1: \"a\" stands twice; the first is in line 1")
+            .contains("line 3 column 1: duplicate key \"a\"; first defined on line 1")
     );
-    assert!(refused("n: .inf").contains("no number that can be declared"));
+    assert!(refused("n: .inf").contains("not a supported number"));
     assert!(refused("n: 99999999999999999999").contains("too large"));
     assert!(refused("n: !!binary aGk=").contains("!env"));
     assert!(refused("n: !secret a").contains("!secret"));
-    assert!(refused("[a]: 1").contains("a key must be a text"));
+    assert!(refused("[a]: 1").contains("a key must be a string"));
     assert!(refused("a: [1").contains("line "));
     assert!(refused(&"[".repeat(200)).contains("line "));
 }
@@ -56,13 +56,13 @@ fn anchors_and_merges_save_writing_and_cannot_fill_the_memory() {
     let members = json!([{ "weight": 1, "port": 81 }, { "weight": 1, "port": 80 }]);
     assert_eq!(read(text)["members"], members);
     assert!(refused("a: &a [*a]").contains("line 1"));
-    assert!(refused("a: {<<: 1}").contains("<< takes an object"));
+    assert!(refused("a: {<<: 1}").contains("<< requires an object"));
     let mut laughs = "a0: &a0 [lol, lol, lol, lol, lol, lol, lol, lol, lol]\n".to_owned();
     for i in 1..30 {
         let last = format!("*a{}, ", i - 1).repeat(9);
         laughs += &format!("a{i}: &a{i} [{last}]\n");
     }
-    assert!(refused(&laughs).contains("aliases repeat too much"));
+    assert!(refused(&laughs).contains("aliases expand to too much"));
 }
 
 #[test]

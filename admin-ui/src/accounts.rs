@@ -43,10 +43,10 @@ impl Guard {
     /// In words, what needs a look first.
     pub(crate) fn cell(self) -> Cell {
         let (state, text) = match self {
-            Self::Missing => (State::Warning, either("2FA setup required", "须设置双因素认证")),
+            Self::Missing => (State::Warning, either("2FA setup required", "需要设置双因素认证")),
             Self::Password => (State::Good, either("Password only", "仅密码")),
             Self::Factor => (State::Good, either("Password and 2FA", "密码和双因素认证")),
-            Self::Disabled => (State::Off, either("Sign-in disabled", "不能登录")),
+            Self::Disabled => (State::Off, either("Sign-in disabled", "已禁止登录")),
         };
         Cell::State { rank: self as u8, state, text: text.to_owned(), reason: String::new() }
     }
@@ -69,7 +69,7 @@ pub(crate) fn scope_of(document: &Value) -> String {
 pub(crate) fn life(token: &Value, now_ms: u64) -> Cell {
     let cell = |rank, state, text: String| Cell::State { rank, state, text, reason: String::new() };
     let Some(end_ms) = token["spec"]["expires_at_ms"].as_u64() else {
-        return cell(3, State::Good, either("Never expires", "长期有效").to_owned());
+        return cell(3, State::Good, either("Never expires", "永不过期").to_owned());
     };
     let left_ms = end_ms.saturating_sub(now_ms);
     let left = format::span(texts(), left_ms);

@@ -219,13 +219,13 @@ fn Navigation() -> impl IntoView {
             {link("/ha".to_owned(), Symbol::HighAvailability, t.ha.title)}
             {link("/nodes".to_owned(), Symbol::Nodes, t.nodes)}
             {link("/changes".to_owned(), Symbol::Waiting, either("Changes", "更改"))}
-            {link("/audit".to_owned(), Symbol::Audit, either("Audit trail", "审计记录"))}
+            {link("/audit".to_owned(), Symbol::Audit, either("Audit trail", "审计日志"))}
             <Show when=move || session.may(Role::Admin)>
-                <p class="nav-head">{either("Access", "访问")}</p>
+                <p class="nav-head">{either("Access", "访问控制")}</p>
                 {all(&access)}
                 {link("/settings".to_owned(), Symbol::Settings, either("Settings", "设置"))}
             </Show>
-            {link("/account".to_owned(), Symbol::Account, either("My account", "我的账号"))}
+            {link("/account".to_owned(), Symbol::Account, either("My account", "我的账户"))}
             <ThemeSwitch />
         </nav>
     }

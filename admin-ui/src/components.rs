@@ -29,5 +29,8 @@ pub(crate) use finder::Finder;
 pub(crate) use icon::{Icon, Symbol, symbol_of};
 pub(crate) use list::{BulkAction, Column, List, RowActions};
 pub(crate) use object::{Copyable, ObjectLink, Snippets, UsedBy, Uses};
-pub(crate) use state::{Concerns, Empty, Failure, Foreign, Loading, Said, Table, Why};
+pub(crate) use recall::recalled;
+pub(crate) use state::{
+    Concerns, Empty, EnglishDetail, Failure, Foreign, Loading, Said, Table, Why,
+};
 pub(crate) use toast::{Toaster, Toasts, Undo};

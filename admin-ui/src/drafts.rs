@@ -115,7 +115,7 @@ impl Collected {
             let title = kind::title(it.kind, &it.name);
             say!(
                 "{title} already exists and will be replaced by your draft",
-                "{title} 已存在：您的版本将取代它"
+                "{title} 已存在，将被您的草稿替换"
             )
         };
         self.0.keys().filter(is_taken).map(sentence).collect()

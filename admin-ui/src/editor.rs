@@ -126,6 +126,15 @@ impl Editor {
         self.session.may(kind::writer(kind))
     }
 
+    /// Whether the user may change or delete that resource. A scoped account can see shared resources but not change them.
+    pub(crate) fn may_change(self, kind: Kind, name: &str) -> bool {
+        let is_in_scope = self.live.index.with(|index| {
+            let item = index.find(kind, name);
+            item.is_none_or(|item| self.live.scope.with(|scope| scope.owns(&item.labels)))
+        });
+        self.may_write(kind) && is_in_scope
+    }
+
     /// Makes a new resource.
     pub(crate) fn create(self, kind: Kind) {
         self.open(kind, kind::new_text(kind), Origin::Blank);

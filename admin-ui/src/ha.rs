@@ -11,7 +11,8 @@ use ballast_model::ha::{
 };
 use ballast_model::status::{ClusterStatus, NodeReport};
 use ballast_model::{
-    Availability, Diagnostic, NodeInterface, NodeRole, NodeSpec, Resource, TrafficGroupSpec,
+    Availability, Diagnostic, Message, NodeInterface, NodeRole, NodeSpec, Resource,
+    TrafficGroupSpec,
 };
 
 use crate::declared::ServerView;
@@ -97,7 +98,7 @@ pub(crate) struct NodeRow {
     /// What it says; none where it does not answer.
     pub(crate) says: Option<HaStatus>,
     /// Why it does not answer.
-    pub(crate) error: Option<String>,
+    pub(crate) error: Option<Message>,
     /// The groups that it owns.
     pub(crate) owned: Vec<String>,
     /// Sum of their load factors.
@@ -253,7 +254,7 @@ pub(crate) fn nodes(
             interfaces: node.spec.interfaces.clone(),
             error: report
                 .filter(|r| r.status.is_none())
-                .map(|r| r.error.clone().unwrap_or_default()),
+                .map(|r| r.error_message().unwrap_or_default()),
             load: owned.iter().map(|name| load_factor(groups, name)).sum(),
             owned,
             says,
@@ -321,6 +322,7 @@ pub(crate) fn left(
 ) -> Preview {
     let mut preview = preview.clone();
     preview.warnings.clear();
+    preview.warning_keys.clear();
     let mine = |from: &Option<String>| from.as_deref() == Some(node);
     preview.moves.retain(|moved| mine(&moved.from));
     for moved in &mut preview.moves {
@@ -338,7 +340,7 @@ pub(crate) fn left(
             }
         }
         moved.to = Some(node.to_owned());
-        moved.why = String::new();
+        (moved.why, moved.why_key) = (String::new(), None);
     }
     preview
 }

@@ -128,6 +128,12 @@ pub(crate) fn translated(key: Option<&MessageKey>) -> Option<String> {
     catalog::translate(key.filter(|_| language() == Language::Chinese))
 }
 
+/// A status problem or a reason as a sentence: in the chosen language if its code is known, otherwise in English.
+pub(crate) fn sentence(diagnostic: &Diagnostic) -> String {
+    let translated = (texts().diagnostic)(diagnostic);
+    crate::format::sentence(translated.as_ref().unwrap_or(&diagnostic.message))
+}
+
 /// Declares texts, each in English and in Chinese; `chosen` has those of the language that was chosen.
 #[cfg(feature = "app")]
 macro_rules! words {

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ballast_model::api::{IndexedResource, ResourceIndex};
 use ballast_model::{Kind, ResourceRef};
 
+use crate::site::hosts;
+
 /// All resources without what they declare.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Index {
@@ -50,6 +52,19 @@ impl Index {
     /// What is known of a resource.
     pub(crate) fn find(&self, kind: Kind, name: &str) -> Option<&IndexedResource> {
         self.items.get(&reference(kind, name))
+    }
+
+    /// The host names that a resource serves. A virtual server also has those of its policies and certificates, and
+    /// those in its description.
+    pub(crate) fn host_names(&self, kind: Kind, name: &str) -> BTreeSet<String> {
+        let Some(item) = self.find(kind, name) else { return BTreeSet::new() };
+        let mut names: BTreeSet<_> = item.host_names.iter().cloned().collect();
+        if kind == Kind::VirtualServer {
+            let used = item.uses.iter().filter_map(|used| self.items.get(used));
+            names.extend(used.flat_map(|used| used.host_names.iter().cloned()));
+            names.extend(hosts::described(&item.description));
+        }
+        names
     }
 
     /// Who names a resource.

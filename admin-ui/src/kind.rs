@@ -28,7 +28,7 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["Certificates", "证书"],
             [
                 "A certificate and its private key let a virtual server terminate TLS.",
-                "证书及其私钥让客户端可以通过 TLS 连接。",
+                "虚拟服务器使用证书及其私钥终止 TLS。",
             ],
         ),
         Kind::IdentityProvider => (
@@ -36,7 +36,7 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["Identity providers", "身份提供方"],
             [
                 "An identity provider enables single sign-on (SSO) with LDAP or OpenID Connect.",
-                "目录或 OpenID Connect 服务中的用户可以在此登录。",
+                "身份提供方通过 LDAP 或 OpenID Connect 提供单点登录（SSO）。",
             ],
         ),
         Kind::JwtProvider => (
@@ -44,7 +44,7 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["JWT providers", "JWT 签发方"],
             [
                 "A JWT provider issues the tokens that policies validate.",
-                "签发策略要求请求携带的令牌。",
+                "JWT 签发方负责签发令牌，供策略验证。",
             ],
         ),
         Kind::Monitor => (
@@ -58,14 +58,14 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
         Kind::Node => (
             ["node", "节点"],
             ["Nodes", "节点"],
-            ["Nodes are the machines that make up the cluster.", "节点是集群中的机器。"],
+            ["Nodes are the machines that make up the cluster.", "节点是组成集群的机器。"],
         ),
         Kind::Policy => (
             ["policy", "策略"],
             ["Policies", "策略"],
             [
                 "A policy is a list of rules that route, redirect, rate-limit or modify requests.",
-                "策略决定请求的去向：其他服务器池、重定向、限速、请求头。",
+                "策略由一组规则组成，用于路由、重定向、限速或修改请求。",
             ],
         ),
         Kind::Pool => (
@@ -73,7 +73,7 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["Pools", "服务器池"],
             [
                 "A pool is a group of backend servers and the algorithm that balances load across them.",
-                "服务器池包含实际处理请求的服务器，并决定如何分配负载。",
+                "服务器池由一组后端服务器及其负载均衡算法组成。",
             ],
         ),
         Kind::Region => (
@@ -81,33 +81,33 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["Regions", "地区"],
             [
                 "A region is a named IP list that policies can match.",
-                "地区是策略可以引用的一组网段。",
+                "地区是可供策略匹配的具名 IP 列表。",
             ],
         ),
         Kind::Token => (
             ["token", "令牌"],
             ["Tokens", "令牌"],
-            ["A token gives scripts and tools access to the API.", "令牌让程序可以使用 API。"],
+            ["A token gives scripts and tools access to the API.", "脚本和工具使用令牌访问 API。"],
         ),
         Kind::TrafficGroup => (
             ["traffic group", "流量组"],
             ["Traffic groups", "流量组"],
             [
                 "A traffic group is a set of floating IP addresses (VIPs) that fail over together.",
-                "流量组的持有者故障时，其地址由另一节点接管。",
+                "流量组是一组一同进行故障切换的浮动 IP 地址（VIP）。",
             ],
         ),
         Kind::User => (
             ["user", "用户"],
             ["Users", "用户"],
-            ["Users sign in with a username and a password.", "用户使用名称和密码登录。"],
+            ["Users sign in with a username and a password.", "用户使用用户名和密码登录。"],
         ),
         Kind::VirtualServer => (
             ["virtual server", "虚拟服务器"],
             ["Virtual servers", "虚拟服务器"],
             [
                 "A virtual server is the address and port that clients connect to.",
-                "虚拟服务器是客户端连接的入口。",
+                "虚拟服务器是客户端所连接的地址和端口。",
             ],
         ),
     }

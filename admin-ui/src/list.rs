@@ -35,8 +35,8 @@ pub(crate) struct Row {
 pub(crate) enum Cell {
     /// Members by condition.
     Counts(Counts),
-    /// How a member is, and what there is to say of that.
-    Member(Condition, String),
+    /// A member's condition, the reason for it, and the monitor that failed.
+    Member(Condition, String, Option<String>),
     /// A text, and where it leads.
     Link(String, String),
     /// A number, and how it is written.
@@ -133,7 +133,7 @@ pub(crate) fn arranged(rows: &[Row], search: &str, sort: Sort) -> Vec<usize> {
 
 /// Compares texts with runs of digits as numbers, so that `web-15` comes before `web-147`.
 fn natural(a: &str, b: &str) -> Ordering {
-    /// Each run of digits as its length and digits, without leading zeros; every other byte by itself.
+    /// One key per run of digits (its length and its digits, without leading zeros), and one per other byte.
     fn keys(text: &str) -> impl Iterator<Item = (u8, usize, &[u8])> {
         let runs = text.as_bytes().chunk_by(|a, b| a.is_ascii_digit() && b.is_ascii_digit());
         runs.map(|run| match run {
@@ -158,7 +158,7 @@ fn compare(a: &Cell, b: &Cell) -> Ordering {
     match (a, b) {
         (Cell::Number(a, _), Cell::Number(b, _)) => a.total_cmp(b),
         (Cell::State { rank: a, .. }, Cell::State { rank: b, .. }) => a.cmp(b),
-        (Cell::Member(a, _), Cell::Member(b, _)) => urgency(*a).cmp(&urgency(*b)),
+        (Cell::Member(a, ..), Cell::Member(b, ..)) => urgency(*a).cmp(&urgency(*b)),
         (Cell::Link(a, _), Cell::Link(b, _)) | (Cell::Text(a), Cell::Text(b)) => natural(a, b),
         (Cell::Rate(a, _), Cell::Rate(b, _)) => {
             let now = |rates: &[f64]| rates.last().copied().unwrap_or_default();

@@ -13,7 +13,7 @@ use std::pin::pin;
 use ballast_client::{Client, ClientError, HaEventsQuery, ListQuery, Method, Request};
 use ballast_model::event::{Event, EventBody};
 use ballast_model::status::ClusterStatus;
-use ballast_model::{Kind, Problem};
+use ballast_model::{Kind, Problem, Scope};
 use futures_util::future::{Either, join5, select};
 use gloo_timers::callback::Interval;
 use gloo_timers::future::TimeoutFuture;
@@ -71,6 +71,8 @@ pub(crate) struct Live {
     pub(crate) declared: RwSignal<Option<Declared>>,
     /// Every resource, with those that it names; empty until it is read.
     pub(crate) index: RwSignal<Index>,
+    /// The account's scope; read before the index.
+    pub(crate) scope: RwSignal<Scope>,
     pub(crate) meter: RwSignal<Meter>,
     /// Transitions of traffic groups: those heard of, and once a page has asked for it, all.
     pub(crate) timeline: RwSignal<Timeline>,
@@ -105,6 +107,7 @@ impl Live {
             status: RwSignal::new(None),
             declared: RwSignal::new(None),
             index: RwSignal::new(Index::default()),
+            scope: RwSignal::new(Scope::UNLIMITED),
             meter: RwSignal::new(Meter::default()),
             timeline: RwSignal::new(Timeline::default()),
             timeline_problem: RwSignal::new(None),
@@ -334,11 +337,14 @@ impl Live {
             within(LIST_MAX_MS, client.resource_index()),
             list(client, Kind::Pool),
             list(client, Kind::VirtualServer),
-            nodes(client),
+            scope_and_nodes(client),
             list(client, Kind::TrafficGroup),
         )
         .await;
-        let all = Index::new(all?);
+        let (all, (scope, nodes)) = (Index::new(all?), nodes?);
+        if self.scope.try_with_untracked(|old| *old != scope) == Some(true) {
+            self.scope.set(scope);
+        }
         self.index.try_maybe_update(|old| {
             let is_new = *old != all;
             *old = all;
@@ -348,7 +354,7 @@ impl Live {
             index,
             pools: pools?,
             virtual_servers: virtual_servers?,
-            nodes: nodes?,
+            nodes,
             traffic_groups: traffic_groups?,
         })
     }
@@ -385,12 +391,12 @@ impl Live {
     }
 }
 
-/// None for a scoped account. It does not ask, because each refusal is a line in the audit trail.
-async fn nodes<T: DeserializeOwned>(client: &Client) -> Result<Vec<T>, Problem> {
-    match within(STATUS_MAX_MS, client.account()).await {
-        Ok(account) if !account.scope.is_empty() => Ok(Vec::new()),
-        _ => list(client, Kind::Node).await,
-    }
+/// A scoped account sees no nodes. It does not ask for them, because each refusal is a line in the audit trail.
+async fn scope_and_nodes<T: DeserializeOwned>(client: &Client) -> Result<(Scope, Vec<T>), Problem> {
+    let account = within(LIST_MAX_MS, client.account()).await?;
+    let scope: Scope = account.scope.iter().filter_map(|label| label.parse().ok()).collect();
+    let nodes = if account.scope.is_empty() { list(client, Kind::Node).await? } else { Vec::new() };
+    Ok((scope, nodes))
 }
 
 /// All of a kind; none where the account is limited to labels and the kind has none.

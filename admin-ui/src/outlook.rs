@@ -3,8 +3,7 @@
 use ballast_model::diagnostic::Severity;
 use ballast_model::{Diagnostic, Plan};
 
-/// How the plan begins what would be wrong afterwards.
-const AFTERWARDS: &str = "afterwards ";
+use crate::i18n::say;
 
 /// What the author of a change may not have meant.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -15,12 +14,9 @@ pub(crate) struct Outlook {
 impl Outlook {
     pub(crate) fn new(plan: &Plan) -> Self {
         let mut concerns = plan.diagnostics.clone();
-        for warning in &plan.warnings {
-            let said = warning.strip_prefix(AFTERWARDS).unwrap_or(warning);
-            // Whatever programs can tell apart is among the warnings too, maybe cut short.
-            if !plan.diagnostics.iter().any(|known| known.message.starts_with(said)) {
-                concerns.push(Diagnostic::text_only(warning));
-            }
+        // The diagnostics include every warning. Only older nodes send warnings without them.
+        if concerns.is_empty() {
+            concerns.extend(plan.warnings.iter().map(|warning| Diagnostic::text_only(warning)));
         }
         concerns.sort_by_key(|concern| concern.severity != Severity::Critical);
         Self { concerns }
@@ -30,6 +26,31 @@ impl Outlook {
     pub(crate) fn is_grave(&self) -> bool {
         self.concerns.iter().any(|concern| concern.severity == Severity::Critical)
     }
+}
+
+/// The console's wording for a warning that names an API option, which is a checkbox here.
+pub(crate) fn reworded(warning: &Diagnostic) -> Option<String> {
+    let key = warning.message_key.as_deref()?;
+    let parameter = |name: &str| key.parameters.get(name)?.as_str();
+    let fact = match key.id.as_str() {
+        "backup.one_account_skipped" => say!("1 account is skipped.", "已跳过 1 个账户。"),
+        "backup.accounts_skipped" => {
+            let count = parameter("count")?;
+            say!("{count} accounts are skipped.", "已跳过 {count} 个账户。")
+        }
+        "restore.2fa_rule_skipped" => {
+            let role = parameter("role")?;
+            say!(
+                "The backup's 2FA requirement for the role {role} and higher is skipped.",
+                "已跳过备份中对 {role} 及以上角色的双因素认证要求。"
+            )
+        }
+        _ => return None,
+    };
+    Some(say!(
+        "{fact} To include accounts, select “Also restore users and tokens”.",
+        "{fact}如需恢复，请勾选“同时恢复用户和令牌”。"
+    ))
 }
 
 #[cfg(test)]

@@ -80,22 +80,22 @@ pub(crate) fn meaning(code: &str) -> String {
     let Some(reason) = DropReason::from_name(code) else { return code.to_owned() };
     let chinese = match reason {
         DropReason::NoMember => {
-            "服务器池中没有成员接受新客户端：成员已宕机或已停用，或已达到成员或虚拟服务器的 connection_limit。"
+            "服务器池中没有成员可接受新客户端：成员故障或已停用，或者已达到成员或虚拟服务器的 connection_limit。"
         }
         DropReason::Denied => "客户端属于 deny_regions 之一，或不在任何 allow_regions 中。",
         DropReason::PacketRate => "客户端发送的数据包超过 packet_rate_per_s 的限制。",
         DropReason::FlowRate => "客户端新建连接超过 source_limits.connection_rate_per_s 的限制。",
-        DropReason::Malformed => "正常的发送方不会产生这样的数据包：标志相互矛盾，或长度不符。",
-        DropReason::Fragment => "这是分片，而该数据包的开头没有到达。",
-        DropReason::Budget => "一秒内到达的分片和 ICMP 错误超过节点处理的数量。",
-        DropReason::TooBig => "对前往成员的路径而言过大。已告知客户端，它会发送更小的数据包。",
+        DropReason::Malformed => "数据包格式错误：标志位相互矛盾，或长度不符。",
+        DropReason::Fragment => "收到了后续分片，但未收到首个分片。",
+        DropReason::Budget => "每秒收到的分片和 ICMP 错误超过了节点的限制。",
+        DropReason::TooBig => "数据包超过了到成员的路径 MTU。已通知客户端改发较小的数据包。",
         DropReason::NoRoute => {
             "节点没有通往成员的路由，或成员不响应 ARP（IPv6：邻居发现）。TTL 已耗尽的数据包也计入此项。"
         }
         DropReason::NoPort => "source_addresses 没有空闲端口：请再添加一个地址。",
-        DropReason::BadCookie => "它响应了从未发送过或早已过期的 SYN cookie。",
+        DropReason::BadCookie => "SYN cookie 无效或已过期。",
         DropReason::Asking => "成员尚未接受该连接。客户端会重发此数据包。",
-        DropReason::NoRoom => "节点无法再记住更多的流。",
+        DropReason::NoRoom => "节点的流表已满。",
     };
     either(reason.meaning(), chinese).replace('`', "")
 }
@@ -122,7 +122,7 @@ impl AskedPacket {
         let wrong = || {
             let text = either(
                 "Enter an IP address with an optional port, such as 203.0.113.9:4000",
-                "一个地址，可带端口：203.0.113.9:4000",
+                "请输入 IP 地址，可带端口，例如 203.0.113.9:4000",
             );
             Some(text.to_owned())
         };
@@ -166,18 +166,18 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
             .to_owned(),
         ],
         PacketFate::Dropped if verdict.at_connection_limit => vec![
-            either("The packet would be dropped", "被丢弃").to_owned(),
+            either("The packet would be dropped", "数据包将被丢弃").to_owned(),
             either(
                 "The virtual server, or every available member of its pool, has reached its connection_limit.",
                 "虚拟服务器或其服务器池的所有可用成员已达到 connection_limit。",
             )
             .to_owned(),
         ],
-        PacketFate::Dropped => vec![either("The packet would be dropped", "被丢弃").to_owned(), meaning(&name(&verdict.drop))],
+        PacketFate::Dropped => vec![either("The packet would be dropped", "数据包将被丢弃").to_owned(), meaning(&name(&verdict.drop))],
         PacketFate::Passed => vec![
             either(
                 "The packet is passed to the host's network stack: either a worker handles the connection or nothing is listening.",
-                "内核将其留给本机其他程序：某个工作线程拥有该连接，或无人提供服务。",
+                "数据包将交给主机的网络协议栈：该连接由工作线程处理，或者没有程序在监听。",
             )
             .to_owned(),
         ],
@@ -185,13 +185,13 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
             let (member, pool) = (name(&verdict.member), name(&verdict.pool));
             let mut told = vec![say!(
                 "Would be sent to member {member} of pool {pool}",
-                "由服务器池 {pool} 的成员 {member} 接收"
+                "将转发到服务器池 {pool} 的成员 {member}"
             )];
             told.extend(match (verdict.is_known_flow, verdict.slot) {
                 (true, _) => Some(
                     either(
                         "The packet belongs to an existing connection to this member.",
-                        "该连接已知，仍由此成员处理。",
+                        "该数据包属于与此成员的现有连接。",
                     )
                     .to_owned(),
                 ),
@@ -204,7 +204,7 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
                 ),
                 (false, Some(slot)) => Some(say!(
                     "The flow hashes to slot {slot} of the pool's lookup table, which is the same on every node.",
-                    "它位于服务器池查找表的第 {slot} 槽，该表在各节点上相同。"
+                    "该流哈希到服务器池查找表的第 {slot} 个槽位，各节点的查找表相同。"
                 )),
                 (false, None) => None,
             });
@@ -218,7 +218,7 @@ pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
                 let (source, destination) = (becomes.source, becomes.destination);
                 say!(
                     "The member sees source {source} and destination {destination}.",
-                    "成员看到它从 {source} 发往 {destination}。"
+                    "成员看到的源地址为 {source}，目标地址为 {destination}。"
                 )
             }));
             told

@@ -6,14 +6,13 @@ use std::collections::BTreeMap;
 
 use ballast_model::diagnostic::Severity;
 use ballast_model::status::ClusterStatus;
-use ballast_model::{Diagnostic, Kind, MemberSpec, ResourceRef};
+use ballast_model::{Kind, MemberSpec, ResourceRef};
 
 use crate::declared::Declared;
-use crate::format::sentence;
-use crate::i18n::{either, texts};
+use crate::i18n::{either, sentence};
 use crate::index::{Index, reference};
 use crate::kind;
-use crate::site::hosts::{Hosts, is_subdomain};
+use crate::site::hosts::is_subdomain;
 use crate::summary::unserved;
 
 /// Most entries that are shown; who types on finds the others.
@@ -159,29 +158,6 @@ fn tasks(path: &str) -> &'static str {
     }
 }
 
-/// Makes virtual servers, policies and certificates findable by the host names that they serve.
-pub(crate) fn add_hosts(entries: &mut [Entry], hosts: &Hosts, declared: Option<&Declared>) {
-    let servers = declared.iter().flat_map(|declared| &declared.virtual_servers);
-    let servers: BTreeMap<_, _> = servers.map(|server| (&server.name, server)).collect();
-    for entry in entries {
-        let Goal::Resource(ResourceRef { kind, name }) = &entry.goal else { continue };
-        let lines: Vec<String> = match kind {
-            Kind::Certificate => hosts.certificates.get(name).cloned().unwrap_or_default(),
-            Kind::Policy => {
-                let word = either("rule", "规则");
-                let rules = hosts.policies.get(name).into_iter().flatten();
-                rules.map(|it| format!("{} · {word} {}", it.host, it.rule)).collect()
-            }
-            Kind::VirtualServer => {
-                servers.get(name).into_iter().flat_map(|it| hosts.of_server(it)).collect()
-            }
-            _ => continue,
-        };
-        entry.others.extend(lines.iter().flat_map(|line| ["\n", line.as_str()]));
-        entry.others_lower = entry.others.to_lowercase();
-    }
-}
-
 /// Everything that can be found besides `pages`; new resources of the kinds that the user may make.
 pub(crate) fn entries(
     index: &Index,
@@ -202,9 +178,10 @@ pub(crate) fn entries(
                 others.push_str(&format!("\n{key}={value}"));
             }
             let resource = reference(kind, &name);
-            for address in addresses.get(&resource).into_iter().flatten() {
+            let hosts = index.host_names(kind, &name);
+            for line in addresses.get(&resource).into_iter().flatten().chain(&hosts) {
                 others.push('\n');
-                others.push_str(address);
+                others.push_str(line);
             }
             entries.push(Entry::new(Goal::Resource(resource), name, &what, others));
         }
@@ -303,15 +280,10 @@ fn wrong(status: &ClusterStatus) -> Vec<Shown> {
     for (resource, diagnostic) in refusing.chain(named) {
         let (title, goal) = (resource.name.clone(), Goal::Resource(resource));
         if found.len() < WRONG_MAX_COUNT && found.iter().all(|known| known.goal != goal) {
-            found.push(Shown { goal, title, note: said(&diagnostic), is_wrong: true });
+            found.push(Shown { goal, title, note: sentence(&diagnostic), is_wrong: true });
         }
     }
     found
-}
-
-fn said(diagnostic: &Diagnostic) -> String {
-    let known = (texts().diagnostic)(diagnostic);
-    sentence(&known.unwrap_or_else(|| diagnostic.message.clone()))
 }
 
 #[cfg(test)]

@@ -4,9 +4,9 @@ pub(crate) mod digest;
 
 use ballast_model::history::{AuditEntry, HistoryEntry, Refusal};
 use ballast_model::measurements::Mark;
-use ballast_model::{AdminState, Kind, ResourceRef};
+use ballast_model::{AdminState, Diagnostic, Kind, ResourceRef};
 
-use crate::i18n::{either, say, texts};
+use crate::i18n::{self, either, say, texts};
 use crate::kind;
 use crate::measured::marks::{self, Happening, happenings};
 use digest::Digest;
@@ -30,6 +30,8 @@ pub(crate) struct Line {
     pub(crate) source: String,
     /// Why, in their words.
     pub(crate) note: String,
+    /// The reason for an event that nodes reported. `note` has its text.
+    pub(crate) cause: Option<Diagnostic>,
     /// What it is about; of very many resources only the first.
     pub(crate) resources: Vec<ResourceRef>,
     pub(crate) resource_count: usize,
@@ -67,6 +69,11 @@ pub(crate) enum About {
     Between(u64, Option<u64>),
 }
 
+/// Whether an actor is a node of the cluster, rather than a user or a token.
+pub(crate) fn is_node(actor: &str) -> bool {
+    actor.starts_with("node/")
+}
+
 impl Line {
     /// Of a change.
     pub(crate) fn of_change(entry: &HistoryEntry) -> Self {
@@ -78,6 +85,7 @@ impl Line {
             actor: entry.origin.actor.clone(),
             source: entry.origin.source.clone(),
             note: entry.note.clone().unwrap_or_default(),
+            cause: None,
             resources: entry.changed.clone(),
             resource_count: entry.changed_count,
             what: What::Done {
@@ -107,6 +115,7 @@ impl Line {
             actor: entry.origin.actor,
             source: entry.origin.source,
             note: entry.note.unwrap_or_default(),
+            cause: None,
             resources: entry.changed.into_iter().map(|changed| changed.resource).collect(),
             resource_count: entry.changed_count,
             what,
@@ -117,14 +126,15 @@ impl Line {
 
     /// Of what nodes saw; none where that is a change, which the history tells better.
     fn of_seen(seen: Happening) -> Option<Self> {
-        let Happening { at_ms, what, text, why, nodes, resource, .. } = seen;
+        let Happening { at_ms, what, text, cause, nodes, resource, .. } = seen;
         let line = Self {
             key: format!("{at_ms} {text}"),
             index: 0,
             at_ms,
             actor: nodes.join(", "),
             source: String::new(),
-            note: why,
+            note: cause.as_ref().map(i18n::sentence).unwrap_or_default(),
+            cause,
             resources: vec![resource?],
             resource_count: 1,
             what: What::Seen { what, text },
@@ -133,7 +143,22 @@ impl Line {
         Some(line.with_words())
     }
 
+    /// The comment of a change that a node made on its own. The stored one is always in English.
+    fn automatic_note(&self) -> Option<&'static str> {
+        let What::Done { action, .. } = &self.what else { return None };
+        let is_of_regions = self.resources.first().is_some_and(|it| it.kind == Kind::Region);
+        match action.as_str() {
+            _ if !is_node(&self.actor) || self.note.is_empty() => None,
+            "undo" => Some(either("Not confirmed in time", "未在时限内确认")),
+            "edit" if is_of_regions => Some(either("Temporary networks expired", "临时网段已到期")),
+            _ => None,
+        }
+    }
+
     fn with_words(mut self) -> Self {
+        if let Some(note) = self.automatic_note() {
+            note.clone_into(&mut self.note);
+        }
         let mut text = format!("{}\n{}\n{}\n{}", self.title(), self.actor, self.source, self.note);
         if self.index > 0 {
             text.push_str(&format!("\n{}", self.index));
@@ -301,7 +326,7 @@ fn is_declaration(entry: &HistoryEntry) -> bool {
 fn deed(action: &str, subject: &str) -> String {
     let text = match action {
         "ask_for_certificate" => {
-            return say!("Requested renewal of certificate {subject}", "重新申请了证书 {subject}");
+            return say!("Requested renewal of certificate {subject}", "请求续期证书 {subject}");
         }
         "change_keys" => either("Rotated the cluster keys", "轮换了集群密钥"),
         "confirm" => return say!("Confirmed change {subject}", "确认了更改 {subject}"),
@@ -317,12 +342,12 @@ fn deed(action: &str, subject: &str) -> String {
         "end_sessions" => {
             return say!("Ended all sessions of {subject}", "结束了 {subject} 的所有会话");
         }
-        "fail_over" => return say!("Failed over {subject}", "迁移了 {subject}"),
+        "fail_over" => return say!("Failed over {subject}", "切换了 {subject}"),
         "go_on_alone" => either("Continued alone", "单独继续运行"),
         "join" => either("Joined the cluster", "加入了集群"),
         "make_cluster" => return say!("Created cluster {subject}", "创建了集群 {subject}"),
         "move_node" => return say!("Moved to {subject}", "迁移到 {subject}"),
-        "remove_node" => either("Removed from the cluster", "移出了集群"),
+        "remove_node" => either("Removed from the cluster", "已从集群移除"),
         "renew_certificate" => either("Renewed", "完成了续期"),
         "require_second_factor" if matches!(subject, "" | "off") => {
             either("Made 2FA optional", "不再强制使用双因素认证")
@@ -380,9 +405,9 @@ fn refusal(code: &str) -> String {
         "credentials_invalid" | "password_wrong" => {
             either("Denied: invalid username or password", "已拒绝：用户名或密码错误")
         }
-        "forbidden" => either("Denied: insufficient role", "已拒绝：角色无此权限"),
+        "forbidden" => either("Denied: insufficient role", "已拒绝：角色权限不足"),
         "outside_scope" => {
-            either("Denied: outside the account's scope", "已拒绝：超出账户的标签范围")
+            either("Denied: outside the account's scope", "已拒绝：超出账户的权限范围")
         }
         "second_factor_required" => either("Denied: 2FA not set up", "已拒绝：未启用双因素认证"),
         "too_many_attempts" => either("Denied: too many attempts", "已拒绝：尝试次数过多"),

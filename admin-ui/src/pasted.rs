@@ -45,8 +45,8 @@ impl Fault {
     pub(crate) fn text(self) -> &'static str {
         match self {
             Self::Backup => either(
-                "a backup server: remove the “backup” keyword, then give the member a lower priority",
-                "备用服务器：请去掉该词后添加，再为其设置较低的优先级",
+                "this is a backup server; remove the “backup” keyword, then give the member a lower priority",
+                "这是备用服务器：请去掉“backup”关键字，添加后再为该成员设置较低的优先级",
             ),
             Self::NoAddress => either("no address found", "找不到地址"),
             Self::NoPort => either("the port is missing", "缺少端口"),

@@ -171,13 +171,17 @@ pub(crate) fn explain(error: &ClientError) -> Problem {
     match error.problem() {
         Some(problem) => problem.clone(),
         None if matches!(error, ClientError::Transport { .. }) => unreachable(),
-        None => unusable(&error.chain()),
+        None => {
+            let mut problem = unusable(&"");
+            problem.set_message(error.to_message());
+            problem
+        }
     }
 }
 
 /// The server says something that this console does not understand.
 pub(crate) fn unusable(why: &dyn std::fmt::Display) -> Problem {
-    let title = either("Invalid response from the server", "无法使用服务器的响应");
+    let title = either("Invalid response from the server", "服务器返回了无效的响应");
     Problem::new(0, "unexpected", title, why.to_string())
 }
 

@@ -1,8 +1,6 @@
 //! What is wrong, put together: one entry for each thing that has a fault, with all that is said of it and with the virtual
 //! servers that turn clients away because of it.
 
-pub(crate) mod check;
-
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +43,12 @@ pub(crate) fn troubles(problems: Vec<Diagnostic>) -> Vec<Trouble> {
     let mut troubles: Vec<_> = found.into_iter().map(trouble).collect();
     troubles.sort_by_key(|it| (Reverse(it.unserved.len()), rank(it.severity())));
     troubles
+}
+
+/// The monitor whose check failed, in a member's reason or in a problem that it causes.
+pub(crate) fn monitor_of(diagnostic: &Diagnostic) -> Option<&str> {
+    let of_cause = || diagnostic.parameters.get("cause")?.pointer("/parameters/monitor");
+    diagnostic.parameters.get("monitor").or_else(of_cause)?.as_str()
 }
 
 fn rank(severity: Severity) -> u8 {

@@ -6,7 +6,7 @@ use serde_json::{Map, Number, Value};
 
 use crate::forms::{Field, Forms, Shape};
 
-mod idn;
+pub(crate) mod idn;
 
 /// List fields whose values contain no spaces or commas. Other lists take one value per line.
 const WORD_LISTS: [&str; 17] = [

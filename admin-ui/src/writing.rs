@@ -172,8 +172,8 @@ impl Writer {
         let last = client.history(&query).await.map_err(|error| explain(&error))?;
         let last = last.items.first().map(|entry| entry.index);
         let Some(last) = last.filter(|last| made.is_none_or(|made| made == *last)) else {
-            let title = either("The resource has changed since then", "此后又有更改");
-            let detail = either("Roll it back from its history.", "请在历史记录中恢复。");
+            let title = either("The resource has changed since then", "该资源此后已被更改");
+            let detail = either("Roll it back from its history.", "请在该资源的更改记录中回滚。");
             return Err(Problem::new(0, "changed_since", title, detail));
         };
         let wanted = RollbackRequest { to: last - 1, resources: vec![resource], note: None };

@@ -390,7 +390,7 @@ test("a pool in use is not deleted", async ({ page }) => {
   const dialog = page.getByRole("dialog", { name: "Delete pool web?" });
   await expect(dialog.getByRole("link", { name: "virtual server shop" })).toBeVisible();
   await dialog.getByRole("button", { name: "Delete" }).click();
-  await expect(dialog.getByRole("alert")).toContainText("virtual-servers/shop");
+  await expect(dialog.getByRole("alert")).toContainText("is in use by virtual server shop");
   await page.keyboard.press("Escape");
   await expect(dialog).toBeHidden();
 });

@@ -207,7 +207,7 @@ test("search finds domains and tasks", async ({ page }) => {
   const search = choice(page, "Search everything");
   const results = page.getByRole("listbox", { name: "Search results" }).getByRole("option");
   await search.fill("blog.example.test");
-  await expect(results).toHaveText([/^blog.*certificate/i, /^shop.*virtual server/i, /^shop-sites.*rule blog/, /^rest\*\.example/]);
+  await expect(results).toHaveText([/^blog.*certificate/i, /^shop.*virtual server/i, /^shop-sites.*blog\.example\.test/, /^rest\*\.example/]);
   await search.fill("backup");
   await expect(results.first()).toContainText("Settings");
   await page.keyboard.press("Enter");

@@ -191,7 +191,7 @@ test("a backup is saved, and brings a single resource back", async ({ page }) =>
   const look = page.getByRole("button", { name: "Preview changes…" }).first();
   await look.click();
   const dialog = page.getByRole("dialog", { name: /^Restore/ });
-  await expect(dialog.getByText("does not open the backup")).toBeVisible();
+  await expect(dialog.getByText("does not decrypt the backup")).toBeVisible();
   await page.keyboard.press("Escape");
   await expect(dialog).toBeHidden();
 

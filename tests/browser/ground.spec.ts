@@ -119,7 +119,7 @@ test("refusals are told in Chinese, with their facts", async ({ page }) => {
   await page.getByLabel("用户名").fill(USER);
   await page.getByLabel("密码").fill("not this one");
   await page.getByRole("button", { name: "登录" }).click();
-  await expect(page.getByRole("alert")).toContainText("用户名与密码不匹配");
+  await expect(page.getByRole("alert")).toContainText("用户名或密码不正确");
   await page.getByLabel("密码").fill(PASSWORD);
   await page.getByRole("button", { name: "登录" }).click();
   await expect(page.getByRole("link", { name: "概览" })).toBeVisible();
@@ -128,6 +128,6 @@ test("refusals are told in Chinese, with their facts", async ({ page }) => {
   await page.getByRole("button", { name: "删除" }).click();
   const dialog = page.getByRole("dialog", { name: /web/ });
   await dialog.getByRole("button", { name: "删除" }).click();
-  await expect(dialog.getByRole("alert")).toContainText("pools/web 正被 virtual-servers/shop 使用");
+  await expect(dialog.getByRole("alert")).toContainText("服务器池 web 正被以下资源使用：虚拟服务器 shop");
   await shot(page, "refusal-zh");
 });

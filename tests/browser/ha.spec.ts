@@ -74,7 +74,7 @@ test("what the cluster refuses stands at its field; an order is made by hand", a
   await dialog.getByLabel("Add node").selectOption("node-2");
   await dialog.getByRole("button", { name: "Move up: node-2" }).click();
   await dialog.getByRole("button", { name: "Save" }).click();
-  await expect(dialog.getByText("traffic group blue has VRID 51")).toBeVisible();
+  await expect(dialog.getByText("traffic group blue, which already uses VRID 51")).toBeVisible();
   await expect(vrid).toBeFocused();
 
   await vrid.fill("52");
@@ -160,7 +160,7 @@ test("a gateway that is no address is refused with the reason at its field", asy
   await added.getByLabel("Gateway", { exact: true }).fill(GATEWAY);
   await added.getByLabel("Priority penalty", { exact: true }).fill("0");
   await dialog.getByRole("button", { name: "Save" }).click();
-  await expect(added.getByText("is 0; the range is 1 to 100"), "the cluster alone knows that").toBeVisible();
+  await expect(added.getByText("must be between 1 and 100 (got 0)"), "the cluster alone knows that").toBeVisible();
   await expect(added.getByLabel("Priority penalty", { exact: true })).toBeFocused();
 });
 
@@ -172,7 +172,7 @@ test("what if nodes die is answered while they are ticked", async ({ page }) => 
   await expect(card.getByRole("row", { name: /node-1/ })).toContainText("0 → 2 of 100");
   await card.getByLabel("node-1").check();
   await expect(card.getByText("node-2 → no owner")).toHaveCount(2);
-  await expect(card.getByText("Nobody would own traffic group blue")).toBeVisible();
+  await expect(card.getByText("Traffic group blue would have no owner")).toBeVisible();
   await expectAccessible(page);
 });
 
@@ -276,8 +276,8 @@ test("the page speaks Chinese", async ({ page }) => {
   await expect(page.getByText("每个流量组都有唯一持有者，并有节点可随时接管")).toBeVisible();
   await expectAccessible(page);
   await shot(page, "ha-zh");
-  await page.getByRole("button", { name: "迁移 blue" }).click();
-  await expect(page.getByRole("dialog", { name: "迁移流量组 blue" })).toBeVisible();
+  await page.getByRole("button", { name: "切换 blue" }).click();
+  await expect(page.getByRole("dialog", { name: "切换流量组 blue" })).toBeVisible();
   await expectAccessible(page);
 });
 
@@ -342,9 +342,9 @@ test("without a quorum members are changed, and the node continues alone", async
 
   const state = row(page, "origin-1").locator("td.state");
   await page.getByRole("button", { name: "Disable origin-1", exact: true }).click();
-  await expect(page.getByText("not yet on node-2 (unreachable)")).toBeVisible();
+  await expect(page.getByText("not yet applied on node-2 (unreachable)")).toBeVisible();
   await expect(state).toContainText("Disabled");
-  await expect(state).not.toContainText("not yet on node-1");
+  await expect(state).not.toContainText("not yet applied on node-1");
   await expectAccessible(page);
   await shot(page, "no-quorum");
   await page.getByRole("button", { name: "Enable origin-1", exact: true }).click();

@@ -125,12 +125,62 @@ test("a member that is down names its check and links to the monitor", async ({ 
   await signIn(page, appliance.url);
   for (const path of ["/", "/virtual-servers/blog", "/pools/blog"]) {
     await page.goto(appliance.url + path);
-    const checks = page.getByRole("list", { name: "Health checks" });
-    await expect(checks).toHaveText("monitor blog: GET /health returned 404, expected 200-399");
-    await expect(checks.getByRole("link")).toHaveAttribute("href", "/monitors/blog");
+    await expectFailedCheck(page.getByRole("main"), "blog");
     await shot(page, `failing-check${path.replaceAll("/", "-")}`);
+    await expectAccessible(page);
   }
+  await page.getByRole("rowheader").getByRole("button").click();
+  await expectFailedCheck(page.getByRole("dialog"), "blog");
+  await page.getByRole("dialog").getByRole("link", { name: "View monitor blog" }).click();
+  await expect(page.getByRole("heading", { level: 1 })).toContainText("blog");
+  await expect(page).toHaveURL(/\/monitors\/blog$/);
+});
+
+test("New site shows why its members are down", async ({ page }) => {
+  await signIn(page, `${appliance.url}/new-site`);
+  const field = (name: string) => page.getByRole("textbox", { name, exact: true });
+  await field("Name").fill("wiki");
+  await page.getByRole("combobox", { name: "Address", exact: true }).selectOption("Other…");
+  await field("Other address").fill("127.0.0.1");
+  await field("Port").fill(String(await freePort()));
+  await field("Servers").fill(`127.0.0.1:${(backend.address() as AddressInfo).port}`);
+  await field("Health check path").fill("/health");
+  await page.getByRole("button", { name: "Create site" }).click();
+  await expectFailedCheck(page.getByRole("list", { name: "Members that are down" }), "wiki");
+  await page.getByRole("button", { name: "Send" }).click();
+  await expect(page.getByRole("region", { name: "Test request" })).toContainText("No pool member is available");
   await expectAccessible(page);
+  await shot(page, "new-site-down");
+});
+
+test("the searches on Changes and Map are in the URL", async ({ page }) => {
+  await signIn(page, appliance.url);
+  const search = page.getByRole("searchbox", { name: "Search" });
+  for (const path of ["/changes", "/map"]) {
+    await page.goto(appliance.url + path);
+    await search.fill("blog");
+    await expect(page).toHaveURL(`${appliance.url}${path}?q=blog`);
+    await page.reload();
+    await expect(search).toHaveValue("blog");
+    await expect(page.getByRole("main")).toContainText("blog");
+    await expect(page.getByRole("main")).not.toContainText("wiki");
+  }
+});
+
+test("on a phone, every control can be scrolled clear of notifications", async ({ page }) => {
+  await page.setViewportSize(PHONE);
+  await putPool("phone", 4, 1);
+  await signIn(page, `${appliance.url}/pools/phone`);
+  for (const name of ["m-1", "m-2", "m-3"]) {
+    await page.getByRole("button", { name: `Disable ${name}`, exact: true }).click();
+    await expect(page.locator(".toast:visible")).toHaveText([new RegExp(name)]);
+  }
+  await page.evaluate(() => window.scrollTo(0, document.body.scrollHeight));
+  const box = async (selector: string) => (await page.locator(selector).last().boundingBox())!;
+  const [content, toast, navigation] = [await box("#main .card"), await box(".toaster"), await box(".sidebar")];
+  expect(content.y + content.height).toBeLessThanOrEqual(toast.y);
+  expect(toast.y + toast.height).toBeLessThanOrEqual(navigation.y);
+  await shot(page, "toast-phone");
 });
 
 test("events are ticks under the axis, quantiles differ in colour, and charts line up", async ({ page }) => {
@@ -219,6 +269,31 @@ test("old processes and members from DNS are explained", async ({ page }) => {
   await expect(page.getByText("Members discovered through DNS have no buttons")).toBeVisible();
   await page.unrouteAll({ behavior: "ignoreErrors" });
 });
+
+test("dropped nodes share one notice", async ({ page }) => {
+  // Added to the API's response; ha.spec.ts drops real nodes.
+  await page.route("**/api/v1/status", async (route) => {
+    const json = await (await route.fetch()).json();
+    const dropped = (node: string) => ({ code: "node_dropped", severity: "warning", parameters: { node }, message: node });
+    await route.fulfill({ json: { ...json, diagnostics: ["lb2", "witness"].map(dropped) } });
+  });
+  await signIn(page, `${appliance.url}/nodes`);
+  const notice = page.getByRole("status").filter({ hasText: "ballastd rejoin" });
+  await expect(notice.getByRole("listitem")).toContainText(["lb2 was dropped", "witness was dropped"]);
+  for (const size of [page.viewportSize()!, PHONE]) {
+    await page.setViewportSize(size);
+    await expect(notice.getByRole("button", { name: "Copy" })).toBeInViewport({ ratio: 1 });
+    await expectAccessible(page);
+    await shot(page, `dropped-${size.width}`);
+  }
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+});
+
+async function expectFailedCheck(within: Locator, monitor: string): Promise<void> {
+  await expect(within).toContainText(new RegExp(`monitor ${monitor}: GET /health returned 404, expected 200-399`, "i"));
+  const link = within.getByRole("link", { name: `View monitor ${monitor}` }).first();
+  await expect(link).toHaveAttribute("href", `/monitors/${monitor}`);
+}
 
 function tab(page: Page, name: string): Locator {
   return page.getByRole("navigation", { name: "Tabs" }).getByRole("link", { name });

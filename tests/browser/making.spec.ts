@@ -79,7 +79,7 @@ test("what was typed outlives a look at another page, and all of a site is taken
   await text(page, "Name").fill("short");
   await text(page, "Port").fill(String(shopPort));
   await text(page, "Servers").fill(servers());
-  await expect(page.getByText(/virtual server shop listens on .* already/).first()).toBeVisible();
+  await expect(page.getByText(/virtual server shop, which already listens on/).first()).toBeVisible();
   await page.getByRole("link", { name: "Pools" }).click();
   await expect(row(page, "shop")).toBeVisible();
   await page.goBack();

@@ -81,7 +81,7 @@ test("why a site answers 503 is two clicks away", async ({ page }) => {
     await expect(part(page, "State")).toContainText("Service unavailable");
   });
   expect(count).toBeLessThanOrEqual(2);
-  await expect(part(page, "State")).toContainText("requests that policy routing decides");
+  await expect(part(page, "State")).toContainText("requests handled by policy routing");
 
   const way = part(page, "Request path");
   await expect(way).toContainText(`127.0.0.1:${port}`);
@@ -142,7 +142,7 @@ test("a request is tested without being sent", async ({ page }) => {
   const trial = part(page, "Test a request");
   await trial.getByLabel("URL").first().fill("https://shop.example/api/cart?id=1");
   await page.keyboard.press("Enter");
-  await expect(trial).toContainText("The request would fail with 503");
+  await expect(trial).toContainText("The request would fail with status 503");
   await expect(trial).toContainText("No pool member is available");
   await expect(trial.getByRole("listitem").filter({ hasText: "routing/api" })).toContainText("matches");
 
@@ -183,7 +183,7 @@ test("disabling says what it does, and can be undone", async ({ page }) => {
   const dialog = page.getByRole("dialog", { name: "Disable shop?" });
   await expect(dialog).toContainText("Clients will no longer be able to connect");
   await dialog.getByRole("button", { name: "Disable" }).click();
-  await expect(part(page, "State")).toContainText("Disabled: clients can't connect");
+  await expect(part(page, "State")).toContainText("Disabled: clients cannot connect");
   await expect(ask("/")).rejects.toThrow(/ECONNREFUSED/);
 
   await page.getByRole("button", { name: "Undo" }).click();
@@ -199,7 +199,7 @@ test("the page works on a phone, in Chinese", async ({ page }) => {
   const trial = part(page, "测试请求");
   await trial.getByLabel("URL").first().fill("/api");
   await trial.getByRole("button", { name: "测试" }).click();
-  await expect(trial).toContainText("请求会失败：客户端收到 503");
+  await expect(trial).toContainText("请求将失败，状态码 503");
   const overflow = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
   expect(overflow, "nothing is wider than the screen").toBeLessThanOrEqual(0);
   await expectAccessible(page);

@@ -6,7 +6,7 @@ use ballast_model::spec::certificate::acme::renew_at_ms;
 
 use super::Facts;
 use crate::format::sentence;
-use crate::i18n::{either, texts};
+use crate::i18n::{self, either};
 use crate::list::{Cell, State};
 
 pub(crate) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -37,9 +37,9 @@ impl Validity {
             matches!(&*it.code, "certificate_not_obtained" | "certificate_not_renewed")
         };
         let failure = problems.iter().find(is_failure).map(|it| {
-            sentence(
-                it.parameters.get("error").and_then(|error| error.as_str()).unwrap_or(&it.message),
-            )
+            let error = it.parameters.get("error").and_then(|error| error.as_str());
+            let translated = i18n::translated(it.error_key().as_ref());
+            translated.unwrap_or_else(|| sentence(error.unwrap_or(&it.message)))
         });
         let Some(facts) = &self.facts else {
             return match failure {
@@ -67,10 +67,7 @@ impl Validity {
         let warning_rank = WARNING_RANK + days.min(60) as u8;
         let is_other =
             |it: &&&Diagnostic| it.severity != Severity::Info && it.code != "certificate_expiring";
-        let other = problems
-            .iter()
-            .find(is_other)
-            .map(|it| sentence(&(texts().diagnostic)(it).unwrap_or_else(|| it.message.clone())));
+        let other = problems.iter().find(is_other).map(|it| i18n::sentence(it));
         let warning = if self.is_acme {
             let is_due = now_ms >= renew_at_ms(facts.not_before_ms, facts.not_after_ms);
             is_due.then(|| either("Renewal due", "待续期"))

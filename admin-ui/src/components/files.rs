@@ -17,7 +17,7 @@ const FILE_MAX_BYTES: f64 = 1_048_576.0;
 words! {
     /// What stands on the button.
     Words {
-        choose: "Choose files…", "选择文件……";
+        choose: "Choose files…", "选择文件…";
     }
 }
 

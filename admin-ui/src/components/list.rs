@@ -13,6 +13,7 @@ use leptos_router::components::A;
 use web_sys::{Element, HtmlInputElement};
 
 use super::recall::recalled;
+use super::state::monitor_link;
 use super::{
     Badge, Button, ConditionBadge, Finder, HealthBar, Icon, Look, Sparkline, Symbol, Tone,
 };
@@ -33,7 +34,7 @@ words! {
     /// What stands around a list.
     Words {
         clear: "Clear selection", "取消选择";
-        search_hint: "Search by name, address or label ( / )", "搜索：名称、地址、标签……（ / ）";
+        search_hint: "Search by name, address or label ( / )", "按名称、地址或标签搜索（ / ）";
         select_all: "Select all", "全选";
     }
 }
@@ -396,10 +397,12 @@ fn draw(cell: &Cell, class: &'static str) -> AnyView {
         Cell::Counts(counts) => {
             view! { <td class=class><HealthBar counts=counts.clone() /></td> }.into_any()
         }
-        Cell::Member(condition, reason) => {
+        Cell::Member(condition, reason, monitor) => {
             let is_bad = matches!(condition, Condition::Down | Condition::Partial);
             let kind = if is_bad { "reason note" } else { "quiet small note" };
-            let reason = (!reason.is_empty()).then(|| view! { <p class=kind>{reason.clone()}</p> });
+            let link = monitor.as_deref().map(monitor_link);
+            let reason =
+                (!reason.is_empty()).then(|| view! { <p class=kind>{reason.clone()} {link}</p> });
             view! {
                 <td class=class>
                     <ConditionBadge condition=*condition />

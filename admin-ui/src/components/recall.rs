@@ -13,7 +13,7 @@ use crate::list::address;
 const DEBOUNCE: Duration = Duration::from_millis(400);
 
 /// The filter text, kept in sync with the `q` query parameter. A page can have only one.
-pub(super) fn recalled() -> RwSignal<String> {
+pub(crate) fn recalled() -> RwSignal<String> {
     let (url, navigate) = (use_url(), use_navigate());
     let in_url = Memo::new(move |_| {
         let encoded = url.with(|url| address::filter_in(url.search()).replace('+', " "));

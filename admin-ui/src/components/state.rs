@@ -2,13 +2,17 @@
 //! tables.
 
 use ballast_model::diagnostic::Severity;
-use ballast_model::{Diagnostic, Problem};
+use ballast_model::{Diagnostic, Kind, Message, Problem};
 use leptos::prelude::*;
+use leptos_router::components::A;
 
 use super::{Icon, Symbol};
 use crate::format;
-use crate::i18n::{self, Told, either, texts};
-use crate::outlook::Outlook;
+use crate::i18n::{self, Language, Told, either, say, texts};
+use crate::kind;
+use crate::live::Live;
+use crate::outlook::{Outlook, reworded};
+use crate::troubles::monitor_of;
 
 /// Data is on its way.
 #[component]
@@ -67,8 +71,8 @@ pub(crate) fn Why(told: Told) -> impl IntoView {
 
 /// Text from the cluster. It is translated if it is a message with a key, and otherwise marked as English.
 #[component]
-pub(crate) fn Foreign(#[prop(into)] text: ballast_model::Message) -> impl IntoView {
-    let ballast_model::Message { text, key, .. } = text;
+pub(crate) fn Foreign(#[prop(into)] text: Message) -> impl IntoView {
+    let Message { text, key, .. } = text;
     match i18n::translated(key.as_deref()) {
         Some(text) => view! { <span>{with_code(&text)}</span> }.into_any(),
         None => view! { <span lang="en">{with_code(&text)}</span> }.into_any(),
@@ -87,13 +91,49 @@ fn with_code(text: &str) -> AnyView {
     text.split('`').enumerate().map(part).collect_view().into_any()
 }
 
-/// A problem or a reason, in the language that was chosen where its code is known.
+/// An explanation that the API has only in English. Other languages show it on request.
+#[component]
+pub(crate) fn EnglishDetail(text: String) -> impl IntoView {
+    let text = view! { <p class="small"><Foreign text=format::sentence(&text) /></p> };
+    match i18n::language() {
+        Language::English => text.into_any(),
+        Language::Chinese => {
+            view! { <details><summary class="small">"详细说明（英文）"</summary>{text}</details> }
+                .into_any()
+        }
+    }
+}
+
+/// A status problem or a reason, translated if its code is known. A failed health check links to its monitor.
 #[component]
 pub(crate) fn Said(diagnostic: Diagnostic) -> impl IntoView {
-    match (texts().diagnostic)(&diagnostic) {
+    let link = monitor_of(&diagnostic).map(monitor_link);
+    let text = match (texts().diagnostic)(&diagnostic) {
         Some(text) => view! { <span>{with_code(&format::sentence(&text))}</span> }.into_any(),
         None => view! { <Foreign text=format::sentence(&diagnostic.message) /> }.into_any(),
-    }
+    };
+    view! { {text} {link} }
+}
+
+/// The link that follows a failed check. A scoped account may see a pool without seeing its monitors.
+pub(super) fn monitor_link(name: &str) -> AnyView {
+    let (live, monitor) = (Live::here(), name.to_owned());
+    let is_visible =
+        Memo::new(move |_| live.index.with(|index| index.find(Kind::Monitor, &monitor).is_some()));
+    let href = kind::path(Kind::Monitor, name);
+    let label = say!("View monitor {name}", "查看健康检查 {name}");
+    let link = move || {
+        let (href, label) = (href.clone(), label.clone());
+        is_visible.get().then(|| {
+            view! {
+                " "
+                <A href attr:class="monitor-link" attr:aria-label=label>
+                    {either("View monitor", "查看健康检查")}
+                </A>
+            }
+        })
+    };
+    link.into_any()
 }
 
 /// What a change would lead to, while there is something to say.
@@ -101,7 +141,11 @@ pub(crate) fn Said(diagnostic: Diagnostic) -> impl IntoView {
 pub(crate) fn Concerns(#[prop(into)] outlook: Signal<Outlook>) -> impl IntoView {
     let line = |diagnostic: Diagnostic| {
         let class = if diagnostic.severity == Severity::Critical { "bad" } else { "" };
-        view! { <li class=class><Said diagnostic /></li> }
+        let text = match reworded(&diagnostic) {
+            Some(text) => text.into_any(),
+            None => view! { <Said diagnostic /> }.into_any(),
+        };
+        view! { <li class=class>{text}</li> }
     };
     move || {
         let Outlook { concerns } = outlook.get();

@@ -19,8 +19,8 @@ const NAMED_MAX_COUNT: usize = 20;
 words! {
     /// What the dialog says.
     Words {
-        in_use: "In use. Remove these references first", "正在使用：请先在这些地方移除";
-        maybe_deleted: "Could not confirm the deletion", "可能已删除";
+        in_use: "In use. Remove these references first", "正在使用中，请先移除以下引用";
+        maybe_deleted: "The resource may have been deleted", "无法确认是否已删除";
     }
 }
 
@@ -150,12 +150,13 @@ fn loss(kind: Kind) -> &'static str {
         Kind::IdentityProvider => {
             either("Its users will no longer be able to sign in.", "其用户将无法再登录。")
         }
-        Kind::Token => {
-            either("API clients that use this token will lose access.", "使用它的程序将被拒绝。")
-        }
+        Kind::Token => either(
+            "API clients that use this token will lose access.",
+            "使用此令牌的 API 客户端将无法再访问。",
+        ),
         Kind::TrafficGroup => either(
             "Its floating addresses will be removed from the network, and clients that use them will be disconnected.",
-            "其地址将从网络中消失：使用这些地址的客户端会断开。",
+            "其浮动地址将从网络中移除，使用这些地址的客户端会断开连接。",
         ),
         Kind::User => {
             either("This user will no longer be able to sign in.", "该用户将无法再登录。")
@@ -163,6 +164,6 @@ fn loss(kind: Kind) -> &'static str {
         Kind::VirtualServer => {
             either("Clients will no longer be able to connect.", "客户端将无法再连接。")
         }
-        _ => either("A resource that is in use can't be deleted.", "正在使用的资源无法删除。"),
+        _ => either("A resource cannot be deleted while it is in use.", "正在使用的资源无法删除。"),
     }
 }

@@ -20,16 +20,16 @@ words! {
     /// What the dialogs say.
     Words {
         discard: "Discard", "放弃";
-        discard_hint: "You have unsaved changes.", "您输入的内容尚未保存。";
+        discard_hint: "You have unsaved changes.", "您有未保存的更改。";
         discard_title: "Discard your changes?", "放弃更改？";
         draft: "Keep as draft", "存为草稿";
-        gone: "Someone else deleted this resource while you were editing. Saving will create it again.", "该资源已被他人删除。保存将重新创建。";
+        gone: "Someone else deleted this resource while you were editing. Saving will create it again.", "在您编辑期间，该资源已被他人删除。保存后将重新创建。";
         keep: "Keep editing", "继续编辑";
-        maybe_saved: "Could not confirm the save", "可能已保存";
-        merged: "Someone else changed this resource while you were editing. Your changes have been merged into the latest version.", "该资源已被他人更改。您的更改现已基于最新版本。";
-        not_opened: "Could not open the editor", "无法打开";
+        maybe_saved: "Your changes may have been saved", "无法确认是否已保存";
+        merged: "Someone else changed this resource while you were editing. Your changes have been merged into the latest version.", "在您编辑期间，该资源已被他人更改。您的更改已合并到最新版本。";
+        not_opened: "Could not open the editor", "无法打开编辑器";
         save_anyway: "Save anyway", "仍然保存";
-        secret_hint: "Copy the secret now. It will not be shown again.", "请立即复制：以后无法再查看。";
+        secret_hint: "Copy the secret now. It will not be shown again.", "请立即复制密钥，它不会再次显示。";
     }
 }
 
@@ -152,7 +152,7 @@ fn merged(state: FormState) -> Option<AnyView> {
         let names = names.join("; ");
         let text = say!(
             "You both changed these fields, and your values were kept: {names}",
-            "双方都更改了以下内容，已保留您的更改：{names}"
+            "以下字段双方都做了更改，已保留您的值：{names}"
         );
         view! { <p>{text}</p> }
     });

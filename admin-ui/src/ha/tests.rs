@@ -58,7 +58,7 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
         ha: Some(HaStatus { groups, ..HaStatus::default() }),
     });
     let error = status.is_none().then(|| "it is gone".to_owned());
-    NodeReport { name: name.to_owned(), role: NodeRole::Traffic, status, error }
+    NodeReport { name: name.to_owned(), role: NodeRole::Traffic, status, error, error_key: None }
 }
 
 fn status(nodes: Vec<NodeReport>) -> ClusterStatus {
@@ -325,7 +325,7 @@ fn what_nobody_else_can_take_stays_on_a_node_that_is_emptied() {
         group: group.to_owned(),
         from: from.map(str::to_owned),
         to: to.map(str::to_owned),
-        why: String::new(),
+        ..GroupMove::default()
     };
     let preview = Preview {
         moves: vec![
@@ -334,7 +334,7 @@ fn what_nobody_else_can_take_stays_on_a_node_that_is_emptied() {
             lost("red", None, None),
         ],
         nodes: vec![load("a", &["blue", "green"], 2, 5), load("b", &[], 0, 0)],
-        warnings: vec!["nobody would own traffic group blue".to_owned()],
+        warnings: vec!["traffic group blue would have no owner".to_owned()],
         ..Preview::default()
     };
     let active = part("blue", GroupState::Active, 200);

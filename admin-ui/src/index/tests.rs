@@ -2,6 +2,7 @@ use super::*;
 
 fn index() -> Index {
     let item = |kind, name: &str, uses: &[(Kind, &str)]| IndexedResource {
+        host_names: Vec::new(),
         kind,
         name: name.to_owned(),
         description: String::new(),

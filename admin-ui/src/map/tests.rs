@@ -34,6 +34,7 @@ fn server(name: &str, pool: &str, port: u16) -> Resource<ServerView> {
 /// `shop` sends searches to a pool of their own; `blog` shares the other one.
 fn all() -> Vec<Site> {
     let item = |kind, name: &str, uses: &[(Kind, &str)]| IndexedResource {
+        host_names: Vec::new(),
         kind,
         name: name.to_owned(),
         description: String::new(),

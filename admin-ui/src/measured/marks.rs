@@ -2,13 +2,13 @@
 
 use ballast_model::measurements::{Mark, MarkBody};
 use ballast_model::status::Health;
-use ballast_model::{Kind, ResourceRef};
+use ballast_model::{Diagnostic, Kind, ResourceRef};
 
 use crate::format::f64_of;
-use crate::i18n::say;
+use crate::i18n::{Language, language, say};
 use crate::index::reference;
 use crate::kind;
-use crate::past::About;
+use crate::past::{About, is_node};
 
 /// How far apart two nodes may see the same, in ms.
 const SAME_WITHIN_MS: u64 = 60_000;
@@ -27,8 +27,10 @@ pub(crate) struct Happening {
     pub(crate) at_ms: u64,
     pub(crate) what: What,
     pub(crate) text: String,
-    /// Why, in the words of who did it or saw it.
+    /// The comment of a change.
     pub(crate) why: String,
+    /// Why a member's health changed, or why a traffic group failed over.
+    pub(crate) cause: Option<Diagnostic>,
     /// The nodes that saw it; empty for changes.
     pub(crate) nodes: Vec<String>,
     /// The resource that nodes saw it of; none for changes.
@@ -137,29 +139,42 @@ fn happening(mark: &Mark) -> Happening {
                     "{actor} 更改了 {names} 等另外 {more} 项"
                 ),
             };
-            let note = note.clone().unwrap_or_default();
+            // A node's own comment is in English; the change's page has it translated.
+            let is_readable = !is_node(actor) || language() == Language::English;
+            let note = note.clone().filter(|_| is_readable).unwrap_or_default();
             (What::Changed, text, note, None, About::Change(*index).path())
         }
-        MarkBody::Ha { node, group, reason } => {
-            let text = say!("{node} took over {group}", "{node} 接管了 {group} 的地址");
+        MarkBody::Ha { node, group, .. } => {
+            let text = say!("{node} took over {group}", "{node} 接管了 {group}");
             let seen = (node, reference(Kind::TrafficGroup, group));
-            (What::Moved, text, reason.clone(), Some(seen), kind::list_path(Kind::TrafficGroup))
+            (What::Moved, text, String::new(), Some(seen), kind::list_path(Kind::TrafficGroup))
         }
-        MarkBody::Health { node, pool, member, health, reason } => {
+        MarkBody::Health { node, pool, member, health, .. } => {
             let (what, text) = match health {
                 Health::Down => (
                     What::Down,
-                    say!("{member} of {pool} went down", "{pool} 的 {member} 发生故障"),
+                    say!("{member} of {pool} went down", "{pool} 的成员 {member} 发生故障"),
                 ),
-                _ => (What::Up, say!("{member} of {pool} recovered", "{pool} 的 {member} 已恢复")),
+                _ => (
+                    What::Up,
+                    say!("{member} of {pool} recovered", "{pool} 的成员 {member} 已恢复"),
+                ),
             };
             let seen = (node, reference(Kind::Pool, pool));
-            (what, text, reason.clone(), Some(seen), kind::path(Kind::Pool, pool))
+            (what, text, String::new(), Some(seen), kind::path(Kind::Pool, pool))
         }
     };
     let (nodes, resource) = match seen {
         Some((node, resource)) => (vec![node.clone()], Some(resource)),
         None => (Vec::new(), None),
     };
-    Happening { at_ms: mark.at_ms, what, text, why, nodes, resource, path }
+    Happening { at_ms: mark.at_ms, what, text, why, cause: cause(mark), nodes, resource, path }
+}
+
+fn cause(mark: &Mark) -> Option<Diagnostic> {
+    let (MarkBody::Ha { reason, .. } | MarkBody::Health { reason, .. }) = &mark.body else {
+        return None;
+    };
+    let of_text = || (!reason.is_empty()).then(|| Diagnostic::text_only(reason));
+    mark.diagnostic.as_deref().cloned().or_else(of_text)
 }

@@ -255,8 +255,8 @@ impl Drawing<'_> {
 
     fn connections(&self, is_of_clients: bool) -> Panel {
         let title = match is_of_clients {
-            true => either("Open connections", "打开的连接"),
-            false => either("Active requests and connections", "进行中的请求和连接"),
+            true => either("Open connections", "当前连接数"),
+            false => either("Active requests and connections", "活动请求和连接"),
         };
         let line = self.line(texts().connections, "line accent", &|it| Some(it.connections));
         Panel { title, unit: Unit::Number, lines: vec![line], has_area: true }
@@ -312,8 +312,8 @@ pub(crate) fn facts(total: &MeasuredPoint) -> Vec<Fact> {
     ];
     // Of pools and members only connecting is measured.
     let (times, of_what) = match (total.latency, total.connect) {
-        (Some(times), _) => (times, either("total response time", "直到响应完成")),
-        (None, Some(times)) => (times, either("member connect time", "连接成员")),
+        (Some(times), _) => (times, either("total response time", "总响应时间")),
+        (None, Some(times)) => (times, either("member connect time", "连接成员耗时")),
         (None, None) => return facts,
     };
     for (name, us) in [("p99", times.p99_us), ("p95", times.p95_us), ("p50", times.p50_us)] {

@@ -182,13 +182,17 @@ fn what_several_nodes_saw_is_one_line() {
     let down = |at_ms, node: &str| {
         let (node, pool, member) = (node.to_owned(), "web".to_owned(), "web-1".to_owned());
         let reason = "connection refused".to_owned();
-        Mark { at_ms, body: MarkBody::Health { node, pool, member, health: Health::Down, reason } }
+        Mark {
+            at_ms,
+            diagnostic: None,
+            body: MarkBody::Health { node, pool, member, health: Health::Down, reason },
+        }
     };
     let changed: Vec<_> = ["a", "b", "c", "d"]
         .map(|name| ResourceRef { kind: Kind::Pool, name: name.to_owned() })
         .into();
     let body = MarkBody::Config { index: 141, actor: "ada".to_owned(), note: None, changed };
-    let change = Mark { at_ms: 2_500, body };
+    let change = Mark { at_ms: 2_500, diagnostic: None, body };
     let marks = [down(1_000, "lb1"), change, down(3_000, "lb2"), down(4_000, "lb1")];
     let found = happenings(&marks);
     let told: Vec<_> = found.iter().map(|it| (it.what, it.nodes.join(" "))).collect();
@@ -260,6 +264,7 @@ fn a_busy_virtual_server_gets_a_shortcut_among_hundreds() {
 #[test]
 fn close_events_share_a_tick_with_the_colour_of_the_worst() {
     let event = |at_ms, what| Happening {
+        cause: None,
         at_ms,
         what,
         text: String::new(),

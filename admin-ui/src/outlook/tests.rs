@@ -3,22 +3,19 @@ use super::*;
 #[test]
 fn outages_come_first_and_nothing_is_said_twice() {
     let expiring = Diagnostic::text_only("certificate shop expires in 3 days");
-    let outage = Diagnostic {
-        severity: Severity::Critical,
-        ..Diagnostic::text_only("shop answers 503: no enabled member is up; see below for each")
-    };
-    let plan = Plan {
-        warnings: vec![
-            "pool web: no enabled member would be left".to_owned(),
-            "afterwards shop answers 503: no enabled member is up".to_owned(),
-            expiring.message.clone(),
-        ],
-        diagnostics: vec![expiring.clone(), outage.clone()],
-        ..Plan::default()
-    };
+    let outage =
+        Diagnostic { severity: Severity::Critical, ..Diagnostic::text_only("shop returns 503") };
+    let mut plan = Plan::default();
+    plan.warn([expiring.clone(), outage.clone()]);
     let outlook = Outlook::new(&plan);
-    let warning = Diagnostic::text_only("pool web: no enabled member would be left");
     assert!(outlook.is_grave());
-    assert_eq!(outlook.concerns, [outage, expiring, warning]);
+    assert_eq!(outlook.concerns, [outage, expiring]);
     assert!(!Outlook::new(&Plan::default()).is_grave());
+}
+
+#[test]
+fn warnings_without_diagnostics_are_shown() {
+    let text = "pool web: no enabled member would be left";
+    let plan = Plan { warnings: vec![text.to_owned()], ..Plan::default() };
+    assert_eq!(Outlook::new(&plan).concerns, [Diagnostic::text_only(text)]);
 }

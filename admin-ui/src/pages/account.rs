@@ -27,15 +27,15 @@ words! {
     /// What stands on the page.
     Words {
         all: "all", "全部";
-        end: "Sign out everywhere", "结束我的所有会话";
-        end_hint: "This ends all your sessions, including this one.", "您将在所有地方登出，包括此处。";
+        end: "Sign out everywhere", "退出所有会话";
+        end_hint: "This ends all your sessions, including this one.", "这将结束您的所有会话，包括当前会话。";
         foreign: "Your password and 2FA are managed by your identity provider.", "您的密码和双因素认证由身份提供方管理。";
         labels: "Resources", "资源";
         not_ended: "Your sessions may still be active", "您的会话可能仍有效";
-        programs: "Use a token for API access", "程序使用令牌登录";
+        programs: "Use a token for API access", "使用令牌访问 API";
         role: "Role", "角色";
         sessions: "Sessions", "会话";
-        title: "My account", "我的账号";
+        title: "My account", "我的账户";
         user: "User", "用户";
     }
 }

@@ -123,7 +123,7 @@ pub(crate) fn Users() -> impl IntoView {
             run: end,
         });
         actions.push(BulkAction {
-            text: either("Reset 2FA…", "重置双因素认证……"),
+            text: either("Reset 2FA…", "重置双因素认证…"),
             symbol: Symbol::Remove,
             look: Look::Plain,
             run: reset,

@@ -18,14 +18,14 @@ words! {
         change: "Latest change", "最新更改";
         check: "Verify integrity", "校验完整性";
         download: "Download latest 500 (JSON)", "下载最新 500 条（JSON）";
-        hashes: "Store these hashes outside the cluster. They let you prove later that no earlier entry was altered.", "请将以下哈希值保存在别处：日后可证明此前的记录未被改写。";
-        not_checked: "Could not verify the audit trail", "未能校验";
-        not_whole: "Integrity check failed", "审计记录不完整";
+        hashes: "Store these hashes outside the cluster. They let you prove later that no earlier entry was altered.", "请将这些哈希值保存在集群之外，日后可用来证明此前的记录未被篡改。";
+        not_checked: "Could not verify the audit trail", "未能校验审计日志";
+        not_whole: "Integrity check failed", "完整性校验失败";
         accesses: "Sign-ins and downloads", "登录和下载";
         refusals: "Latest denial", "最新拒绝记录";
-        title: "Audit trail", "审计记录";
+        title: "Audit trail", "审计日志";
         trail: "All actions and denied attempts", "所有操作与被拒绝的尝试";
-        whole: "Intact and identical on every node that responded", "完整，且所有响应节点一致";
+        whole: "Intact and identical on every node that responded", "日志完整，且在所有响应的节点上一致";
     }
 }
 

@@ -29,9 +29,9 @@ words! {
         hosts: "Domains", "域名";
         issuer: "Issuer", "颁发者";
         new: "New certificate", "新证书";
-        replace: "Replace…", "更换……";
+        replace: "Replace…", "更换…";
         text: "Certificate and key", "证书和私钥";
-        text_hint: "Paste PEM, or choose PEM or DER files. Omit the key to keep the current one.", "PEM 或 DER 格式，可以是一个或多个文件。不含私钥时，保留现有私钥。";
+        text_hint: "Paste PEM, or choose PEM or DER files. Omit the key to keep the current one.", "粘贴 PEM，或选择 PEM、DER 文件。不提供私钥则保留现有私钥。";
         title: "Certificate details", "证书详情";
         valid: "Validity", "有效期";
     }

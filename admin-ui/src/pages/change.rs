@@ -147,7 +147,7 @@ impl Change {
         }
         self.problem.set(None);
         let Some(document) = self.changed() else {
-            let text = either("No changes to save.", "这不会带来任何更改。");
+            let text = either("No changes to save.", "没有需要保存的更改。");
             return self.faults.set(vec![text.to_owned()]);
         };
         self.busy.set(true);
@@ -273,7 +273,7 @@ fn faults(faults: &[String]) -> Option<AnyView> {
 fn refusal(change: Change) -> Option<AnyView> {
     let problem = change.problem.get()?;
     let title = match may_be_done(&problem) {
-        true => either("Could not confirm the save", "可能已保存"),
+        true => either("Your changes may have been saved", "无法确认是否已保存"),
         false => texts().not_saved,
     };
     Some(view! { <Failure title problem /> }.into_any())

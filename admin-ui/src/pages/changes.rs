@@ -29,7 +29,7 @@ pub(crate) use unsettled::Unsettled;
 words! {
     /// What stands on the page.
     Words {
-        audit: "Audit trail", "审计记录";
+        audit: "Audit trail", "审计日志";
         open: "Open in Changes", "在“更改”页面中打开";
         title: "Changes", "更改";
         who_did_what: "Activity", "操作记录";
@@ -64,7 +64,9 @@ pub(crate) fn Changes() -> impl IntoView {
 pub(super) fn resource_history(kind: Kind, name: &str) -> AnyView {
     let words = Words::chosen();
     let resource = format!("{}/{name}", kind.plural());
-    let reader = Reader::of(Source::Changes, Memo::new(move |_| resource.clone()));
+    // On a resource's page, the URL's filter belongs to the list on the first tab.
+    let search = RwSignal::new(String::new());
+    let reader = Reader::of(Source::Changes, Memo::new(move |_| resource.clone()), search);
     let wanted = RwSignal::new(None::<Wanted>);
     let (undo, path) = (undo(wanted), history_path(kind, name));
     view! {

@@ -12,6 +12,7 @@ use leptos_router::components::A;
 use super::name_page;
 use crate::components::{
     Badge, Button, Empty, Finder, HealthBar, Icon, Loading, ObjectLink, Said, Symbol, Tone,
+    recalled,
 };
 use crate::i18n::{say, texts, words};
 use crate::index::reference;
@@ -30,13 +31,13 @@ words! {
         all_well_hint: "All virtual servers are serving traffic, and all members are responding.", "所有虚拟服务器均在服务，所有成员均有响应。";
         more: "Show more", "显示更多";
         no_members: "No members", "没有成员";
-        nothing: "No matches", "没有找到";
+        nothing: "No matches", "没有匹配项";
         only_unhealthy: "Unhealthy only", "仅显示异常";
         refuses: "Unavailable", "服务不可用";
-        search_hint: "Search by name, address or member ( / )", "搜索：名称、地址、成员……（ / ）";
+        search_hint: "Search by name, address or member ( / )", "按名称、地址或成员搜索（ / ）";
         show_all: "Show all", "显示全部";
         title: "Map", "拓扑图";
-        unused: "Not used by any virtual server", "没有虚拟服务器使用";
+        unused: "Not used by any virtual server", "未被任何虚拟服务器使用";
     }
 }
 
@@ -90,7 +91,7 @@ fn Loaded() -> impl IntoView {
         Arc::new(sites.unwrap_or_default())
     });
     let view = View { sites, pointed: RwSignal::new(None) };
-    let search = RwSignal::new(String::new());
+    let search = recalled();
     // What is wrong is shown first; where nothing is, the map itself is what somebody came for.
     let is_any_unhealthy = sites.with_untracked(|sites| sites.iter().any(Site::is_unhealthy));
     let only_unhealthy = RwSignal::new(is_any_unhealthy);

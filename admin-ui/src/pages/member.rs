@@ -12,9 +12,9 @@ use leptos::prelude::*;
 
 use crate::components::{Button, Dialog, Foreign, HealthBadge, Said};
 use crate::format;
-use crate::i18n::{say, texts};
+use crate::i18n::{self, say, texts};
 use crate::live::Live;
-use crate::summary::{MemberRow, Seen};
+use crate::summary::{Condition, MemberRow, Seen};
 
 pub(crate) use actions::{Actions, DrainDialog, LastMemberDialog, TakeOutDialog};
 
@@ -89,10 +89,22 @@ pub(crate) fn note(row: &MemberRow, pending: Option<MemberAction>, now_ms: u64) 
     notes.join("; ")
 }
 
-/// Why a node finds it as it does.
+/// Why a member is down, according to the first node that reports it down.
+pub(crate) fn down_reason(row: &MemberRow) -> Option<Diagnostic> {
+    if !matches!(row.condition, Condition::Down | Condition::Partial) {
+        return None;
+    }
+    row.seen.iter().find(|seen| seen.status.health == Health::Down).map(reason_of)
+}
+
+/// Nodes of older versions send only the text.
+fn reason_of(seen: &Seen) -> Diagnostic {
+    let known = seen.status.diagnostic.as_deref().cloned();
+    known.unwrap_or_else(|| Diagnostic::text_only(&seen.status.reason))
+}
+
 fn why(seen: &Seen) -> String {
-    let known = seen.status.diagnostic.as_deref().and_then(|it| (texts().diagnostic)(it));
-    format::sentence(&known.unwrap_or_else(|| seen.status.reason.clone()))
+    i18n::sentence(&reason_of(seen))
 }
 
 /// How each node sees a member; there while `member` names one.
@@ -142,8 +154,7 @@ fn seen_by(seen: &Seen, now_ms: u64) -> AnyView {
     let facts: Vec<_> = std::iter::once(since).chain(probe).collect();
     let reason = (!status.reason.is_empty()).then(|| {
         let class = if status.health == Health::Down { "reason" } else { "quiet small" };
-        let known = status.diagnostic.as_deref().cloned();
-        let diagnostic = known.unwrap_or_else(|| Diagnostic::text_only(&status.reason));
+        let diagnostic = reason_of(seen);
         view! {
             <p class=class>
                 <Said diagnostic />
@@ -153,7 +164,10 @@ fn seen_by(seen: &Seen, now_ms: u64) -> AnyView {
     let agent = status.agent.clone().map(|text| view! { <p class="small"><Foreign text /></p> });
     let traffic = status.last_error.as_ref().map(|error| {
         let (text, ago) = (error.text.clone(), ago(error.at_ms));
-        let when = say!("Last traffic failure, {ago} ago:", "最近一次流量故障在 {ago} 前：");
+        let when = say!(
+            "Last request or connection failure, {ago} ago:",
+            "最近一次请求或连接失败（{ago}前）："
+        );
         view! { <p class="small">{when} " " <Foreign text /></p> }
     });
     view! {

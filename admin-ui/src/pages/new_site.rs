@@ -14,7 +14,6 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 use leptos_router::components::A;
 use serde_json::Value;
-use web_sys::Url;
 
 use super::name_page;
 use crate::components::{Button, Concerns, Failure, Icon, Look, Symbol, focus_first_fault};
@@ -53,8 +52,8 @@ words! {
     /// What the page says.
     Words {
         create: "Create site", "创建站点";
-        maybe_made: "Could not confirm that the site was created", "可能已创建";
-        not_made: "Could not create the site", "未能创建";
+        maybe_made: "The site may have been created", "无法确认站点是否已创建";
+        not_made: "Could not create the site", "未能创建站点";
         title: "New site", "新建站点";
         what: "Enter the site's domains and the backend servers that handle its requests. Several sites can share one port.", "填写站点的域名和处理请求的后端服务器。多个站点可以共用一个端口。";
     }
@@ -153,12 +152,10 @@ impl SiteForm {
         if let Some(tls) = &mut members.tls {
             tls.verify &= self.verifies_servers.get();
         }
-        let to_ascii =
-            |name: &str| Url::new(&format!("http://{name}")).ok().map(|url| url.hostname());
         let domains = if protocol.is_http() { self.domains.get() } else { String::new() };
         Site {
             name: self.name.get().trim().to_owned(),
-            domains: hosts::parse(&domains, to_ascii),
+            domains: hosts::parse(&domains, crate::typed::idn::to_ascii),
             protocol,
             address: self.chosen_address(),
             port: self.port.get(),
@@ -384,7 +381,7 @@ impl Checks {
             Part::Members if self.site.with(|site| site.members.faults.is_empty()) => {
                 either("requires at least one server", "至少需要一台服务器")
             }
-            Part::Members => either("has invalid lines", "有些行无法识别"),
+            Part::Members => either("has invalid lines", "包含无效的行"),
             Part::Domains => {
                 let domains = self.site.with(|site| site.domains.clone());
                 if let Some(domain) = domains.iter().find(|domain| !hosts::is_domain(domain)) {
@@ -400,7 +397,7 @@ impl Checks {
                 "必须接受条款才能申请证书",
             ),
             Part::Check | Part::Directory | Part::Email | Part::Redirect => {
-                either("is not valid", "无法使用")
+                either("is not valid", "无效")
             }
         };
         text.to_owned()

@@ -25,9 +25,9 @@ words! {
     /// What stands on the page.
     Words {
         add: "Add node", "添加节点";
-        keys: "Rotate cluster keys…", "轮换集群密钥……";
-        remove: "Remove…", "移除……";
-        replace: "Replace…", "替换……";
+        keys: "Rotate cluster keys…", "轮换集群密钥…";
+        remove: "Remove…", "移除…";
+        replace: "Replace…", "替换…";
         under_way: "In progress", "进行中";
     }
 }
@@ -160,19 +160,19 @@ fn step_text(step: &ClusterStep) -> String {
     match step {
         ClusterStep::ReplacementAwaited { node, .. } => say!(
             "Replacing {node}: waiting for the new machine to join",
-            "{node} 将被替换：新机器尚未加入"
+            "正在替换 {node}：等待新机器加入"
         ),
         ClusterStep::Joining { node } => say!(
             "{node} has joined and will vote once it is running and has caught up",
-            "{node} 已加入，运行并同步完成后开始投票"
+            "{node} 已加入，将在启动并完成同步后参与投票"
         ),
         ClusterStep::ChangingKeys { key_step, awaits, .. } => {
             let waited = awaits.join(", ");
             let step = match key_step {
-                KeyStep::Announce => either("preparing nodes", "节点正在准备"),
-                KeyStep::Know => either("distributing the new keys", "节点正在获取新密钥"),
-                KeyStep::Use => either("switching to the new keys", "节点开始使用新密钥"),
-                KeyStep::Forget => either("removing the old keys", "节点正在弃用旧密钥"),
+                KeyStep::Announce => either("preparing nodes", "准备节点"),
+                KeyStep::Know => either("distributing the new keys", "分发新密钥"),
+                KeyStep::Use => either("switching to the new keys", "切换到新密钥"),
+                KeyStep::Forget => either("removing the old keys", "移除旧密钥"),
             };
             say!(
                 "Rotating cluster keys: {step}. Waiting for {waited}",
@@ -181,7 +181,7 @@ fn step_text(step: &ClusterStep) -> String {
         }
         ClusterStep::Leaving { node_id } => say!(
             "Node ID {node_id} was removed but remains a voter until the other nodes can form a quorum without it",
-            "编号 {node_id} 的节点已移除，在其他节点足以表决之前仍参与投票"
+            "ID 为 {node_id} 的节点已移除，但在其余节点能够达到法定人数之前仍是投票节点"
         ),
     }
 }
@@ -231,10 +231,10 @@ fn Actions(
     let other_role = move || {
         let (role, text) = match known.get()?.0 {
             NodeRole::Traffic => {
-                (NodeRole::Witness, either("Convert to witness…", "转为见证节点……"))
+                (NodeRole::Witness, either("Convert to witness…", "转为见证节点…"))
             }
             NodeRole::Witness => {
-                (NodeRole::Traffic, either("Convert to traffic node…", "转为流量节点……"))
+                (NodeRole::Traffic, either("Convert to traffic node…", "转为流量节点…"))
             }
         };
         let press = move || desk.changing.set(Some(Change::Role(name.get_value(), role)));
@@ -260,7 +260,7 @@ fn draw(live: Live, report: &NodeReport, leader: Option<&str>, index: u64) -> An
         Some(_) => (Tone::Good, Symbol::Up, t.answering),
         None => (Tone::Bad, Symbol::Down, t.not_answering),
     };
-    let error = report.error.clone().filter(|_| status.is_none());
+    let error = report.error_message().filter(|_| status.is_none());
     let uptime = status
         .map(|status| format::span(t, live.now_ms.get().saturating_sub(status.started_at_ms)));
     let unknown = || "–".to_owned();

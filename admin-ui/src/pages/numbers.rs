@@ -35,11 +35,11 @@ words! {
     /// What stands around the charts.
     Words {
         all: "All virtual servers", "全部虚拟服务器";
-        choose: "Select a virtual server or pool", "请选择您的一个虚拟服务器或服务器池";
-        choose_hint: "Your account is scoped by label, so cluster-wide totals are not available.", "您的账户只能查看带有其标签的资源，不能查看总和。";
+        choose: "Select a virtual server or pool", "请选择虚拟服务器或服务器池";
+        choose_hint: "Your account is scoped by label, so cluster-wide totals are not available.", "您的账户权限受标签限制，无法查看整个集群的汇总数据。";
         missing: "Some data is missing", "部分数据缺失";
         newest: "Latest values", "最新数值";
-        none: "No data in this time range", "该时段没有监控数据";
+        none: "No data in this time range", "此时间范围内没有数据";
         none_hint: "Traffic nodes record metrics every 10 seconds while they are running.", "流量节点运行期间每 10 秒采集一次指标。";
         not_read: "Could not load metrics", "无法读取监控数据";
         title: "Metrics", "监控";
@@ -77,7 +77,7 @@ pub(super) fn resource_metrics(of: Subject) -> AnyView {
     view! {
         <div class="page-head">
             <h2>{either("Last hour", "最近一小时")}</h2>
-            <A href=path>{either("Change time range or node", "更改时段或节点")}</A>
+            <A href=path>{either("Change time range or node", "更改时间范围或节点")}</A>
         </div>
         {content(frame, panels_of(frame.past, Memo::new(move |_| of.clone())))}
     }

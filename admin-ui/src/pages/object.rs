@@ -83,7 +83,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         }
         (Some(Read::Gone), _) => {
             let title = kind::title(kind, &wanted);
-            let title = say!("Could not find {title}", "没有{title}");
+            let title = say!("Could not find {title}", "找不到{title}");
             view! { <Empty symbol=symbol_of(kind) title /> }.into_any()
         }
         (Some(Read::There(document)), Some(forms)) => summary(kind, &wanted, forms, &document),
@@ -184,6 +184,7 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
     let may_write = move || description.with(Option::is_some) && editor.may_write(kind);
     let title = name.clone();
     let name = StoredValue::new(name);
+    let may_change = move || editor.may_change(kind, &name.read_value());
     view! {
         <header class="page-head">
             <div>
@@ -192,11 +193,13 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
             </div>
             <Show when=may_write>
                 <div class="button-row">
-                    <Button
-                        symbol=Symbol::Edit
-                        text=t.edit
-                        press=move || editor.edit(kind, &name.read_value())
-                    />
+                    <Show when=may_change>
+                        <Button
+                            symbol=Symbol::Edit
+                            text=t.edit
+                            press=move || editor.edit(kind, &name.read_value())
+                        />
+                    </Show>
                     {kind::can_be_made(kind)
                         .then(|| {
                             view! {
@@ -205,11 +208,13 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
                                     text=Words::chosen().duplicate
                                     press=move || editor.duplicate(kind, &name.read_value())
                                 />
-                                <Button
-                                    symbol=Symbol::Remove
-                                    text=t.delete
-                                    press=move || editor.delete(kind, vec![name.get_value()])
-                                />
+                                <Show when=may_change>
+                                    <Button
+                                        symbol=Symbol::Remove
+                                        text=t.delete
+                                        press=move || editor.delete(kind, vec![name.get_value()])
+                                    />
+                                </Show>
                             }
                         })}
                 </div>

@@ -106,10 +106,10 @@ fn node_line(report: &NodeReport, leader: Option<&str>, index: u64, now_ms: u64)
             let applied = format::count(status.raft.applied_index);
             let facts =
                 format!("{} {applied} · {} {uptime} · v{}", t.index, t.up_for, status.version);
-            let late = (behind > 0).then(|| (t.behind)(behind));
+            let late = (behind > 0).then(|| (t.behind)(behind).into());
             ((Symbol::Up, Tone::Good, t.answering), facts, late)
         }
-        None => ((Symbol::Down, Tone::Bad, t.not_answering), String::new(), report.error.clone()),
+        None => ((Symbol::Down, Tone::Bad, t.not_answering), String::new(), report.error_message()),
     };
     let (symbol, tone, text) = state;
     view! {

@@ -19,7 +19,6 @@ use crate::kind;
 use crate::live::Live;
 use crate::palette::{self, Entry, Goal, SHOWN_MAX_COUNT, Shown};
 use crate::parts::{Later, Piece, Tool};
-use crate::site::hosts;
 
 /// How many pages of resources are remembered.
 const RECENT_MAX_COUNT: usize = 6;
@@ -106,17 +105,13 @@ impl Search {
         let Opener { is_open, recent } = opener;
         let (live, editor) = (Live::here(), Editor::here());
         let typed = RwSignal::new(String::new());
-        let hosts = hosts::watch();
         let entries = Memo::new(move |_| {
             let is_possible = |kind: &Kind| kind::can_be_made(*kind) && editor.may_write(*kind);
             let can_make: Vec<Kind> = Kind::ALL.iter().copied().filter(is_possible).collect();
             let pages = pages(editor.may_write(Kind::VirtualServer));
             live.declared.with(|declared| {
                 let declared = declared.as_ref();
-                let mut entries =
-                    live.index.with(|index| palette::entries(index, declared, pages, &can_make));
-                hosts.with(|hosts| palette::add_hosts(&mut entries, hosts, declared));
-                entries
+                live.index.with(|index| palette::entries(index, declared, pages, &can_make))
             })
         });
         let found = Memo::new(move |_| {
@@ -223,7 +218,7 @@ pub(crate) fn Finding(opener: Opener) -> impl IntoView {
         match (&goal, goal.path()) {
             (Goal::New(kind), _) => search.editor.create(*kind),
             (Goal::Resource(it), _)
-                if is_edited && untrack(|| search.editor.may_write(it.kind)) =>
+                if is_edited && untrack(|| search.editor.may_change(it.kind, &it.name)) =>
             {
                 search.editor.edit(it.kind, &it.name);
             }
@@ -317,7 +312,10 @@ fn told(search: Search) -> String {
     match (count, more) {
         (0, _) => Words::chosen().nothing.to_owned(),
         (_, 0) => say!("{count} found", "找到 {count} 项"),
-        _ => say!("{more} more. Keep typing to narrow the results", "另有 {more} 项：请继续输入"),
+        _ => say!(
+            "{more} more. Keep typing to narrow the results",
+            "另有 {more} 项，继续输入可缩小范围"
+        ),
     }
 }
 

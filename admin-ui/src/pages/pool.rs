@@ -1,7 +1,6 @@
 //! One pool: its members as they are now, and everything an operator does to them.
 
 mod changes;
-pub(super) mod checks;
 mod members;
 
 use ballast_model::{Kind, Resource};
@@ -78,7 +77,6 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
                 {move || view! { <HealthBar counts=summary::counts(&rows.read()) /> }}
                 {move || troubled(&rows.read(), live.now_ms.get())}
                 {move || pool.with(|pool| pool.as_ref().map(|pool| facts(live, pool)))}
-                {checks::failing_checks(stored.get_value())}
             </section>
             <section class="card" aria-labelledby="members-head">
                 <Members name=stored.get_value() rows actions />

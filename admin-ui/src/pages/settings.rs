@@ -27,15 +27,15 @@ words! {
     /// What stands on the page.
     Words {
         bundle: "Download support bundle", "下载支持包";
-        bundle_hint: "The bundle contains the status, versions, metrics, events and logs of all nodes, and the configuration without secrets. Names and addresses are not redacted.", "所有节点的状态、版本、指标、事件和日志，以及不含机密的配置。名称和地址会保留。";
+        bundle_hint: "The bundle contains the status, versions, metrics, events and logs of all nodes, and the configuration without secrets. Names and addresses are not redacted.", "支持包包含所有节点的状态、版本、指标、事件和日志，以及不含机密的配置。名称和地址不会脱敏。";
         bundle_title: "Support", "技术支持";
         export: "Export configuration", "导出配置";
-        export_hint: "The export is a single file without secrets, for Git or another cluster. You can also use it with ballastctl apply.", "单个不含机密的文件，可用于 Git 或其他集群。ballastctl apply 也可读取。";
-        file: "Configuration file (JSON)", "JSON 格式的配置";
-        file_hint: "Only the resources in the file are changed.", "仅更改文件中提到的资源，其余保持不变。";
-        import: "Preview changes…", "预览更改……";
-        not_for_you: "This page requires the administrator role", "此页面仅供管理员使用";
-        not_saved: "Download failed", "未能生成文件";
+        export_hint: "The export is a single file without secrets. Keep it in Git, import it into another cluster, or use it with ballastctl apply.", "导出为不含机密的单个文件，可存入 Git、导入其他集群，或用于 ballastctl apply。";
+        file: "Configuration file (JSON)", "配置文件（JSON）";
+        file_hint: "Only the resources in the file are changed.", "只会更改文件中包含的资源。";
+        import: "Preview changes…", "预览更改…";
+        not_for_you: "This page requires the administrator role", "此页面需要管理员角色";
+        not_saved: "Download failed", "下载失败";
         title: "Settings", "设置";
         whole_title: "Import and export", "导入与导出";
     }

@@ -8,10 +8,11 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use crate::components::{
-    Badge, Button, Failure, Foreign, Icon, Loading, Look, Symbol, TextField, Tone,
+    Badge, Button, EnglishDetail, Failure, Foreign, Icon, Loading, Look, Symbol, TextField, Tone,
 };
 use crate::format;
 use crate::i18n::{either, say, words};
+use crate::pages::virtual_server::reasons;
 use crate::session::{Session, explain};
 
 words! {
@@ -20,9 +21,9 @@ words! {
         body: "Body preview", "正文预览";
         header: "Headers", "响应头";
         host: "Host", "主机";
-        host_hint: "The host name that clients request. Leave empty to use the address.", "客户端请求的主机名。留空：使用地址。";
+        host_hint: "The host name that clients request. Leave empty to use the address.", "客户端请求的主机名。留空则使用地址。";
         no_answer: "No response", "没有响应";
-        not_sent: "Could not send the request", "未能发送";
+        not_sent: "Could not send the request", "未能发送请求";
         path: "Path", "路径";
         send: "Send", "发送";
         title: "Test request", "测试请求";
@@ -123,7 +124,10 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
         ),
         None => say!("from {address}, tested on node {node}", "{address}（由节点 {node} 发出）"),
     };
-    let fault = report.fault.map(|text| view! { <p class="reason"><Foreign text /></p> });
+    let fault = report.fault.map(|text| {
+        let title = either("The request failed: ", "请求失败：");
+        view! { <p class="reason">{title}<Foreign text /></p> }
+    });
     let warning = report.certificate_fault.map(|fault| {
         view! {
             <p class="notice warning">
@@ -168,20 +172,30 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
     }
 }
 
-/// Who serves such requests now, or why nobody does.
+/// The member that would serve such a request, or why none would.
 fn way_text(way: ExplainReport) -> AnyView {
-    let served = way.member.map(|member| {
-        let pool = way.pool.unwrap_or_default();
-        say!(
+    if let (Some(pool), Some(member)) = (&way.pool, &way.member) {
+        let text = say!(
             "Pool {pool} handles this request. The next one may go to {member}.",
-            "此类请求由服务器池 {pool} 处理，下一个可能送往 {member}。"
-        )
-    });
-    let text = format!("{}: {}", format::sentence(&way.verdict), way.why);
-    match served {
-        Some(served) => view! { <p>{served}</p> }.into_any(),
-        None => view! { <p><Foreign text /></p> }.into_any(),
+            "此请求由服务器池 {pool} 处理，下一个请求可能转发到 {member}。"
+        );
+        return view! { <p>{text}</p> }.into_any();
     }
+    let rule = way.rule.clone().filter(|_| way.pool.is_none()).map(|rule| {
+        view! { <p>{say!("Rule {rule} handles this request.", "此请求由规则 {rule} 处理。")}</p> }
+    });
+    let failure = way.reason.map(|code| {
+        let reasons = reasons();
+        move || {
+            let reason = reasons.with(|reasons| reasons.find(&code));
+            let (text, advice) =
+                (reason.text.chosen().to_owned(), reason.advice.chosen().to_owned());
+            view! { <p><strong>{text}</strong> <br /> {advice}</p> }
+        }
+    });
+    let is_explained = rule.is_some() || failure.is_some();
+    let verdict = (!is_explained).then(|| view! { <EnglishDetail text=way.verdict /> });
+    view! { {failure} {rule} {verdict} }.into_any()
 }
 
 /// Why browsers would warn.
@@ -193,7 +207,7 @@ fn certificate_text(fault: ShownCertificateFault) -> &'static str {
         ),
         ShownCertificateFault::NameMismatch => either(
             "Browsers will show a warning: the certificate does not match the host name.",
-            "浏览器会发出警告：证书属于其他主机。",
+            "浏览器会发出警告：证书与主机名不匹配。",
         ),
         ShownCertificateFault::UnknownCa => either(
             "Browsers will show a warning: the certificate is not issued by a trusted CA, or its chain is incomplete.",

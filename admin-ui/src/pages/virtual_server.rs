@@ -25,7 +25,6 @@ use web_sys::HtmlElement;
 
 use super::name_page;
 use super::object::{BackToAll, ObjectHead, ObjectTabs, pair};
-use super::pool::checks::failing_checks;
 use crate::components::{Empty, Loading, Past, Symbol, Uses};
 use crate::declared::{PoolView, ServerView};
 use crate::i18n::{either, say, texts};
@@ -58,6 +57,8 @@ struct Site {
     server: Memo<Option<Resource<ServerView>>>,
     /// Where its requests end up; empty until it is known.
     branches: RwSignal<Vec<Branch>>,
+    /// The documents of its policies.
+    policies: RwSignal<Vec<Value>>,
     /// Why that could not be read.
     problem: RwSignal<Option<Problem>>,
     seen: Memo<Seen>,
@@ -92,6 +93,7 @@ impl Site {
             live,
             server,
             branches,
+            policies: RwSignal::new(Vec::new()),
             problem,
             seen: Memo::new(move |_| seen(live, server, branches)),
             past: Past::follow(Signal::stored(View::new(Subject::VirtualServer(name.to_owned())))),
@@ -135,7 +137,8 @@ impl Site {
                     return;
                 }
                 match read {
-                    Ok(branches) => {
+                    Ok((branches, policies)) => {
+                        self.policies.set(policies);
                         self.branches.set(branches);
                         self.problem.set(None);
                     }
@@ -147,14 +150,17 @@ impl Site {
     }
 }
 
-async fn read_branches(client: &Client, name: &str) -> Result<Vec<Branch>, ClientError> {
+async fn read_branches(
+    client: &Client,
+    name: &str,
+) -> Result<(Vec<Branch>, Vec<Value>), ClientError> {
     let server = client.get_value(Kind::VirtualServer, name).await?;
     let names = server.pointer("/spec/policies").and_then(Value::as_array);
     let mut policies = Vec::new();
     for policy in names.into_iter().flatten().filter_map(Value::as_str) {
         policies.push(client.get_value(Kind::Policy, policy).await?);
     }
-    Ok(branches(&server, &policies))
+    Ok((branches(&server, &policies), policies))
 }
 
 fn seen(
@@ -201,7 +207,7 @@ fn named(name: String) -> AnyView {
         (false, _) => view! { <Loading /> }.into_any(),
         (true, false) => {
             let title = kind::title(Kind::VirtualServer, &site.name.read_value());
-            let title = say!("Could not find {title}", "没有{title}");
+            let title = say!("Could not find {title}", "找不到{title}");
             view! { <Empty symbol=Symbol::VirtualServers title /> }.into_any()
         }
         (true, true) => found(site),
@@ -236,10 +242,8 @@ fn found(site: Site) -> AnyView {
         .into_any(),
     };
     let uses = view! { <Uses kind=Kind::VirtualServer name /> };
-    let pools = move || site.seen.with(|seen| seen.members.keys().cloned().collect::<Vec<_>>());
     view! {
         {verdict::draw(site)}
-        <For each=pools key=String::clone children=failing_checks />
         {way::draw(site)}
         {of_requests}
         <section class="card" aria-label=texts().summary>

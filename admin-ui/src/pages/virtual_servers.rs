@@ -15,7 +15,6 @@ use crate::kind;
 use crate::list::{Cell, Row, State};
 use crate::live::Live;
 use crate::rates::{Meter, Subject};
-use crate::site::hosts::{self, Hosts};
 use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
 
 /// The page.
@@ -23,11 +22,14 @@ use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
 pub(crate) fn VirtualServers() -> impl IntoView {
     let t = texts();
     name_page(t.virtual_servers);
-    let (live, hosts) = (Live::here(), hosts::watch());
+    let live = Live::here();
     let domains = Memo::new(move |_| {
-        let declared = live.declared.read();
-        let servers = declared.iter().flat_map(|declared| &declared.virtual_servers);
-        hosts.with(|hosts| servers.map(|server| searchable(hosts, server)).collect())
+        let index = live.index.read();
+        let searchable = |name: String| {
+            let hosts = Vec::from_iter(index.host_names(Kind::VirtualServer, &name));
+            (name, hosts.join("\n"))
+        };
+        index.names(Kind::VirtualServer).into_iter().map(searchable).collect()
     });
     view! {
         <header class="page-head">
@@ -41,11 +43,6 @@ pub(crate) fn VirtualServers() -> impl IntoView {
             <Servers brief=false domains />
         </section>
     }
-}
-
-/// A virtual server's name, and its host names as text to search.
-fn searchable(hosts: &Hosts, server: &Resource<ServerView>) -> (String, String) {
-    (server.name.clone(), Vec::from_iter(hosts.of_server(server)).join("\n"))
 }
 
 /// The host names of each virtual server.
@@ -167,8 +164,7 @@ impl Told<'_> {
         };
         let state = server_state(&server.spec, listeners);
         if let Some(diagnostic) = self.unserved.get(&server.name).filter(|_| server.spec.enabled) {
-            let known = (t.diagnostic)(diagnostic);
-            let reason = format::sentence(&known.unwrap_or_else(|| diagnostic.message.clone()));
+            let reason = crate::i18n::sentence(diagnostic);
             return cell(0, State::Bad, either("Unavailable", "服务不可用"), reason);
         }
         match state {

@@ -1,6 +1,6 @@
 use ballast_model::api::{IndexedResource, ResourceIndex};
 use ballast_model::diagnostic::Subject;
-use ballast_model::{Protocol, Resource};
+use ballast_model::{Diagnostic, Protocol, Resource};
 use serde_json::json;
 
 use super::*;
@@ -8,6 +8,7 @@ use crate::declared::{PoolView, ServerView};
 
 fn index(names: &[(Kind, &str)]) -> Index {
     let item = |(kind, name): &(Kind, &str)| IndexedResource {
+        host_names: Vec::new(),
         kind: *kind,
         name: (*name).to_owned(),
         description: format!("What {name} is for"),
@@ -106,28 +107,21 @@ fn what_is_wrong_is_offered_first_then_what_was_seen_last() {
 
 #[test]
 fn a_host_name_finds_what_serves_it() {
-    let names =
-        [(Kind::VirtualServer, "shop"), (Kind::Policy, "routes"), (Kind::Certificate, "any")];
-    let server = ServerView {
-        policies: vec!["routes".to_owned()],
-        certificates: vec!["any".to_owned()],
-        ..ServerView::new(Protocol::Https, ([192, 0, 2, 1], 443).into(), "web")
+    let serving = |kind, name, host: &str| IndexedResource {
+        host_names: vec![host.to_owned()],
+        ..index(&[(kind, name)]).find(kind, name).unwrap().clone()
     };
-    let declared =
-        Declared { virtual_servers: vec![resource("shop", server)], ..Declared::default() };
-    let rule = json!({ "name": "blog", "when": { "host": ["blog.a.test"] } });
-    let hosts = Hosts::new(
-        &[json!({ "name": "routes", "spec": { "rules": [rule] } })],
-        &[json!({ "name": "any", "spec": { "acme": { "names": ["*.a.test"] } } })],
-    );
-    let mut all = entries(&index(&names), Some(&declared), Vec::new(), &[]);
-    add_hosts(&mut all, &hosts, Some(&declared));
+    let uses = vec![reference(Kind::Policy, "routes"), reference(Kind::Certificate, "any")];
+    let items = vec![
+        IndexedResource { uses, ..serving(Kind::VirtualServer, "shop", "sni.b.test") },
+        serving(Kind::Policy, "routes", "blog.a.test"),
+        serving(Kind::Certificate, "any", "*.a.test"),
+    ];
+    let all = entries(&Index::new(ResourceIndex { index: 1, items }), None, Vec::new(), &[]);
+    assert_eq!(find(&all, "sni.b.test").0[0].title, "shop");
     let (found, _) = find(&all, "blog.a.test");
     let found: Vec<_> = found.iter().map(|it| (&*it.title, &*it.note)).collect();
-    assert_eq!(
-        found,
-        [("shop", "blog.a.test"), ("routes", "blog.a.test · rule blog"), ("any", "*.a.test")]
-    );
+    assert_eq!(found, [("shop", "blog.a.test"), ("routes", "blog.a.test"), ("any", "*.a.test")]);
 }
 
 #[test]

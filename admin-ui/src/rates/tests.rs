@@ -34,6 +34,7 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             }],
         }),
         error: None,
+        error_key: None,
     };
     ClusterStatus {
         cluster_name: "test".to_owned(),

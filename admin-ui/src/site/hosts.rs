@@ -49,12 +49,10 @@ impl Hosts {
     pub(crate) fn of_server(&self, server: &Resource<ServerView>) -> BTreeSet<String> {
         let routed = server.spec.policies.iter().filter_map(|it| self.policies.get(it)).flatten();
         let covered = server.spec.certificates.iter().filter_map(|it| self.certificates.get(it));
-        let described = server.description.split(is_separator).map(str::to_lowercase);
-        let described = described.filter(|word| word.contains('.') && is_domain(word));
         routed
             .map(|it| it.host.clone())
             .chain(covered.flatten().cloned())
-            .chain(described)
+            .chain(described(&server.description))
             .collect()
     }
 
@@ -66,6 +64,12 @@ impl Hosts {
             Some(format!("{policy}/{}", found.rule))
         })
     }
+}
+
+/// The domains that a description mentions.
+pub(crate) fn described(description: &str) -> impl Iterator<Item = String> {
+    let words = description.split(is_separator).map(str::to_lowercase);
+    words.filter(|word| word.contains('.') && is_domain(word))
 }
 
 fn rule_hosts(policy: &Value) -> Vec<RuleHost> {
@@ -95,15 +99,13 @@ fn is_separator(c: char) -> bool {
 
 /// Splits typed text into unique lowercase domains. URLs are reduced to their host, and `to_ascii` converts
 /// internationalized names. Invalid entries are kept, so that they can be reported.
-pub(crate) fn parse(text: &str, to_ascii: impl Fn(&str) -> Option<String>) -> Vec<String> {
+pub(crate) fn parse(text: &str, to_ascii: impl Fn(&str) -> String) -> Vec<String> {
     let mut domains = Vec::new();
     for word in text.split(is_separator).filter(|word| !word.is_empty()) {
         let host = word.split_once("://").map_or(word, |(_, rest)| rest);
         let host = host.split(['/', ':']).next().unwrap_or_default().trim_end_matches('.');
         let host = if host.is_empty() { word } else { host }.to_lowercase();
-        let (star, name) = host.strip_prefix("*.").map_or(("", &*host), |name| ("*.", name));
-        let ascii = if name.is_ascii() { None } else { to_ascii(name) };
-        let domain = format!("{star}{}", ascii.as_deref().unwrap_or(name));
+        let domain = to_ascii(&host);
         if !domains.contains(&domain) {
             domains.push(domain);
         }

@@ -20,6 +20,7 @@ fn site() -> Site {
 
 fn index(there: &[(Kind, &str)]) -> Index {
     let item = |(kind, name): &(Kind, &str)| IndexedResource {
+        host_names: Vec::new(),
         kind: *kind,
         name: (*name).to_owned(),
         description: String::new(),

@@ -60,6 +60,7 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
             virtual_servers: Vec::new(),
         }),
         error: None,
+        error_key: None,
     };
     ClusterStatus {
         cluster_name: "test".to_owned(),

@@ -1,71 +1,22 @@
-//! Converts internationalized domain names to their ASCII form (Punycode, RFC 3492).
+//! Converts internationalized domain names to their ASCII form, with the browser's URL parser.
 
-const DIGITS: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
-/// Longest DNS label.
-const LABEL_MAX_CHARS: usize = 63;
-
-/// Encodes each label that has non-ASCII letters. There is no Unicode normalization, so labels with combining accents,
-/// full-width forms or symbols are left for the server to reject.
-pub(super) fn to_ascii(host: &str) -> String {
-    let is_plain =
-        |c: char| c == '-' || (c.is_alphanumeric() && !('\u{fb00}'..='\u{ffef}').contains(&c));
-    let label = |label: &str| {
-        let lower = label.to_lowercase();
-        if label.is_ascii()
-            || lower.chars().count() > LABEL_MAX_CHARS
-            || !lower.chars().all(is_plain)
-        {
-            return label.to_owned();
-        }
-        format!("xn--{}", punycode(&lower))
-    };
-    host.split(['.', '。']).map(label).collect::<Vec<_>>().join(".")
+/// Converts a host name or a wildcard. Anything else is returned unchanged, so that validation reports it.
+pub(crate) fn to_ascii(host: &str) -> String {
+    let (wildcard, name) = host.strip_prefix("*.").map_or(("", host), |name| ("*.", name));
+    // The parser would silently drop a port, a path or a user name.
+    let is_bare =
+        name.bytes().all(|b| !b.is_ascii() || b.is_ascii_alphanumeric() || b"-._".contains(&b));
+    let ascii = (is_bare && !name.is_ascii()).then(|| parse(name)).flatten();
+    format!("{wildcard}{}", ascii.as_deref().unwrap_or(name))
 }
 
-/// RFC 3492 §6.3.
-fn punycode(label: &str) -> String {
-    let points: Vec<usize> = label.chars().map(|c| c as usize).collect();
-    let mut output: String = label.chars().filter(char::is_ascii).collect();
-    let basic_count = output.len();
-    if basic_count > 0 {
-        output.push('-');
-    }
-    let (mut current, mut delta, mut bias, mut handled) = (128, 0, 72, basic_count);
-    while let Some(next) = points.iter().copied().filter(|point| *point >= current).min() {
-        delta += (next - current) * (handled + 1);
-        for &point in &points {
-            delta += usize::from(point < next);
-            if point == next {
-                push_number(&mut output, delta, bias);
-                bias = adapt(delta, handled + 1, handled == basic_count);
-                (delta, handled) = (0, handled + 1);
-            }
-        }
-        (current, delta) = (next + 1, delta + 1);
-    }
-    output
+#[cfg(feature = "app")]
+fn parse(name: &str) -> Option<String> {
+    web_sys::Url::new(&format!("http://{name}")).ok().map(|url| url.hostname())
 }
 
-/// RFC 3492 §3.3.
-fn push_number(output: &mut String, mut number: usize, bias: usize) {
-    for position in (36_usize..).step_by(36) {
-        let threshold = position.saturating_sub(bias).clamp(1, 26);
-        if number < threshold {
-            break;
-        }
-        output.push(char::from(DIGITS[threshold + (number - threshold) % (36 - threshold)]));
-        number = (number - threshold) / (36 - threshold);
-    }
-    output.push(char::from(DIGITS[number]));
-}
-
-/// RFC 3492 §6.1.
-fn adapt(delta: usize, count: usize, is_first: bool) -> usize {
-    let mut delta = delta / if is_first { 700 } else { 2 };
-    delta += delta / count;
-    let mut bias = 0;
-    while delta > 455 {
-        (delta, bias) = (delta / 35, bias + 36);
-    }
-    bias + 36 * delta / (delta + 38)
+/// Native tests have no browser; the browser suite tests the conversion.
+#[cfg(not(feature = "app"))]
+fn parse(_name: &str) -> Option<String> {
+    None
 }

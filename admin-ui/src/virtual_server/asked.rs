@@ -37,7 +37,7 @@ impl Asked {
             Err(line) => {
                 faults.headers = Some(say!(
                     "“{line}” is not a valid header. Use “Name: value”",
-                    "“{line}”不是请求头字段：请写成“名称: 值”"
+                    "“{line}”不是有效的请求头，请使用“名称: 值”格式"
                 ));
             }
         }
@@ -50,7 +50,7 @@ impl Asked {
             source => match source.parse::<IpAddr>() {
                 Ok(source) => request.source = source,
                 Err(_) => {
-                    let fault = either("Enter an IPv4 or IPv6 address", "须为 IPv4 或 IPv6 地址");
+                    let fault = either("Enter an IPv4 or IPv6 address", "请输入 IPv4 或 IPv6 地址");
                     faults.source = Some(fault.to_owned());
                 }
             },
@@ -107,19 +107,19 @@ fn headers(text: &str) -> Result<BTreeMap<String, String>, String> {
 pub(crate) fn outcome(report: &ExplainReport) -> String {
     match (report.status, &report.member, &report.pool) {
         (Some(status), ..) if report.reason.is_some() => {
-            say!("The request would fail with {status}", "请求会失败：客户端收到 {status}")
+            say!("The request would fail with status {status}", "请求将失败，状态码 {status}")
         }
         (Some(status), ..) => {
-            say!("A rule would respond with {status}", "由规则直接响应 {status}")
+            say!("A rule would respond with {status}", "规则将直接返回 {status}")
         }
         (None, Some(member), Some(pool)) => {
             say!(
                 "Would be sent to member {member} of pool {pool}",
-                "由服务器池 {pool} 的成员 {member} 响应"
+                "将转发到服务器池 {pool} 的成员 {member}"
             )
         }
         (None, _, Some(pool)) => {
-            say!("Would be sent to a member of pool {pool}", "由服务器池 {pool} 的某个成员响应")
+            say!("Would be sent to a member of pool {pool}", "将转发到服务器池 {pool} 的某个成员")
         }
         (None, _, None) => report.verdict.clone(),
     }

@@ -30,20 +30,20 @@ const FIELDS: [(&str, &str, &str); 22] = [
     ("attempts", "Members tried", "尝试的成员数"),
     ("node", "Node", "节点"),
     ("time", "Time", "时间"),
-    ("request_us", "Request read time", "读取请求"),
+    ("request_us", "Request read time", "读取请求耗时"),
     ("first_byte_us", "Time to first byte", "首字节时间"),
     ("queue_us", "Queue time", "排队时间"),
-    ("connect_us", "Connect time", "建立连接"),
+    ("connect_us", "Connect time", "连接耗时"),
     ("tls_us", "Member TLS handshake", "与成员的 TLS 握手"),
-    ("body_us", "Response send time", "发送响应"),
+    ("body_us", "Response send time", "发送响应耗时"),
     ("client", "Client", "客户端"),
     ("host", "Host", "主机"),
     ("protocol", "Protocol", "协议"),
     ("tls_version", "TLS", "TLS"),
     ("received_bytes", "Bytes received", "接收字节数"),
     ("sent_bytes", "Bytes sent", "发送字节数"),
-    ("request_id", "Request ID", "请求"),
-    ("trace_id", "Trace ID", "跟踪"),
+    ("request_id", "Request ID", "请求 ID"),
+    ("trace_id", "Trace ID", "追踪 ID"),
 ];
 
 /// What requests are chosen by.
@@ -94,21 +94,23 @@ pub(crate) fn filter(virtual_server: &str, typed: &Typed) -> Result<TailFilter, 
     let mut faults = Typed::new();
     let status = text(By::Status).map(str::parse::<StatusFilter>).transpose();
     if status.is_err() {
-        let fault =
-            either("Enter a status such as 503, 5xx or 400-499", "须形如 503、5xx 或 400-499");
+        let fault = either(
+            "Enter a status such as 503, 5xx or 400-499",
+            "请输入状态码，例如 503、5xx 或 400-499",
+        );
         faults.insert(By::Status, fault.to_owned());
     }
     let client = text(By::Client).map(str::parse::<Cidr>).transpose();
     if client.is_err() {
         let fault = either(
             "Enter an IP address or a network, such as 192.0.2.0/24",
-            "须为地址或网段，例如 192.0.2.0/24",
+            "请输入 IP 地址或网段，例如 192.0.2.0/24",
         );
         faults.insert(By::Client, fault.to_owned());
     }
     let duration_ms = text(By::Duration).map(str::parse::<u32>).transpose();
     if duration_ms.is_err() {
-        let fault = either("Enter a whole number", "须为整数");
+        let fault = either("Enter a whole number", "请输入整数");
         faults.insert(By::Duration, fault.to_owned());
     }
     let (Ok(status), Ok(client), Ok(duration_ms)) = (status, client, duration_ms) else {

@@ -146,7 +146,7 @@ fn point(at_ms: u64, good: u64, bad: u64) -> MeasuredPoint {
 fn what_happened_before_it_went_wrong_is_told() {
     let mark = |at_ms, index| {
         let body = MarkBody::Config { index, actor: "ada".to_owned(), note: None, changed: vec![] };
-        Mark { at_ms, body }
+        Mark { at_ms, diagnostic: None, body }
     };
     let mut measured = Measurements {
         step_ms: 10_000,
@@ -233,7 +233,7 @@ fn what_becomes_of_a_request_is_a_sentence() {
     };
     assert_eq!(
         report(json!({ "status": 503, "reason": "no_member" })),
-        "The request would fail with 503"
+        "The request would fail with status 503"
     );
     assert_eq!(report(json!({ "status": 301 })), "A rule would respond with 301");
     assert_eq!(

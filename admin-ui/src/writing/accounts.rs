@@ -43,7 +43,7 @@ impl Writer {
             done.map_err(|error| explain_write(&error))?;
         }
         let names = users.join(", ");
-        let title = say!("{names}: 2FA reset", "{names}：现在仅凭密码即可登录");
+        let title = say!("{names}: 2FA reset", "{names}：双因素认证已重置");
         self.toasts.good(title);
         Ok(())
     }
@@ -54,7 +54,7 @@ impl Writer {
         let set = self.session.client().set_account_rules(&rules).await;
         self.live.refresh();
         set.map_err(|error| explain_write(&error))?;
-        self.toasts.good(either("2FA requirement saved", "规则已保存"));
+        self.toasts.good(either("2FA requirement saved", "双因素认证要求已保存"));
         Ok(())
     }
 }

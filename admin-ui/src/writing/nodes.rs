@@ -28,8 +28,8 @@ impl Writer {
         self.live.refresh();
         let done = done.map_err(|error| explain_write(&error))?;
         let title = match role {
-            NodeRole::Traffic => say!("{node} is now a traffic node", "{node} 开始承载流量"),
-            NodeRole::Witness => say!("{node} is now a witness", "{node} 现仅参与投票"),
+            NodeRole::Traffic => say!("{node} is now a traffic node", "{node} 已转为流量节点"),
+            NodeRole::Witness => say!("{node} is now a witness", "{node} 已转为见证节点"),
         };
         self.toasts.taken(title, &done.not_applied);
         Ok(())

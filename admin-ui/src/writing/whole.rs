@@ -90,11 +90,9 @@ impl Writer {
     /// What `wanted` would do. Nothing is written.
     pub(crate) async fn preview(self, wanted: &Wanted, drafts: Drafts) -> Result<Preview, Problem> {
         let client = self.session.client();
-        let back =
-            |to: u64, resources: Vec<ResourceRef>| RollbackRequest { to, resources, note: None };
         let found = match wanted {
             Wanted::Back { to, resources } => {
-                rollback(&client, back(*to, resources.clone()), Vec::new()).await
+                rollback(&client, back_to(*to, resources.clone()), Vec::new()).await
             }
             Wanted::Backup { file, options } => backup(&client, file, options).await,
             Wanted::Declaration(declaration) => {
@@ -210,8 +208,8 @@ impl Writer {
         let client = self.session.client();
         let recent = recent(&client, change).await.map_err(|error| explain(&error))?;
         if !past::later(&recent, change, &resources).is_empty() {
-            let title = either("The configuration has changed since then", "此后又有更改");
-            let detail = either("Roll it back from the change history.", "请在历史记录中恢复。");
+            let title = either("The configuration has changed since then", "配置此后已被更改");
+            let detail = either("Roll it back from the change history.", "请在更改记录中回滚。");
             return Err(Problem::new(0, "changed_since", title, detail));
         }
         let newest = recent.first().map_or(change, |entry| entry.index);
@@ -226,6 +224,12 @@ impl Writer {
 pub(super) fn changed(plan: &Plan) -> Vec<ResourceRef> {
     let items = plan.items.iter().filter(|item| item.action != PlanAction::Unchanged);
     items.map(|item| item.resource.clone()).collect()
+}
+
+/// A rollback, with a default comment in the user's language.
+fn back_to(to: u64, resources: Vec<ResourceRef>) -> RollbackRequest {
+    let note = Some(say!("Rolled back to change #{to}", "回滚到更改 #{to}"));
+    RollbackRequest { to, resources, note }
 }
 
 /// The rollback that undoes a change, with a default comment that names it.
@@ -311,8 +315,8 @@ async fn of_drafts(client: &Client, drafts: Drafts) -> Result<Preview, Problem> 
                 "{title} 已被他人删除，将重新创建"
             ),
             (false, true) => say!(
-                "{title} was changed by someone else; your changes are merged on top",
-                "{title} 已被他人更改；您的更改将基于最新版本"
+                "{title} was changed by someone else; your changes will be merged into the latest version",
+                "{title} 已被他人更改，您的更改将合并到最新版本"
             ),
             (false, false) => say!(
                 "{title} was changed by someone else in the same fields; your values are kept: {names}",

@@ -4,16 +4,16 @@ use leptos::prelude::*;
 use leptos_router::components::A;
 
 use super::frame::{Frame, clock_to_s};
-use crate::components::{Foreign, Icon, Symbol};
+use crate::components::{Icon, Said, Symbol};
 use crate::i18n::{say, texts, words};
 use crate::measured::marks::{Happening, What, happenings};
 
 words! {
     /// What stands around the list.
     Words {
-        none: "No configuration changes, member failures or failovers.", "没有更改，没有成员故障，也没有地址迁移。";
+        none: "No configuration changes, member failures or failovers.", "没有配置更改、成员故障或故障切换。";
         on_charts: "Mark on charts", "在图表上标记";
-        title: "Events in this time range", "期间发生的事件";
+        title: "Events in this time range", "此时间范围内的事件";
     }
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn Happened(frame: Frame, max_count: usize) -> impl IntoView {
 }
 
 fn line(frame: Frame, happening: &Happening) -> AnyView {
-    let Happening { at_ms, what, text, why, nodes, path, .. } = happening.clone();
+    let Happening { at_ms, what, text, why, cause, nodes, path, .. } = happening.clone();
     let (symbol, class) = match what {
         What::Changed => (Symbol::Edit, "accent"),
         What::Down => (Symbol::Down, "bad"),
@@ -65,11 +65,10 @@ fn line(frame: Frame, happening: &Happening) -> AnyView {
         What::Up => (Symbol::Up, "good"),
     };
     let nodes = (!nodes.is_empty()).then(|| format!(" ({})", nodes.join(", ")));
-    // What people wrote is in whatever language they speak.
-    let why = (!why.is_empty()).then(|| match what {
-        What::Changed => view! { <span>{why}</span> }.into_any(),
-        _ => view! { <Foreign text=why /> }.into_any(),
-    });
+    let why = match cause {
+        Some(diagnostic) => Some(view! { <Said diagnostic /> }.into_any()),
+        None => (!why.is_empty()).then(|| view! { <span>{why}</span> }.into_any()),
+    };
     view! {
         <li class:here=move || frame.is_at(at_ms)>
             <time>{clock_to_s(at_ms)}</time>

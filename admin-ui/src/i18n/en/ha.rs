@@ -113,7 +113,7 @@ fn concern(concern: &Concern) -> String {
             format!("{group} has no standby: if {owner} fails, its addresses go offline")
         }
         Concern::Degraded { group, node } => format!("{group}: {node} is degraded"),
-        Concern::Out { group, node } => format!("{group}: {node} can't take over"),
+        Concern::Out { group, node } => format!("{group}: {node} cannot take over"),
     }
 }
 

@@ -27,17 +27,17 @@ words! {
         begin: "Continue", "继续";
         code: "Verification code", "验证码";
         codes_hint: "Store these recovery codes somewhere other than your phone. If you lose the phone, each code signs you in once.", "请将这些恢复码保存在手机以外的地方。手机丢失时，每个恢复码可登录一次。";
-        confirm: "Enable 2FA", "启用";
-        disable: "Disable 2FA", "停用";
+        confirm: "Enable 2FA", "启用双因素认证";
+        disable: "Disable 2FA", "停用双因素认证";
         disabled: "2FA is disabled", "双因素认证已停用";
         enabled: "2FA is enabled", "双因素认证已启用";
-        kept: "I have saved these codes", "我已保存";
-        not_done: "Could not update 2FA", "操作未成功";
+        kept: "I have saved these codes", "我已保存这些恢复码";
+        not_done: "Could not update 2FA", "未能更新双因素认证";
         or_type: "Or enter this key in the app:", "或在应用中输入此密钥：";
         password_hint: "Enter your password to confirm that it's you.", "请输入密码以确认身份。";
-        picture: "QR code for your authenticator app", "包含密钥的二维码";
-        scan: "Scan this code with an authenticator app, such as Aegis, Google Authenticator or 1Password.", "请用一次性验证码应用扫描，例如 Aegis、Google Authenticator 或 1Password。";
-        why: "With 2FA, a stolen password is not enough to sign in as you.", "这样，仅凭被盗的密码无法以您的身份登录。";
+        picture: "QR code for your authenticator app", "供验证器应用扫描的二维码";
+        scan: "Scan this code with an authenticator app, such as Aegis, Google Authenticator or 1Password.", "请使用验证器应用（如 Aegis、Google Authenticator 或 1Password）扫描此二维码。";
+        why: "With 2FA, a stolen password is not enough to sign in as you.", "启用双因素认证后，即使密码被盗，他人也无法登录您的账户。";
     }
 }
 
@@ -117,8 +117,8 @@ pub(super) fn FactorCard(own: Own, info: AccountInfo) -> impl IntoView {
         Some(at_ms) => {
             let (since, count) = (clock(at_ms), info.recovery_code_count);
             let text = say!(
-                "Enabled since {since}. Recovery codes left: {count}",
-                "添加于 {since}。剩余恢复码：{count}"
+                "Enabled on {since}. Recovery codes left: {count}",
+                "启用于 {since}。剩余恢复码：{count}"
             );
             view! {
                 <p>{text}</p>
@@ -257,7 +257,7 @@ fn Disable(own: Own) -> impl IntoView {
                     value=code
                     autocomplete="one-time-code"
                     required=true
-                    hint=either("You can also enter a recovery code.", "或一个恢复码。")
+                    hint=either("You can also enter a recovery code.", "也可以输入恢复码。")
                 />
                 {attempt.failure()}
                 <div class="button-row start">

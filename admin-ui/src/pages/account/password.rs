@@ -115,7 +115,7 @@ pub(super) fn PasswordCard(session: Session) -> impl IntoView {
                     error=repeated_error
                 />
                 {move || {
-                    let title = either("Could not confirm the password change", "密码可能未更改");
+                    let title = either("Your password may not have been changed", "无法确认密码是否已更改");
                     problem.get().map(|problem| view! { <Failure title problem /> })
                 }}
                 <div class="button-row start">

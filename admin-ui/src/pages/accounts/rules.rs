@@ -18,10 +18,10 @@ const NAMED_MAX_COUNT: usize = 8;
 words! {
     /// What the card says.
     Words {
-        hint: "Codes come from an authenticator app. This applies only to local users, not to LDAP users, OpenID Connect users or tokens.", "验证码由手机应用显示。此要求仅适用于本地用户，不适用于 LDAP、OpenID Connect 用户和令牌。";
+        hint: "Codes come from an authenticator app. This applies only to local users, not to LDAP users, OpenID Connect users or tokens.", "验证码由验证器应用生成。此要求仅适用于本地用户，不适用于 LDAP 用户、OpenID Connect 用户和令牌。";
         nobody: "Individually selected users", "仅限逐个指定的用户";
         title: "Two-factor authentication (2FA)", "双因素认证（2FA）";
-        whom: "Required for", "要求对象";
+        whom: "Required for", "适用范围";
     }
 }
 
@@ -65,11 +65,11 @@ pub(super) fn RulesCard(
             (0, _) => return None,
             (_, 0) => say!(
                 "These users must set up 2FA before they can do anything else: {shown}",
-                "以下用户尚无双因素认证，添加之前无法进行其他操作：{shown}"
+                "以下用户必须先设置双因素认证，才能进行其他操作：{shown}"
             ),
             _ => say!(
                 "These users must set up 2FA before they can do anything else: {shown} and {more} more",
-                "以下用户及另外 {more} 名用户尚无双因素认证，添加之前无法进行其他操作：{shown}"
+                "以下用户必须先设置双因素认证，才能进行其他操作：{shown} 及另外 {more} 名用户"
             ),
         };
         Some(view! { <p class="hint">{text}</p> })

@@ -54,7 +54,7 @@ fn Named(name: String) -> impl IntoView {
     });
     let gone = move || {
         let title = kind::title(Kind::User, &stored.read_value());
-        let title = say!("Could not find {title}", "没有{title}");
+        let title = say!("Could not find {title}", "找不到{title}");
         view! { <Empty symbol=Symbol::Users title /> }
     };
     view! {
@@ -119,7 +119,7 @@ fn Buttons(
                 <Show when=move || has_factor.get()>
                     <Button
                         symbol=Symbol::Remove
-                        text=either("Reset 2FA…", "重置双因素认证……")
+                        text=either("Reset 2FA…", "重置双因素认证…")
                         press=reset
                     />
                 </Show>
@@ -164,7 +164,7 @@ pub(super) fn ResetDialog(asking: RwSignal<Option<Reset>>) -> impl IntoView {
     let failure = move || {
         let problem = problem.get()?;
         let title = match may_be_done(&problem) {
-            true => either("Could not confirm the reset", "可能已执行"),
+            true => either("2FA may have been reset", "无法确认是否已重置"),
             false => texts().not_saved,
         };
         Some(view! { <Failure title problem /> })
@@ -175,7 +175,7 @@ pub(super) fn ResetDialog(asking: RwSignal<Option<Reset>>) -> impl IntoView {
                 <p>
                     {either(
                         "Use this when a user has lost their phone. Until they set up 2FA again, anyone who knows the password can sign in.",
-                        "用于手机丢失的情况。在重新添加之前，知道密码的人即可登录。",
+                        "适用于用户丢失手机的情况。在重新设置双因素认证之前，任何知道密码的人都可以登录。",
                     )}
                 </p>
                 {failure}

@@ -6,7 +6,6 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 
 use crate::components::{Button, Foreign, ObjectLink, Symbol};
-use crate::format;
 use crate::heed::heed;
 use crate::i18n::{either, words};
 use crate::index::reference;
@@ -18,8 +17,8 @@ use crate::writing::Writer;
 words! {
     /// What stands at it.
     Words {
-        by: "Source", "来自";
-        next: "Next renewal", "下次申请";
+        by: "ACME account", "ACME 账户";
+        next: "Next renewal", "下次续期";
         next_try: "Next attempt", "下次尝试";
         renew: "Renew now", "立即续期";
         state: "Renewal", "续期";
@@ -70,8 +69,8 @@ fn facts(report: &IssuanceReport) -> AnyView {
     };
     let next = next.map(|name| pair(name, clock(report.next_at_ms).into_any()));
     let failure = report.failure.as_ref().map(|failure| {
-        let text = format::sentence(&failure.message);
-        view! { <p class="reason"><Foreign text /></p> }
+        let (title, text) = (either("Last error: ", "最近一次错误："), failure.to_message());
+        view! { <p class="reason">{title}<Foreign text /></p> }
     });
     view! {
         <dl class="facts-list">

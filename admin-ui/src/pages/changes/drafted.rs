@@ -17,9 +17,9 @@ words! {
     /// What stands on the card.
     Words {
         changed: "Changed", "已更改";
-        changed_since: "Also changed by someone else; the changes will be merged", "此后被他人更改：双方的更改将合并";
+        changed_since: "Also changed by someone else; the changes will be merged", "他人也做了更改，双方的更改将被合并";
         discard: "Discard", "放弃";
-        hint: "Drafts have no effect until you apply them. They are kept in this browser tab until you apply them or sign out.", "以下内容尚未生效，仅保存在此标签页中，直到您应用或退出登录。";
+        hint: "Drafts take effect only when you apply them. Until then, they are kept in this browser tab, and are lost if you sign out.", "草稿应用后才会生效。在此之前，草稿保存在此浏览器标签页中，退出登录后将丢失。";
         make: "Review and apply…", "查看并应用…";
         new: "New", "新建";
         title: "Drafts", "草稿";

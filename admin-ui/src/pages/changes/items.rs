@@ -99,7 +99,7 @@ fn Item(
     let table = (!fields.is_empty()).then(|| {
         let hidden = fields.len().saturating_sub(FIELD_MAX_COUNT);
         let hidden = (hidden > 0).then(|| {
-            let text = say!("{hidden} more fields changed", "另有 {hidden} 个字段不同");
+            let text = say!("{hidden} more fields changed", "另有 {hidden} 个字段已更改");
             view! { <p class="quiet small">{text}</p> }
         });
         let rows = fields.into_iter().take(FIELD_MAX_COUNT).map(|field| row(kind, field, names));

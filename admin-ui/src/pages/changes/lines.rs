@@ -7,9 +7,8 @@ use leptos_router::components::A;
 use super::reader::{Dated, Reader, Source};
 use super::times::{Span, hour};
 use crate::components::{
-    Badge, Button, Empty, Failure, Finder, Foreign, Loading, ObjectLink, SelectField, Symbol, Tone,
+    Badge, Button, Empty, Failure, Finder, Loading, ObjectLink, Said, SelectField, Symbol, Tone,
 };
-use crate::format;
 use crate::i18n::{either, say, words};
 use crate::live::clock;
 use crate::measured::marks;
@@ -26,10 +25,10 @@ words! {
         more: "Show older", "显示更早的记录";
         nothing: "No matching entries", "没有找到记录";
         only_refused: "Denied only", "仅显示被拒绝的操作";
-        search_hint: "Search by user, resource or comment ( / )", "搜索：用户、资源、备注……（ / ）";
+        search_hint: "Search by user, resource or comment ( / )", "按用户、资源或备注搜索（ / ）";
         undo: "Undo…", "撤销…";
         unreadable: "Could not load the history", "无法读取历史记录";
-        when: "Time range", "时间";
+        when: "Time range", "时间范围";
         with_seen: "Include member failures and failovers", "包括成员故障和故障切换";
     }
 }
@@ -133,10 +132,9 @@ fn PastLine(reader: Reader, dated: Dated, undo: Option<Callback<u64>>) -> impl I
         view! { <span class="quiet small">{say!("from {source}", "来自 {source}")}</span> }
     });
     let note = (!line.note.is_empty()).then(|| {
-        let note = match line.what {
-            // A node's own words.
-            What::Seen { .. } => view! { <Foreign text=format::sentence(&line.note) /> }.into_any(),
-            _ => line.note.clone().into_any(),
+        let note = match line.cause.clone() {
+            Some(diagnostic) => view! { <Said diagnostic /> }.into_any(),
+            None => line.note.clone().into_any(),
         };
         view! { <p class="past-note">{note}</p> }
     });

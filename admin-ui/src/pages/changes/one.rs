@@ -29,13 +29,13 @@ words! {
         all: "All changes", "所有更改";
         back: "Roll back to this change…", "回滚到此更改…";
         compare: "Compare", "比较";
-        compare_with: "Compare with", "与其比较";
+        compare_with: "Compare with", "比较对象";
         differences: "What changed", "更改内容";
         from: "Source", "来源";
         now: "now", "当前配置";
-        request: "Request ID", "请求";
+        request: "Request ID", "请求 ID";
         undo: "Undo…", "撤销…";
-        unreadable: "Could not load the change", "无法显示";
+        unreadable: "Could not load the change", "无法加载该更改";
         what: "Action", "操作";
         when: "Time", "时间";
         who: "User", "用户";

@@ -9,6 +9,7 @@ use leptos::task::spawn_local;
 use leptos_router::hooks::use_query_map;
 
 use super::times::{Days, Span};
+use crate::components::recalled;
 use crate::heed::heed;
 use crate::live::Live;
 use crate::past::digest::Digest;
@@ -86,16 +87,14 @@ impl Reader {
     /// Begins to read.
     pub(crate) fn new(source: Source) -> Self {
         let query = use_query_map();
-        Self::of(
-            source,
-            Memo::new(move |_| query.with(|it| it.get("resource").unwrap_or_default())),
-        )
+        let resource = Memo::new(move |_| query.with(|it| it.get("resource").unwrap_or_default()));
+        Self::of(source, resource, recalled())
     }
 
     /// Begins to read the entries of one resource, such as `pools/web`, or of all if that is empty.
-    pub(super) fn of(source: Source, resource: Memo<String>) -> Self {
+    pub(super) fn of(source: Source, resource: Memo<String>, search: RwSignal<String>) -> Self {
         let digests = RwSignal::new(BTreeMap::<u64, Digest>::new());
-        let (search, is_special) = (RwSignal::new(String::new()), RwSignal::new(false));
+        let is_special = RwSignal::new(false);
         let (feed, seen) = (RwSignal::new(None::<Feed>), RwSignal::new(Vec::new()));
         let found = Memo::new(move |_| {
             let search = search.get().to_lowercase();

@@ -25,17 +25,17 @@ words! {
     /// What the dialog says.
     Words {
         also_lost: "These later changes will also be lost", "以下后续更改也将丢失";
-        always: "Never", "否，直接保留";
+        always: "Never", "不自动回滚";
         anyway: "Apply anyway", "仍然应用";
-        changed_again: "The configuration changed during your review. This preview has been updated.", "期间有人更改了配置。以下为当前的执行结果。";
+        changed_again: "The configuration changed during your review. This preview has been updated.", "在您查看期间配置发生了变化，预览已更新。";
         do_it: "Apply", "应用";
-        may_be_done: "Could not confirm that the changes were applied", "可能已执行";
-        meanwhile: "Concurrent changes", "在此期间";
-        not_done: "Could not apply the changes", "未能执行";
-        not_possible: "These changes can't be applied", "无法执行";
+        may_be_done: "The changes may have been applied", "无法确认更改是否已应用";
+        meanwhile: "Concurrent changes", "并发更改";
+        not_done: "Could not apply the changes", "未能应用更改";
+        not_possible: "These changes cannot be applied", "无法应用这些更改";
         note: "Comment", "备注";
-        note_hint: "The comment appears in the change history.", "将显示在历史记录中。";
-        nothing: "The configuration already matches. There is nothing to apply.", "当前配置已经如此。";
+        note_hint: "The comment appears in the change history.", "备注将显示在更改记录中。";
+        nothing: "The configuration already matches. There is nothing to apply.", "当前配置已经一致，无需应用。";
         within: "Roll back automatically unless confirmed", "若无人确认则自动回滚";
     }
 }

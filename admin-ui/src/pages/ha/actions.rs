@@ -205,6 +205,7 @@ fn line(moved: &MoveReport) -> AnyView {
     let t = texts();
     let group = &moved.group;
     if let Some(error) = &moved.error {
+        let error = ballast_model::Message::from_parts(error, moved.error_key.clone());
         let from = moved.from.as_deref().unwrap_or(t.ha.nobody);
         return view! {
             <li class="bad">
@@ -212,7 +213,7 @@ fn line(moved: &MoveReport) -> AnyView {
                 <strong>{group.clone()}</strong>
                 <span>{(t.ha.stays_on)(from)}</span>
                 <p class="reason">
-                    <Foreign text=error.clone() />
+                    <Foreign text=error />
                 </p>
             </li>
         }

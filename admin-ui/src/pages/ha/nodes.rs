@@ -126,7 +126,7 @@ fn facts(desk: Desk, row: &NodeRow) -> AnyView {
         let lines = view! { <ul>{lines.collect_view()}</ul> };
         pair(t.ha.heartbeats, lines.into_any())
     });
-    let error = row.error.clone().filter(|error| !error.is_empty());
+    let error = row.error.clone().filter(|error| !error.text.is_empty());
     view! {
         {error.map(|text| view! { <p class="reason"><Foreign text /></p> })}
         {row.says.as_ref().map(faults)}

@@ -1,7 +1,7 @@
 //! "Who would take what, and carry what": asked of the cluster, and drawn.
 
-use ballast_model::Problem;
 use ballast_model::ha::{GroupMove, NodeLoad, Preview};
+use ballast_model::{Message, Problem};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
@@ -74,9 +74,9 @@ pub(crate) fn PreviewPane(
 /// Moves, then loads.
 fn draw(preview: &Preview) -> AnyView {
     let t = texts();
-    let warnings = preview.warnings.iter().map(|text| {
-        let text = view! { <Foreign text=format::sentence(text) /> };
-        warning(text.into_any())
+    let warnings = preview.warning_messages().into_iter().map(|mut text| {
+        text.text = format::sentence(&text.text);
+        warning(view! { <Foreign text /> }.into_any())
     });
     // The cluster's own warnings say it already.
     let said = !preview.warnings.is_empty();
@@ -119,6 +119,7 @@ fn warning(text: AnyView) -> AnyView {
 fn group_move(moved: &GroupMove) -> AnyView {
     let t = texts();
     let from = moved.from.clone().unwrap_or_else(|| t.ha.nobody.to_owned());
+    let why = Message::from_parts(&moved.why, moved.why_key.clone());
     let (tone, symbol, to) = match &moved.to {
         Some(to) if moved.from.as_ref() == Some(to) => {
             (Tone::Warning, Symbol::Partial, (t.ha.stays_on)(to))
@@ -131,7 +132,7 @@ fn group_move(moved: &GroupMove) -> AnyView {
             <strong>{moved.group.clone()}</strong>
             <Badge tone symbol text=to />
             <span class="quiet small">
-                <Foreign text=moved.why.clone() />
+                <Foreign text=why />
             </span>
         </li>
     }

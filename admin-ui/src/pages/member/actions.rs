@@ -223,7 +223,8 @@ pub(crate) fn LastMemberDialog(actions: Actions) -> impl IntoView {
         }
     };
     let content = move || {
-        let diagnostic = Diagnostic::text_only(&actions.refused.get()?.problem.detail);
+        let mut diagnostic = Diagnostic::text_only("");
+        diagnostic.set_message(actions.refused.get()?.problem.to_message());
         let text = either("Drain anyway", "仍然排空");
         Some(view! {
             <div class="stack">

@@ -17,15 +17,15 @@ use crate::site::{Part, Source};
 words! {
     /// Labels and hints.
     Words {
-        account: "ACME account", "ACME 账号";
+        account: "ACME account", "ACME 账户";
         acme: "Automatic (ACME)", "自动申请（ACME）";
-        acme_hint: "The cluster orders the certificate and renews it automatically. Unless the account uses DNS validation, the domains must already point to this cluster, and the CA must be able to reach port 80 (port 443 for tls-alpn-01).", "集群会自动申请并续期证书。除非账号使用 DNS 验证，否则域名必须已解析到此集群，且 CA 能够访问 80 端口（tls-alpn-01 为 443 端口）。";
-        advanced: "Set up an account with more options…", "使用更多选项创建账号……";
+        acme_hint: "The cluster orders the certificate and renews it automatically. Unless the account uses DNS validation, the domains must already point to this cluster, and the CA must be able to reach port 80 (port 443 for tls-alpn-01).", "集群会自动申请并续期证书。除非账户使用 DNS 验证，否则域名必须已解析到此集群，且 CA 能够访问 80 端口（tls-alpn-01 为 443 端口）。";
+        advanced: "Set up an account with more options…", "使用更多选项创建账户…";
         directory: "ACME directory URL", "ACME 目录 URL";
         directory_hint: "The default is Let's Encrypt.", "默认为 Let's Encrypt。";
         email: "Contact email", "联系邮箱";
         email_hint: "Optional.", "可选。";
-        no_account: "No ACME account is shared with your team. Ask an administrator to create one with the label shared=true.", "没有与您的团队共享的 ACME 账号。请联系管理员创建一个带有 shared=true 标签的账号。";
+        no_account: "No ACME account is shared with your team. Ask an administrator to create one with the label shared=true.", "没有与您的团队共享的 ACME 账户。请联系管理员创建一个带有 shared=true 标签的账户。";
         pem: "Certificate and key", "证书和私钥";
         pem_hint: "Paste PEM, or choose PEM or DER files. The certificate and key can be in one file or in separate files.", "粘贴 PEM，或选择 PEM、DER 文件。证书和私钥可以在同一个文件中，也可以分开。";
         terms: "I accept the terms of service of this certificate authority (CA)", "我接受该证书颁发机构（CA）的服务条款";

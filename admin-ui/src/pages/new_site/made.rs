@@ -1,25 +1,27 @@
 //! What was made: where it is, how its servers are, and what it answers.
 
 use ballast_model::issuance::{IssuanceReport, IssuanceState};
-use ballast_model::{Kind, Protocol, ResourceRef};
+use ballast_model::{Diagnostic, Kind, Protocol, ResourceRef};
 use leptos::prelude::*;
 use leptos_router::hooks::use_location;
 use serde_json::Value;
 
 use super::SiteForm;
 use crate::certificate;
-use crate::components::{Button, HealthBar, ObjectLink, Symbol};
+use crate::components::{Button, HealthBar, ObjectLink, Said, Symbol};
 use crate::i18n::{either, say};
 use crate::index::reference;
 use crate::live::Live;
 use crate::pages::certificate::{Issuance, RenewButton};
-use crate::pages::pool::checks::failing_checks;
+use crate::pages::member::down_reason;
 use crate::pages::test_request::TestRequest;
 use crate::site::{Site, Source};
 use crate::summary::{Reports, counts};
 
 /// Where the page is.
 const PATH: &str = "/new-site";
+/// Most members whose failure is shown.
+const DOWN_MAX_COUNT: usize = 5;
 
 /// A site that was made.
 #[derive(Clone, PartialEq)]
@@ -88,7 +90,6 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
             report.with(|it| it.as_ref().is_some_and(|it| it.state == IssuanceState::Current));
         protocol.is_http() && (!is_ordered || is_issued || was == Some(&true))
     });
-    let checks = failing_checks(pool.clone());
     let members = Memo::new(move |_| {
         live.declared.with(|declared| {
             let mut pools = declared.iter().flat_map(|declared| &declared.pools);
@@ -96,17 +97,27 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
             let members = live
                 .status
                 .with(|status| Reports::new(status.as_ref()).members(&found.name, &found.spec));
-            Some(counts(&members))
+            let down = members.iter().filter_map(|row| Some((row.name.clone(), down_reason(row)?)));
+            Some((counts(&members), down.take(DOWN_MAX_COUNT).collect::<Vec<_>>()))
         })
     });
-    let health = move || members.get().map(|counts| view! { <HealthBar counts /> });
+    let health = move || {
+        let (counts, down) = members.get()?;
+        let line = |(name, diagnostic): (String, Diagnostic)| {
+            view! { <li><strong>{name}</strong> " " <Said diagnostic /></li> }
+        };
+        let down = (!down.is_empty()).then(|| {
+            let label = either("Members that are down", "故障成员");
+            view! { <ul class="problems" aria-label=label>{down.into_iter().map(line).collect_view()}</ul> }
+        });
+        Some(view! { <HealthBar counts /> {down} })
+    };
     let title = say!("Site {name} created", "站点 {name} 已创建");
     view! {
         <section class="card stack" aria-labelledby="made-head">
             <h2 id="made-head">{title}</h2>
             <ul class="objects">{links.collect_view()}</ul>
             {health}
-            {checks}
             <div class="button-row start">
                 <Button
                     symbol=Symbol::Add

@@ -29,7 +29,7 @@ words! {
         server_port: "Default port", "默认端口";
         servers: "Servers", "服务器";
         servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste HAProxy or nginx server lines, or a table.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
-        site_name: "Use letters, digits, “.”, “-” and “_”.", "字母、数字、“.”、“-”和“_”。";
+        site_name: "Use letters, digits, “.”, “-” and “_”.", "可使用字母、数字、“.”、“-”和“_”。";
         verify: "Verify the servers' certificates", "验证服务器证书";
         where_to: "Domains and listener", "域名与监听";
     }
@@ -170,7 +170,7 @@ fn places(declared: Option<&Declared>) -> Vec<(String, String)> {
         let name = &group.name;
         places.extend(group.spec.addresses.iter().map(|floating| {
             let address = floating.address.to_string();
-            let text = say!("{address} (VIP in {name})", "{address}（随 {name} 迁移）");
+            let text = say!("{address} (VIP in {name})", "{address}（{name} 的 VIP）");
             (address, text)
         }));
     }
@@ -184,7 +184,7 @@ fn places(declared: Option<&Declared>) -> Vec<(String, String)> {
             }
         }
     }
-    places.push((OTHER_ADDRESS.to_owned(), either("Other…", "其他……").to_owned()));
+    places.push((OTHER_ADDRESS.to_owned(), either("Other…", "其他…").to_owned()));
     places
 }
 

@@ -17,10 +17,11 @@ words! {
     Words {
         afterwards: "Traffic is not interrupted. When a dropped node comes back, run this command on it to restore its place in the traffic groups:", "流量不会中断。被剔除的节点恢复后，在其上执行以下命令即可恢复其在流量组中的位置：";
         confirm: "Continue alone", "单独继续";
-        may_be_done: "Could not confirm the result", "可能已执行";
+        may_be_done: "The operation may have succeeded", "无法确认操作结果";
         no_quorum: "No other node is responding, so the configuration is read-only. Members can still be drained, disabled and enabled.", "其他节点均无响应，配置当前只读。仍可排空、停用和启用成员。";
         not_done: "Nothing was changed", "未做任何更改";
-        offer: "Continue alone…", "单独继续……";
+        offer: "Continue alone…", "单独继续…";
+        rejoin: "To bring a node back, run these commands on it:", "如需恢复某个节点，请在该节点上执行以下命令：";
         title: "Continue with this node alone?", "仅用本节点继续运行？";
         warning: "Make sure that they are down, not just unreachable: a node that is still running keeps serving its old configuration and may hold the same addresses.", "请确认这些节点确已停机，而不只是无法访问：仍在运行的节点会继续使用旧配置，并可能持有相同的地址。";
     }
@@ -63,36 +64,41 @@ pub(super) fn ContinueAlone(desk: Desk, is_admin: Memo<bool>) -> impl IntoView {
     }
 }
 
-/// A notice for each node that was dropped and has not rejoined.
+/// Lists the nodes that were dropped and have not rejoined.
 #[component]
 pub(super) fn Dropped(desk: Desk, is_admin: Memo<bool>) -> impl IntoView {
     let names = Memo::new(move |_| {
         desk.live.status.with(|status| status.as_ref().map(dropped_nodes).unwrap_or_default())
     });
-    let notice = move |node: String| {
+    let line = move |node: String| {
         let text = say!(
-            "{node} was dropped when the cluster continued alone. To bring it back, run this command on it:",
-            "集群单独继续运行时已剔除 {node}。如需恢复，请在该节点上执行："
+            "{node} was dropped when the cluster continued alone",
+            "集群单独继续运行时已剔除 {node}"
         );
-        let command = Signal::derive(|| "ballastd rejoin\nsystemctl restart ballast\n".to_owned());
         let label = say!("Remove {node}", "移除 {node}");
         let remove = move || desk.changing.set(Some(Change::Forget(node.clone())));
         let button = is_admin.get().then(|| {
             let text = super::Words::chosen().remove;
-            view! { <div class="button-row"><Button text label press=remove /></div> }
+            view! { <Button text label press=remove /> }
         });
-        view! {
-            <div class="notice warning" role="status">
-                <Icon symbol=Symbol::Warning />
-                <div class="stack">
-                    <p>{text}</p>
-                    <Copyable text=command />
-                    {button}
-                </div>
-            </div>
-        }
+        view! { <li><strong>{text}</strong> {button}</li> }
     };
-    move || names.get().into_iter().map(notice).collect_view()
+    move || {
+        let lines: Vec<_> = names.get().into_iter().map(line).collect();
+        let command = Signal::derive(|| "ballastd rejoin\nsystemctl restart ballast\n".to_owned());
+        (!lines.is_empty()).then(|| {
+            view! {
+                <div class="notice warning dropped" role="status">
+                    <Icon symbol=Symbol::Warning />
+                    <div>
+                        <ul>{lines}</ul>
+                        <p>{Words::chosen().rejoin}</p>
+                        <Copyable text=command />
+                    </div>
+                </div>
+            }
+        })
+    }
 }
 
 #[component]

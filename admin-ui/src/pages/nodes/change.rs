@@ -16,13 +16,13 @@ words! {
     /// What the dialog says.
     Words {
         change_keys: "Rotate keys", "轮换密钥";
-        demote_hint: "Its floating addresses fail over to other nodes first. It then restarts as a witness, which only votes.", "其地址先由其他节点接管。随后其进程重新启动，仅参与投票。";
-        keys_hint: "Use this if a node was stolen or compromised, and remove that node first. The cluster gets new keys and a new certificate authority (CA). Nodes restart one at a time, three times each, and all users must sign in again. Replace your certificates, passwords and tokens yourself: anyone who has the machine can read them.", "请先移除被盗的节点。随后集群将获得新密钥和新的证书颁发机构：每个节点依次重启三次，所有人需要重新登录。请自行更换证书、密码和令牌：持有该机器的人可能已读取它们。";
-        leave_hint: "This node is still running. To let its connections finish, run this command on it instead:", "该节点有响应。在该机器上执行以下命令可让客户端正常结束：";
-        may_be_done: "Could not confirm the result", "可能已执行";
-        not_done: "The operation failed", "未能执行";
-        promote_hint: "The node restarts and begins to carry traffic.", "其进程将重新启动，并同时承载流量。";
-        remove_hint: "The node is permanently removed from the cluster. To join again, it needs an empty state directory.", "集群将永久不再包含它。若要重新加入，需要空的状态目录。";
+        demote_hint: "Its floating addresses fail over to other nodes first. It then restarts as a witness, which only votes.", "其浮动地址会先切换到其他节点，随后该节点重启为见证节点，仅参与投票。";
+        keys_hint: "Use this if a node was stolen or compromised, and remove that node first. The cluster gets new keys and a new certificate authority (CA). Nodes restart one at a time, three times each, and all users must sign in again. Replace your certificates, passwords and tokens yourself: anyone who has the machine can read them.", "适用于节点被盗或被入侵的情况，请先移除该节点。集群将生成新的密钥和证书颁发机构（CA）。各节点会依次重启，每个节点重启三次，所有用户都需要重新登录。请自行更换证书、密码和令牌，因为持有该机器的人可以读取它们。";
+        leave_hint: "This node is still running. To let its connections finish, run this command on it instead:", "该节点仍在运行。如需让现有连接正常结束，请改为在该节点上执行：";
+        may_be_done: "The operation may have succeeded", "无法确认操作结果";
+        not_done: "The operation failed", "操作失败";
+        promote_hint: "The node restarts and begins to carry traffic.", "该节点将重启并开始承载流量。";
+        remove_hint: "The node is permanently removed from the cluster. To join again, it needs an empty state directory.", "该节点将从集群中永久移除。如需重新加入，必须先清空其状态目录。";
         remove_now: "Remove now", "立即移除";
     }
 }

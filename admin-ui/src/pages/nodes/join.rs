@@ -21,17 +21,17 @@ words! {
     /// What the dialog says.
     Words {
         address: "Address", "地址";
-        address_hint: "Other nodes connect to this address.", "其他节点访问它的地址。";
+        address_hint: "Other nodes connect to this address.", "其他节点通过此地址连接该节点。";
         commands: "Generate commands", "生成命令";
-        name_hint: "Use letters, digits, dots and hyphens.", "字母、数字、点和连字符。";
+        name_hint: "Use letters, digits, dots and hyphens.", "可使用字母、数字、点和连字符。";
         no_address: "is not a valid address or host name", "不是有效的地址或主机名";
         no_name: "is not a valid name", "不是有效的名称";
-        not_made: "Could not create a join token", "未能生成令牌";
+        not_made: "Could not create a join token", "未能创建加入令牌";
         part: "Role", "角色";
-        paste: "Install Ballast on the machine, then run these commands on it as root:", "在该机器上安装 Ballast，然后以 root 身份粘贴执行：";
-        replaces_file: "This overwrites /etc/ballast/node.toml.", "它会替换 /etc/ballast/node.toml。";
+        paste: "Install Ballast on the machine, then run these commands on it as root:", "在该机器上安装 Ballast，然后以 root 身份执行以下命令：";
+        replaces_file: "This overwrites /etc/ballast/node.toml.", "此操作会覆盖 /etc/ballast/node.toml。";
         taken: "already exists", "已存在";
-        waits: "Waiting for the node to join", "尚未加入";
+        waits: "Waiting for the node to join", "等待节点加入";
     }
 }
 
@@ -191,7 +191,7 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
         match left_ms {
             0 => either(
                 "The join token has expired. Generate the commands again",
-                "令牌已过期：请重新开始",
+                "加入令牌已过期，请重新生成命令",
             )
             .to_owned(),
             _ => say!("Single use, expires in {left}", "仅可使用一次，剩余 {left}"),
@@ -217,7 +217,7 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
         let (tone, symbol, text) = match stage.get() {
             Stage::Awaited => (Tone::Neutral, Symbol::Waiting, words.waits),
             Stage::Joining => {
-                let text = either("Joined, syncing the configuration", "已加入，正在复制配置");
+                let text = either("Joined, syncing the configuration", "已加入，正在同步配置");
                 (Tone::Accent, Symbol::Checking, text)
             }
             Stage::There => (Tone::Good, Symbol::Up, either("Ready", "已就绪")),

@@ -26,8 +26,8 @@ words! {
         node: "Node", "节点";
         all_nodes: "all nodes", "全部节点";
         of: "Show", "显示";
-        other: "Search by name", "其他：输入名称";
-        time: "Time range", "时段";
+        other: "Search by name", "按名称搜索";
+        time: "Time range", "时间范围";
         wider: "Zoom out", "缩小";
     }
 }

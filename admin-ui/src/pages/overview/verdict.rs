@@ -12,7 +12,6 @@ use crate::i18n::{either, say, texts};
 use crate::index::reference;
 use crate::live::Live;
 use crate::measured::panels::{ErrorsLately, errors_lately};
-use crate::pages::pool::checks::failing_checks;
 use crate::pages::{NewSiteLink, grave_concern};
 use crate::summary;
 use crate::troubles::{Trouble, troubles};
@@ -124,7 +123,7 @@ pub(super) fn draw(past: Past) -> AnyView {
 
 fn errors_text(errors: &ErrorsLately) -> String {
     let share = &errors.share;
-    say!("{share} of all requests are returning errors", "当前 {share} 的请求得到错误响应")
+    say!("{share} of all requests are returning errors", "{share} 的请求返回错误")
 }
 
 /// The errors that clients get, with a link to the charts that show when they began.
@@ -181,7 +180,6 @@ fn trouble(trouble: &Trouble) -> AnyView {
             <ul class="problems">
                 {problems.iter().take(PROBLEM_MAX_COUNT).map(sentence).collect_view()} {more}
             </ul>
-            {about.clone().filter(|it| it.kind == Kind::Pool).map(|it| failing_checks(it.name))}
         </li>
     }
     .into_any()

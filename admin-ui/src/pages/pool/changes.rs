@@ -25,7 +25,7 @@ words! {
         servers: "Servers", "服务器";
         servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste HAProxy or nginx server lines, or a table.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
         weight: "Weight", "权重";
-        weight_hint: "Enter 0 to 256, relative to the other members. At 0, a member serves only persistent sessions.", "0 至 256，相对于其他成员。0 只保留已有会话。";
+        weight_hint: "Enter 0 to 256, relative to the other members. At 0, a member serves only persistent sessions.", "取值 0 至 256，表示相对于其他成员的权重。权重为 0 的成员只处理已保持的会话。";
     }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
     });
     let title = Signal::derive(move || {
         let who = told(members);
-        say!("Set weight for {who}", "{who}的权重")
+        say!("Set weight for {who}", "设置{who}的权重")
     });
     let saved = Callback::new(move |()| weight.set(String::new()));
     view! {

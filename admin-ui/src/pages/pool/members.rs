@@ -15,10 +15,11 @@ use crate::format;
 use crate::i18n::{texts, words};
 use crate::list::{Cell, Row};
 use crate::live::Live;
-use crate::pages::member::{ActionButtons, Actions, MemberDialog, note};
+use crate::pages::member::{ActionButtons, Actions, MemberDialog, down_reason, note};
 use crate::rates::{Meter, Subject};
 use crate::session::Session;
 use crate::summary::{Condition, MemberRow};
+use crate::troubles::monitor_of;
 
 /// Up to this many members are seen at a glance.
 const FEW_COUNT: usize = 10;
@@ -28,12 +29,12 @@ const TROUBLED_MAX_COUNT: usize = 5;
 words! {
     /// What stands on buttons for several members.
     Words {
-        add: "Add members…", "添加成员……";
+        add: "Add members…", "添加成员…";
         from_dns: "Members discovered through DNS have no buttons because they share the state and weight of their DNS entry. Edit the pool to change the entry.", "通过 DNS 发现的成员沿用其 DNS 条目的状态和权重，因此没有单独的操作按钮。如需更改，请编辑服务器池中的该条目。";
-        named: "Members discovered through DNS can't be edited individually", "主机名解析出的地址不能单独更改";
-        named_hint: "Edit the pool to change the DNS entry.", "请在服务器池的表单中更改该主机名。";
-        remove: "Remove…", "移除……";
-        weight: "Weight…", "权重……";
+        named: "Members discovered through DNS cannot be edited individually", "通过 DNS 发现的成员无法单独编辑";
+        named_hint: "Edit the pool to change the DNS entry.", "如需更改 DNS 条目，请编辑服务器池。";
+        remove: "Remove…", "移除…";
+        weight: "Weight…", "权重…";
     }
 }
 
@@ -150,8 +151,9 @@ fn list_row(pool: &str, row: &MemberRow, note: String, meter: &Meter) -> Row {
     let rate = meter.rates(&subject).map(|rates| rates.requests);
     let rate_text = rate.map_or_else(|| "–".to_owned(), |it| format!("{} /s", format::rate(it)));
     let count = |count: u64| Cell::Number(format::f64_of(count), format::count(count));
+    let monitor = down_reason(row).and_then(|reason| monitor_of(&reason).map(str::to_owned));
     let cells = vec![
-        Cell::Member(row.condition, note),
+        Cell::Member(row.condition, note, monitor),
         count(row.spec.weight.into()),
         count(row.in_flight()),
         Cell::Number(rate.unwrap_or_default(), rate_text),

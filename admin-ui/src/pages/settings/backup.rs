@@ -25,14 +25,14 @@ words! {
     /// What the card says.
     Words {
         differs: "Passphrases do not match", "两次输入不一致";
-        hint: "A backup contains everything, including private keys and passwords, and is encrypted with a passphrase. It can't be restored without the passphrase, so store that separately.", "包括私钥和密码在内的全部内容，以口令加密。没有口令无法打开：请另行保管。";
+        hint: "A backup contains everything, including private keys and passwords, and is encrypted with a passphrase. Store the passphrase separately: you cannot restore the backup without it.", "备份包含全部数据（包括私钥和密码），并使用口令加密。没有口令将无法恢复，请将口令另行妥善保管。";
         make: "Download backup", "下载备份";
-        nobody: "No node has scheduled backups", "没有节点自动备份";
+        nobody: "No node has scheduled backups", "所有节点均未配置定时备份";
         none: "no backup yet", "尚无备份";
-        off: "not scheduled", "不自动备份";
+        off: "not scheduled", "未配置定时备份";
         passphrase: "Passphrase", "口令";
         repeat: "Confirm passphrase", "确认口令";
-        schedule: "For daily backups, add this to a node's node.toml. Generate the key with age-keygen on your own machine.", "在节点配置文件中加入以下内容，即可每天自动备份。请在自己的机器上用 age-keygen 生成密钥。";
+        schedule: "For daily backups, add this to a node's node.toml. Generate the key with age-keygen on your own machine.", "如需每日备份，请将以下内容加入节点的 node.toml。请在您自己的机器上用 age-keygen 生成密钥。";
         short: "must be at least 12 characters", "至少 12 个字符";
         title: "Backup", "备份";
     }

@@ -18,10 +18,10 @@ use crate::writing::Wanted;
 words! {
     /// What the card says.
     Words {
-        accounts: "Also restore users and tokens, except your own account", "同时恢复用户和令牌；您自己的账号保持不变";
+        accounts: "Also restore users and tokens, except your own account", "同时恢复用户和令牌（您自己的账户除外）";
         file: "Backup file", "备份文件";
-        file_hint: "If the backup was encrypted to an age key, decrypt it with age first, so that the key never leaves your machine.", "为密钥加密的备份：请先用 age 解密，使密钥留在您手中。";
-        look: "Preview changes…", "预览更改……";
+        file_hint: "If the backup was encrypted to an age key, decrypt it with age first, so that the key never leaves your machine.", "如果备份使用 age 密钥加密，请先用 age 解密，这样密钥无需离开您的机器。";
+        look: "Preview changes…", "预览更改…";
         passphrase: "Backup passphrase", "备份口令";
         prune: "Delete resources that are not in the backup", "删除备份中没有的资源";
         title: "Restore", "恢复";

@@ -6,10 +6,12 @@ use leptos::prelude::*;
 use leptos_router::components::A;
 
 use super::Site;
-use crate::components::{Button, Empty, Failure, Foreign, Icon, Loading, Symbol, Tone, clock_to_s};
+use crate::components::{
+    Button, Empty, Failure, Foreign, Icon, Loading, Said, Symbol, Tone, clock_to_s,
+};
 use crate::format;
 use crate::i18n::{either, say, texts, words};
-use crate::measured::marks::{Happening, What, happenings};
+use crate::measured::marks::{Happening, happenings};
 use crate::virtual_server::answers::{Answers, NO_ANSWER, percent};
 use crate::virtual_server::served::{By, Typed};
 
@@ -19,9 +21,9 @@ const BAR_WIDTH: u64 = 1_000;
 words! {
     /// What stands around the numbers.
     Words {
-        by_others: "These errors were returned by members or policy rules, not caused by a load balancer failure.", "此处没有失败：这些错误是成员或规则自己的响应。";
+        by_others: "These errors came from members or policy rules, not from a load balancer failure.", "这些错误由成员或策略规则返回，并非负载均衡器故障所致。";
         no_answer: "no response", "无响应";
-        none: "No requests in this time range", "该时段没有请求";
+        none: "No requests in this time range", "此时间范围内没有请求";
         not_read: "Could not load metrics", "无法读取监控数据";
         title: "Responses in the last hour", "最近一小时的响应";
         watch: "Watch", "查看";
@@ -52,7 +54,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     let missing = move || {
         let part = |part: MissingPart| {
             let MissingPart { node, why } = part;
-            let text = say!("No data from node {node}:", "不含节点 {node}：");
+            let text = say!("No data from node {node}:", "缺少节点 {node} 的数据：");
             view! { <p class="reason">{text} " " <Foreign text=why /></p> }
         };
         answers.with(|it| it.missing.iter().cloned().map(part).collect_view())
@@ -77,11 +79,11 @@ fn since(answers: Memo<Answers>) -> AnyView {
     let notice = move || {
         let (since_ms, causes) = began.get()?;
         let at = clock_to_s(since_ms);
-        let title = say!("Requests have been failing since {at}", "自 {at} 起请求失败");
+        let title = say!("Requests have been failing since {at}", "请求自 {at} 起持续失败");
         let before = (!causes.is_empty()).then(|| {
             let lines = happenings(&causes).into_iter().map(cause).collect_view();
             view! {
-                <p>{either("Shortly before:", "此前不久：")}</p>
+                <p>{either("Just before that:", "此前不久：")}</p>
                 <ul>{lines}</ul>
             }
         });
@@ -99,12 +101,11 @@ fn since(answers: Memo<Answers>) -> AnyView {
 }
 
 fn cause(happening: Happening) -> AnyView {
-    let Happening { at_ms, what, text, why, path, .. } = happening;
+    let Happening { at_ms, text, why, cause, path, .. } = happening;
     let at = clock_to_s(at_ms);
-    // What people wrote is in whatever language they speak.
-    let why = match what {
-        What::Changed => view! { <span>{why}</span> }.into_any(),
-        _ => view! { <Foreign text=why /> }.into_any(),
+    let why = match cause {
+        Some(diagnostic) => view! { <Said diagnostic /> }.into_any(),
+        None => view! { <span>{why}</span> }.into_any(),
     };
     view! {
         <li>

@@ -34,7 +34,7 @@ words! {
         list: "List connections", "列出连接";
         member: "Member", "成员";
         member_filter: "Member name or address", "成员名称或地址";
-        needs_operator: "Listing connections requires the operator role.", "操作员可以在此列出连接。";
+        needs_operator: "Listing connections requires the operator role.", "列出连接需要操作员角色。";
         node: "Node", "节点";
         none: "No matching connections", "没有匹配的连接";
         opening: "Opening", "建立中";

@@ -16,9 +16,9 @@ words! {
     /// What stands around the packet.
     Words {
         destination: "Destination address", "目标地址";
-        destination_hint: "Leave empty to use the virtual server's first address and port.", "留空：其第一个地址和端口";
-        hint: "Shows which member would receive the packet. Nothing is sent.", "显示此类数据包会送往哪个成员。不会发送任何内容。";
-        not_told: "Could not run the test", "节点无法给出结果";
+        destination_hint: "Leave empty to use the virtual server's first address and port.", "留空则使用虚拟服务器的第一个地址和端口。";
+        hint: "Shows which member would receive the packet. Nothing is sent.", "显示数据包将转发到哪个成员，不会实际发送。";
+        not_told: "Could not run the test", "未能执行测试";
         source: "Client address", "客户端地址";
         test: "Test", "测试";
         title: "Test a packet", "测试数据包";
@@ -100,7 +100,7 @@ fn told(report: &PacketReport) -> AnyView {
         .map(|diagnostic| view! { <p class="reason"><Said diagnostic /></p> })
         .collect_view();
     let node = &report.node;
-    let by = say!("Tested on node {node}", "由节点 {node} 判断");
+    let by = say!("Tested on node {node}", "在节点 {node} 上测试");
     view! {
         <div class=class>
             <Icon symbol />

@@ -17,16 +17,16 @@ words! {
     Words {
         bytes: "Bytes", "字节";
         dropped: "Dropped packets", "被丢弃的数据包";
-        flows: "Total connections", "已建立的连接";
-        ejected: "Handshakes failing, ejected", "无法握手，已剔除";
-        failing: "Handshakes failing", "无法握手";
+        flows: "Total connections", "累计连接数";
+        ejected: "Handshakes failing, ejected", "握手失败，已剔除";
+        failing: "Handshakes failing", "握手失败";
         node: "Node", "节点";
-        nothing_yet: "No node has reported data yet", "尚无节点报告";
+        nothing_yet: "No node has reported data yet", "尚无节点上报数据";
         open: "Active", "活动连接";
         packets: "Packets", "数据包";
         pool_totals: "Member figures are pool totals: they include all virtual servers that use the pool.", "成员数据为服务器池的总计：包含使用该池的所有虚拟服务器。";
         served_by: "Forwarded by", "转发方式";
-        since: "Totals are counted since each node started. In dr and tunnel modes (DSR), responses bypass the node.", "自各节点启动以来。在模式 dr 和 tunnel 中，响应不经过节点。";
+        since: "Totals are counted since each node started. In dr and tunnel modes (DSR), responses bypass the node.", "累计值从各节点启动时开始统计。在 dr 和 tunnel 模式（DSR）下，响应不经过节点。";
         title: "Packets", "数据包";
     }
 }
@@ -90,7 +90,9 @@ fn nodes(seen: Seen) -> AnyView {
             ServedBy::Nobody => (Tone::Bad, Symbol::Down),
             ServedBy::Workers => (Tone::Warning, Symbol::Partial),
         };
-        let reason = server.reason.map(|text| view! { <p class="reason"><Foreign text /></p> });
+        let reason =
+            server.reason.map(|text| ballast_model::Message::from_parts(text, server.reason_key));
+        let reason = reason.map(|text| view! { <p class="reason"><Foreign text /></p> });
         let packets = server.packets_in + server.packets_out;
         let bytes = server.bytes_in + server.bytes_out;
         view! {

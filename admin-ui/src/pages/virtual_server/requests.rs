@@ -33,10 +33,10 @@ words! {
         errors: "Errors", "错误";
         failures: "Failures", "失败";
         filter: "Filter", "筛选";
-        hint: "Requests are not stored, and secrets are redacted.", "不会记录任何内容，也不包含机密信息。";
+        hint: "Requests are not stored, and secrets are redacted.", "请求不会被保存，机密信息已脱敏。";
         member: "Member", "成员";
-        needs_operator: "Watching requests requires the operator role.", "操作员可以在此查看请求。";
-        nothing_yet: "No matching requests yet", "尚无此类请求";
+        needs_operator: "Watching requests requires the operator role.", "查看实时请求需要操作员角色。";
+        nothing_yet: "No matching requests yet", "尚无匹配的请求";
         pause: "Pause", "暂停";
         paused: "Paused", "已暂停";
         refused: "The node has reached its limit of live viewers. Close other pages that show live requests, then try again.", "节点的实时查看数已达上限。请关闭其他正在查看请求的页面，然后重试。";
@@ -46,7 +46,7 @@ words! {
         title: "Live requests", "实时请求";
         took: "Duration", "耗时";
         watch: "Watch", "开始查看";
-        watch_hint: "Select Watch to see requests as they are served", "开始查看后，请求会在处理时显示于此";
+        watch_hint: "Select Watch to see requests as they are served", "点击“开始查看”即可实时查看请求";
         which_rule: "Show matching rules", "查看匹配的规则";
     }
 }
@@ -302,7 +302,7 @@ fn chosen(watch: Watch) -> Option<AnyView> {
         let mut without = applied.clone();
         without.remove(&by);
         let name = by.name();
-        let label = say!("Remove filter: {name} {text}", "去除“{name} {text}”");
+        let label = say!("Remove filter: {name} {text}", "移除筛选条件：{name} {text}");
         view! {
             <li>
                 <button

@@ -42,8 +42,7 @@ pub(super) fn draw(site: Site) -> AnyView {
         true => is_asked.set(true),
         false => switch(true),
     };
-    let text =
-        move || if is_enabled.get() { either("Disable…", "停用……") } else { t.enable };
+    let text = move || if is_enabled.get() { either("Disable…", "停用…") } else { t.enable };
     let symbol = move || if is_enabled.get() { Symbol::Disabled } else { Symbol::Up };
     let title = Signal::derive(move || {
         let name = site.name.get_value();

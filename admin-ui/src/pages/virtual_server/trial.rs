@@ -11,10 +11,11 @@ use leptos_router::components::A;
 
 use super::{Site, go_to};
 use crate::components::{
-    Button, Failure, Foreign, HealthBadge, Icon, Labelled, Look, Symbol, TextField,
+    Button, EnglishDetail, Failure, Foreign, HealthBadge, Icon, Labelled, Look, Symbol, TextField,
     focus_first_fault, fresh_id,
 };
-use crate::i18n::{either, say, texts, words};
+use crate::forms::rules::{self, Span};
+use crate::i18n::{Language, either, language, say, texts, words};
 use crate::kind;
 use crate::pages::test_request::Answer;
 use crate::session::{Session, explain};
@@ -27,12 +28,12 @@ words! {
         address: "URL", "URL";
         address_hint: "Enter a full URL or just a path.", "请输入完整的 URL 或仅输入路径。";
         headers: "Headers", "请求头";
-        hint: "Shows which rules match a request and where it would be routed. Nothing is sent.", "显示请求匹配哪些规则、由谁响应。不会发送任何内容。";
+        hint: "Shows which rules match a request and where it would be routed. Nothing is sent.", "显示请求匹配哪些规则、将路由到何处，不会实际发送。";
         method: "Method", "方法";
         more: "Headers and client address", "请求头、客户端地址";
         no_rules: "No rule matches", "没有匹配的规则";
-        not_told: "Could not run the test", "节点无法给出结果";
-        not_sent: "Could not send the request", "未能发送";
+        not_told: "Could not run the test", "未能执行测试";
+        not_sent: "Could not send the request", "未能发送请求";
         others: "Rules that don't match", "不匹配的规则";
         send: "Send request", "发送请求";
         source: "Client address", "客户端地址";
@@ -260,19 +261,17 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
             <div>
                 <strong>{title}</strong>
                 {reason}
-                <p class="small">
-                    <Foreign text=report.why />
-                </p>
+                <EnglishDetail text=report.why />
             </div>
         </div>
         {is_alone.then(|| view! { <p class="quiet">{Words::chosen().no_rules}</p> })}
-        <ol class="trial-steps">{met.into_iter().map(step).collect_view()}</ol>
+        <ol class="trial-steps">{met.into_iter().map(|it| step(site, it)).collect_view()}</ol>
         {(others_count > 0)
             .then(|| {
                 view! {
                     <details>
                         <summary>{Words::chosen().others} " (" {others_count} ")"</summary>
-                        <ol class="trial-steps">{others.into_iter().map(step).collect_view()}</ol>
+                        <ol class="trial-steps">{others.into_iter().map(|it| step(site, it)).collect_view()}</ol>
                     </details>
                 }
             })}
@@ -281,15 +280,33 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
     .into_any()
 }
 
+/// The node explains steps in English. Other languages get the rule's action, or the condition that did not match.
+fn translated_rule(site: Site, policy: &str, rule: &str, matched: bool) -> Option<String> {
+    if language() == Language::English {
+        return None;
+    }
+    let spans = site.policies.with_untracked(|policies| {
+        let policy = policies.iter().find(|it| it["name"] == policy)?;
+        let rule = rules::of(policy).iter().find(|it| rules::name(it) == rule)?;
+        Some(if matched { rules::action(rule) } else { rules::condition(rule) })
+    })?;
+    let text: String =
+        spans.into_iter().map(|(Span::Text(text) | Span::Value(text))| text).collect();
+    Some(if matched { text } else { say!("Requires: {text}", "匹配条件：{text}") })
+}
+
 /// A rule, and what it does or why it does not match.
-fn step(step: ExplainStep) -> AnyView {
+fn step(site: Site, step: ExplainStep) -> AnyView {
     let ExplainStep { policy, rule, matched, why, does, .. } = step;
     let (class, symbol, word) = match matched {
         true => ("met", Symbol::Up, either("matches", "匹配")),
         false => ("quiet", Symbol::Remove, either("does not match", "不匹配")),
     };
     let href = kind::path(Kind::Policy, &policy);
-    let text = why.unwrap_or_else(|| does.join("; "));
+    let text = match translated_rule(site, &policy, &rule, matched) {
+        Some(text) => text.into_any(),
+        None => view! { <Foreign text=why.unwrap_or_else(|| does.join("; ")) /> }.into_any(),
+    };
     view! {
         <li class=class>
             <Icon symbol />
@@ -297,9 +314,7 @@ fn step(step: ExplainStep) -> AnyView {
                 <A href>{policy} "/" {rule}</A>
                 " "
                 {word}
-                <p class="small">
-                    <Foreign text />
-                </p>
+                <p class="small">{text}</p>
             </div>
         </li>
     }

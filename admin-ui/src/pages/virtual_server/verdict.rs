@@ -16,7 +16,7 @@ use crate::virtual_server::problems::about;
 words! {
     /// How a virtual server is, in a sentence.
     Words {
-        disabled: "Disabled: clients can't connect", "已停用：客户端无法连接";
+        disabled: "Disabled: clients cannot connect", "已停用：客户端无法连接";
         fails: "High error rate", "错误率高";
         refuses: "Service unavailable", "服务不可用";
         serves: "Serving traffic", "正常为客户端提供服务";
@@ -83,10 +83,8 @@ pub(super) fn draw(site: Site) -> AnyView {
     let list = move || {
         let line = |diagnostic: Diagnostic| view! { <li><Said diagnostic /></li> };
         let errors = errors.get().map(|ErrorsLately { share, .. }| {
-            let text = say!(
-                "{share} of recent requests returned an error",
-                "最近的请求中有 {share} 得到错误响应"
-            );
+            let text =
+                say!("{share} of recent requests returned an error", "最近 {share} 的请求返回错误");
             view! { <li>{text}</li> }
         });
         view! { {problems.get().into_iter().map(line).collect_view()} {errors} }

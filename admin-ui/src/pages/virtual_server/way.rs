@@ -2,8 +2,7 @@
 //!
 //! What changes by itself is drawn inside of what does not, so that nobody loses their place.
 
-use ballast_model::status::Health;
-use ballast_model::{Diagnostic, Kind, ResourceRef};
+use ballast_model::{Kind, ResourceRef};
 use leptos::prelude::*;
 use leptos_router::components::A;
 
@@ -14,6 +13,7 @@ use crate::components::{
 use crate::format;
 use crate::i18n::{say, texts, words};
 use crate::kind;
+use crate::pages::member::down_reason;
 use crate::rates::Subject;
 use crate::summary::{self, Condition, Listener, MemberRow};
 use crate::virtual_server::branches::{Branch, End, Rule};
@@ -30,11 +30,11 @@ words! {
         denied_region: "403 for denied regions", "来自被拒绝地区时返回 403";
         go_on: "Other requests continue", "其他请求继续处理";
         no_token: "401 without a valid token", "没有有效令牌时返回 401";
-        nothing: "Unreachable: earlier rules handle all requests", "没有请求到达此处：规则已先行决定全部请求";
+        nothing: "Unreachable: earlier rules handle all requests", "不可达：所有请求都已由前面的规则处理";
         not_read: "Could not load the rules", "无法读取规则";
-        pool_gone: "Pool not found", "没有此服务器池";
+        pool_gone: "Pool not found", "找不到服务器池";
         rest: "All other requests", "所有其他请求";
-        shared: "Member request counts include all virtual servers that use the member.", "成员的请求数包含使用它们的所有虚拟服务器的请求。";
+        shared: "Member request counts include all virtual servers that use the member.", "成员的请求数包含使用该成员的所有虚拟服务器的请求。";
         skipped: "No effect", "不起作用";
         title: "Request path", "请求路径";
     }
@@ -125,7 +125,7 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
     };
     let end = match end {
         End::Answer(status) => {
-            let text = say!("Direct response: {status}", "在此直接响应 {status}");
+            let text = say!("Direct response: {status}", "直接响应：{status}");
             view! { <div class="way-stop">{text}</div> }.into_any()
         }
         End::Closed => view! { <div class="way-stop">{words.closed}</div> }.into_any(),
@@ -177,8 +177,7 @@ fn above_rate(requests: u64, interval_s: u64) -> String {
 fn rule(rule: Rule) -> AnyView {
     let Rule { name, when, percent, covered_by } = rule;
     let never = covered_by.map(|earlier| {
-        let text =
-            say!("Unreachable: {earlier} matches first", "永远不会执行：{earlier} 已先行决定");
+        let text = say!("Unreachable: {earlier} matches first", "不可达：{earlier} 会先匹配");
         view! { <p class="reason">{text}</p> }
     });
     // What has no policy is a setting of the virtual server.
@@ -264,7 +263,7 @@ fn member(site: Site, pool: String, name: String, rows: Memo<Option<Vec<MemberRo
     let state = move || row.with(|row| Some(row.as_ref()?.condition));
     let badge = move || state().map(|condition| view! { <ConditionBadge condition /> });
     let reason = move || {
-        let reason = row.with(|row| why_not(row.as_ref()?));
+        let reason = row.with(|row| down_reason(row.as_ref()?));
         reason.map(|diagnostic| view! { <p class="reason"><Said diagnostic /></p> })
     };
     view! {
@@ -276,14 +275,4 @@ fn member(site: Site, pool: String, name: String, rows: Memo<Option<Vec<MemberRo
         </li>
     }
     .into_any()
-}
-
-/// Why a member does not answer, in the words of the first node that says so.
-fn why_not(row: &MemberRow) -> Option<Diagnostic> {
-    if !matches!(row.condition, Condition::Down | Condition::Partial) {
-        return None;
-    }
-    let status = &row.seen.iter().find(|seen| seen.status.health == Health::Down)?.status;
-    let known = status.diagnostic.as_deref().cloned();
-    Some(known.unwrap_or_else(|| Diagnostic::text_only(&status.reason)))
 }

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn domains_are_accepted_as_people_type_them() {
-    let to_ascii = |name: &str| Some(name.replace("bücher", "xn--bcher-kva"));
+    let to_ascii = |name: &str| name.replace("bücher", "xn--bcher-kva");
     let typed = "Shop.test, https://www.shop.test:8443/cart shop.test.；*.Bücher.test /x";
     let domains = parse(typed, to_ascii);
     assert_eq!(domains, ["shop.test", "www.shop.test", "*.xn--bcher-kva.test", "/x"]);

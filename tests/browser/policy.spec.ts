@@ -2,11 +2,11 @@
 
 import { expect, type Locator, type Page, test } from "@playwright/test";
 
-import { type Api, Appliance, PASSWORD } from "./support/appliance";
+import { type Api, Appliance, freePort, PASSWORD } from "./support/appliance";
 import { expectAccessible } from "./support/axe";
 import { clicks, editor, shot, signIn } from "./support/console";
 
-/** Nothing fetches it: no virtual server uses these policies. */
+/** Nothing fetches it: no virtual server uses a policy that requires a JWT. */
 const JWKS_URL = "https://127.0.0.1/jwks.json";
 
 let appliance: Appliance;
@@ -190,7 +190,7 @@ test("a new order survives leaving the page and a concurrent change", async ({ p
 
 test("fifty rules fit on two screens, and hundreds are paged", async ({ page }) => {
   await open(page, "fifty", hosts(50));
-  await expect(names(page)).toHaveCount(50);
+  await expect(hits(page)).toHaveText(Array(50).fill("0"));
   const last = await names(page).last().boundingBox();
   expect(last!.y + last!.height).toBeLessThanOrEqual(2 * page.viewportSize()!.height);
   await shot(page, "policy-fifty");
@@ -208,6 +208,78 @@ test("a viewer reads the rules and gets no controls", async ({ page }) => {
   await signIn(page, `${appliance.url}/policies/read`, "reader");
   await expect(names(page)).toHaveText(["a"]);
   await expect(page.getByRole("region", { name: "Rules" }).getByRole("button")).toHaveCount(0);
+});
+
+test("hit counts are live and follow a rule that moves", async ({ page }) => {
+  await open(page, "counted", ["/a", "/b", "/c"].map(respond));
+  const origin = await serve("counted", ["counted"]);
+  await expect(hits(page)).toHaveText(["0", "0", "0"]);
+  for (const path of ["/a", "/b", "/b"]) {
+    await expect(await page.request.get(origin + path)).toBeOK();
+  }
+  await expect(hits(page)).toHaveText(["1", "2", "0"]);
+
+  await button(page, "Move rule 2").press("Home");
+  await button(page, "Duplicate: rule 3").click();
+  await expect(hits(page)).toHaveText(["2", "1", "0", "–"]);
+  await button(page, "Delete: rule 4").click();
+  await button(page, "Save").click();
+  await expect.poll(() => stored("counted")).toEqual(["b", "a", "c"]);
+  await expect(await page.request.get(`${origin}/c`)).toBeOK();
+  await expect(hits(page)).toHaveText(["2", "1", "1"]);
+
+  await page.route("**/policies/counted?status=true", (route) => route.abort());
+  await expect(hits(page)).toHaveText(["?", "?", "?"]);
+  await expect(page.getByText("Hit counts are unavailable.")).toBeVisible();
+});
+
+test("a rule that an earlier policy shadows is marked, and the path shows the evaluation order", async ({ page }) => {
+  await api.put("policies/zone", { spec: { rules: [forward("/z"), respond("/api"), forward("/m")] } });
+  await open(page, "app", [respond("/y"), forward("/api/v1"), respond("/b")]);
+  const origin = await serve("front", ["zone", "app"]);
+  await serve("back", ["app", "zone"]);
+  await expect(await page.request.get(`${origin}/y`)).toBeOK();
+  await expect(hits(page)).toHaveText(["1", "0", "0"]);
+  await expect(page.locator(".rule .badge")).toHaveText(["Unreachable on front: shadowed by zone/api"]);
+  await expect(page.locator(".rule").nth(1)).toContainText("Unreachable on front");
+  await expectAccessible(page);
+  await shot(page, "policy-hits");
+
+  await button(page, "简体中文").click();
+  await expect(page.getByRole("columnheader", { name: "命中次数" })).toBeVisible();
+  await page.setViewportSize({ width: 390, height: 900 });
+  await expect(page.getByText("在 front 上不可达：被 zone/api 覆盖")).toBeVisible();
+  await expect(hits(page)).toHaveText(["1", "0", "0"]);
+  expect(await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth)).toBeLessThanOrEqual(0);
+  await shot(page, "policy-hits-phone");
+
+  await api.put("policies/zone", { spec: { rules: [forward("/z"), respond("/x"), forward("/m")] } });
+  await expect(page.locator(".rule .badge")).toHaveCount(0);
+  await page.goto(`${appliance.url}/virtual-servers/front`);
+  const order = ["zone/z", "zone/x", "zone/m", "app/y", "app/api-v1", "app/b"];
+  await expect(page.locator(".way-rules").getByRole("link")).toHaveText(order);
+});
+
+test("a scoped editor gets controls for its own policy, and none for a shared one", async ({ page }) => {
+  const spec = { rules: [respond("/a")] };
+  await api.put("policies/common", { labels: { shared: "true" }, spec });
+  await api.put("policies/mine", { labels: { team: "shop" }, spec });
+  await api.put("users/shopkeeper", { spec: { role: "editor", password: PASSWORD, scope: ["team=shop"] } });
+  await signIn(page, `${appliance.url}/policies/common`, "shopkeeper");
+  const rules = page.getByRole("region", { name: "Rules" });
+  await expect(rules).toContainText("Hit counts include only the virtual servers that you can see.");
+  await expect(names(page)).toHaveText(["a"]);
+  await expect(rules.getByRole("button")).toHaveCount(0);
+  await expect(rules.locator("[draggable]")).toHaveCount(0);
+  await expect(button(page, "Edit").or(button(page, "Delete"))).toHaveCount(0);
+  await shot(page, "policy-shared");
+
+  await page.goto(`${appliance.url}/policies/mine`);
+  await expect(button(page, "Edit rule 1: a")).toBeVisible();
+  await expect(button(page, "Edit")).toBeVisible();
+  await api.put("policies/mine", { labels: { shared: "true" }, spec });
+  await expect(rules.getByRole("button")).toHaveCount(0);
+  await expect(names(page)).toHaveText(["a"]);
 });
 
 test("the table works on a phone and in Chinese", async ({ page }) => {
@@ -259,6 +331,18 @@ function names(page: Page): Locator {
   return page.locator("tbody .rule-name");
 }
 
+function hits(page: Page): Locator {
+  return page.locator("td.rule-hits");
+}
+
+/** Creates a virtual server with these policies, and returns its origin. */
+async function serve(name: string, policies: string[]): Promise<string> {
+  const port = await freePort();
+  const spec = { protocol: "http", addresses: ["127.0.0.1"], ports: [port], pool: "web", policies };
+  await api.put(`virtual-servers/${name}`, { spec });
+  return `http://127.0.0.1:${port}`;
+}
+
 /** Clicks into an input and types. */
 async function enter(field: Locator, text: string): Promise<void> {
   await field.click();
@@ -295,6 +379,10 @@ function prefix(path: string): object {
 
 function forward(path: string): object {
   return { name: path.slice(1).replace("/", "-"), when: prefix(path), action: { pool: "web" } };
+}
+
+function respond(path: string): object {
+  return { ...forward(path), action: { respond: { status: 200 } } };
 }
 
 function hosts(count: number): object[] {

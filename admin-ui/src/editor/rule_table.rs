@@ -2,9 +2,11 @@
 //!
 //! Rows stand for positions, not for rules: after a move, the focus is sent to the rule's new row.
 
+mod usage;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_model::Kind;
+use ballast_model::{Kind, Scope};
 use leptos::ev::{DragEvent, KeyboardEvent};
 use leptos::prelude::*;
 use serde_json::Value;
@@ -12,6 +14,8 @@ use serde_json::Value;
 use super::rule_form::rule_form;
 use super::state::FormState;
 use crate::components::{Badge, Button, Fault, Look, Symbol, Tone, focus_first, fresh_id};
+use crate::forms::rules::hits::Hits;
+use crate::forms::rules::shadows::Shadows;
 use crate::forms::rules::{self, Preset, RULES, Span};
 use crate::i18n::{say, texts, words};
 
@@ -27,6 +31,9 @@ words! {
         controls: "Controls", "操作";
         duplicate: "Duplicate", "复制";
         empty: "No rules. All requests go to the virtual server's pool.", "没有规则。所有请求都转发到虚拟服务器的服务器池。";
+        hits: "Hits", "命中次数";
+        hits_hint: "Requests that matched the rule since the nodes started", "自节点启动以来匹配该规则的请求数";
+        hits_scoped: "Hit counts include only the virtual servers that you can see.", "命中次数仅包含你可以查看的虚拟服务器。";
         insert: "Insert above", "在上方插入";
         invalid: "Invalid", "有错误";
         move_hint: "Drag to reorder, or press the up and down arrow keys, Home or End.", "拖动以调整顺序，或按上下方向键、Home 或 End。";
@@ -47,6 +54,9 @@ struct Table {
     count: Memo<usize>,
     page: RwSignal<usize>,
     unreachable: Memo<BTreeMap<usize, usize>>,
+    /// Only on the policy's page, as is `hits`.
+    shadowed: Option<Memo<BTreeMap<usize, Shadows>>>,
+    hits: Option<Memo<Option<Hits>>>,
     faulty: Memo<BTreeSet<usize>>,
     /// The row that is being dragged, and the row that it is over.
     drag: RwSignal<Option<(usize, usize)>>,
@@ -55,15 +65,33 @@ struct Table {
 }
 
 pub(super) fn rule_table(state: FormState) -> AnyView {
+    let name = state.document.with_untracked(|it| rules::name(it).to_owned());
+    let is_new = state.revision.get_untracked().is_none();
+    let (editor, policy) = (state.editor, name.clone());
+    let may_write = Memo::new(move |_| match is_new {
+        true => editor.may_write(Kind::Policy),
+        false => editor.may_change(Kind::Policy, &policy),
+    });
+    let table = move || {
+        let may_write = may_write.get();
+        untrack(|| draw(state, &name, may_write))
+    };
+    table.into_any()
+}
+
+fn draw(state: FormState, name: &str, may_write: bool) -> AnyView {
     let (words, document) = (Words::chosen(), state.document);
+    let is_page = state.editor.is_inline;
     let table = Table {
         state,
         id: StoredValue::new(fresh_id()),
         at: Signal::stored(RULES.to_owned()),
-        may_write: untrack(|| state.editor.may_write(Kind::Policy)),
+        may_write,
         count: Memo::new(move |_| document.with(|it| rules::of(it).len())),
         page: RwSignal::new(0),
         unreachable: Memo::new(move |_| document.with(|it| rules::unreachable(rules::of(it)))),
+        shadowed: is_page.then(|| usage::shadowed(state, name.to_owned())),
+        hits: is_page.then(|| usage::hits(state.editor, name.to_owned())),
         faulty: Memo::new(move |_| state.faulty_rules()),
         drag: RwSignal::new(None),
         announced: RwSignal::new(String::new()),
@@ -78,6 +106,9 @@ pub(super) fn rule_table(state: FormState) -> AnyView {
     let controls = table.may_write.then(|| {
         view! { <th scope="col" class="rule-controls"><span class="visually-hidden">{words.controls}</span></th> }
     });
+    let hits = is_page.then(|| {
+        view! { <th scope="col" class="rule-hits" title=words.hits_hint>{words.hits}</th> }
+    });
     view! {
         <div class="rule-list" class:editable=table.may_write id=table.id.get_value()>
             <p class="hint">{move || if is_empty() { words.empty } else { words.order }}</p>
@@ -90,6 +121,7 @@ pub(super) fn rule_table(state: FormState) -> AnyView {
                         <th scope="col" class="rule-name">{words.name}</th>
                         <th scope="col" class="rule-when">{words.condition}</th>
                         <th scope="col">{words.action}</th>
+                        {hits}
                         {controls}
                     </tr>
                 </thead>
@@ -98,6 +130,7 @@ pub(super) fn rule_table(state: FormState) -> AnyView {
                 </tbody>
             </table>
             {table.may_write.then(|| table.presets())}
+            {move || table.hit_notes()}
             <p class="visually-hidden" aria-live="polite">{table.announced}</p>
         </div>
     }
@@ -147,6 +180,16 @@ impl Table {
         .into_any()
     }
 
+    /// Says which hits the counts leave out.
+    fn hit_notes(self) -> Option<AnyView> {
+        let mut notes = self.hits?.with(|hits| hits.as_ref().map(Hits::notes))?;
+        if !self.state.editor.live.scope.with(Scope::is_unlimited) {
+            notes.push(Words::chosen().hits_scoped.to_owned());
+        }
+        let note = |text: String| view! { <p class="hint">{text}</p> };
+        (self.count.get() > 0).then(|| notes.into_iter().map(note).collect_view().into_any())
+    }
+
     fn row(self, index: usize) -> AnyView {
         let (state, number) = (self.state, index + 1);
         let rule = Memo::new(move |_| {
@@ -181,6 +224,11 @@ impl Table {
             let move_to = Callback::new(move |to: usize| self.reorder(index, to));
             rule_form(state, index, move_to, Callback::new(move |()| toggle()))
         };
+        let hits = self.hits.map(|hits| {
+            let text = move || hits.with(|hits| hits.as_ref().map(|it| it.text(&name.read())));
+            view! { <td class="rule-hits" data-label=Words::chosen().hits>{text}</td> }
+        });
+        let column_count = 5 + usize::from(hits.is_some());
         view! {
             <tr
                 class="rule"
@@ -205,11 +253,12 @@ impl Table {
                     {move || spans(rule.with(rules::action))}
                     {self.badges(index, is_open, shadowed_by)}
                 </td>
+                {hits}
                 {self.may_write.then(|| self.controls(index))}
             </tr>
             <Show when=move || is_open.get()>
                 <tr class="rule-editor">
-                    <td colspan="5">{form()}</td>
+                    <td colspan=column_count.to_string()>{form()}</td>
                 </tr>
             </Show>
         }
@@ -227,12 +276,20 @@ impl Table {
             let text = say!("Unreachable: shadowed by rule {by}", "不可达：被规则 {by} 覆盖");
             Some(view! { " " <Badge tone=Tone::Warning symbol=Symbol::Warning text /> })
         };
+        let shadowed = move || {
+            let shadowed = self.shadowed.filter(|_| shadowed_by.get().is_none())?;
+            let labels = shadowed.with(|it| it.get(&index).map(Shadows::labels))?;
+            let badge = |text: String| {
+                view! { " " <Badge tone=Tone::Warning symbol=Symbol::Warning text /> }
+            };
+            Some(labels.into_iter().map(badge).collect_view())
+        };
         let invalid = move || {
             (!is_open.get() && self.faulty.with(|it| it.contains(&index))).then(|| {
                 view! { " " <Badge tone=Tone::Bad symbol=Symbol::Warning text=Words::chosen().invalid /> }
             })
         };
-        view! { {unreachable} {invalid} }.into_any()
+        view! { {unreachable} {shadowed} {invalid} }.into_any()
     }
 
     /// The rule's number, which is also the handle that moves it.

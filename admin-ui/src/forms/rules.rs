@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 
 use crate::i18n::either;
 
+pub(crate) mod hits;
+pub(crate) mod shadows;
 mod summary;
 
 #[cfg(any(test, feature = "app"))]
@@ -104,24 +106,35 @@ pub(crate) fn and_another(when: &Value) -> Value {
 
 /// Maps the position of each unreachable rule to that of the earlier rule that takes all its requests.
 pub(crate) fn unreachable(rules: &[Value]) -> BTreeMap<usize, usize> {
-    let parse = |rule: &Value| {
-        let when = Some(&rule["when"]).filter(|when| !has_blank(when))?;
-        serde_json::from_value::<Option<Condition>>(when.clone()).ok()
-    };
-    let conditions: Vec<_> = rules.iter().map(parse).collect();
-    let outlines = rules.iter().zip(&conditions).map(|(rule, when)| match when {
-        Some(when) => {
-            let is_guard = ["require_jwt", "rate_limits", "deny_regions"].map(|it| &rule[it]);
-            Outline::new(
-                when.as_ref(),
-                rule["action"].is_object(),
-                is_guard.into_iter().any(is_set),
-            )
+    let parsed: Vec<_> = rules.iter().map(Parsed::new).collect();
+    Analysis::default().unreachable(&parsed.iter().map(Parsed::outline).collect::<Vec<_>>())
+}
+
+/// What the reachability analysis needs of a rule.
+#[derive(Debug)]
+struct Parsed {
+    when: Option<Condition>,
+    is_final: bool,
+    is_guard: bool,
+}
+
+impl Parsed {
+    fn new(rule: &Value) -> Self {
+        let when = Some(&rule["when"]).filter(|when| !has_blank(when));
+        match when.and_then(|when| serde_json::from_value(when.clone()).ok()) {
+            Some(when) => {
+                let guards = ["require_jwt", "rate_limits", "deny_regions"].map(|it| &rule[it]);
+                let is_guard = guards.into_iter().any(is_set);
+                Self { when, is_final: rule["action"].is_object(), is_guard }
+            }
+            // An incomplete condition shadows nothing.
+            None => Self { when: None, is_final: false, is_guard: false },
         }
-        // An incomplete condition shadows nothing.
-        None => Outline::new(None, false, false),
-    });
-    Analysis::default().unreachable(&outlines.collect::<Vec<_>>())
+    }
+
+    fn outline(&self) -> Outline<'_> {
+        Outline::new(self.when.as_ref(), self.is_final, self.is_guard)
+    }
 }
 
 /// Restores the order of rules after a three-way merge, which appends new entries and ignores moves.

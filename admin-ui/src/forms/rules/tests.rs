@@ -73,3 +73,39 @@ fn a_merge_keeps_moves_and_insertions_of_both_sides() {
         assert_eq!(result, policy(expected));
     }
 }
+
+#[test]
+fn missing_hit_counts_never_read_as_zero() {
+    let status = |complete: bool, unused: Value| {
+        let rules = json!([{ "name": "a", "hits": 1_234 }, { "name": "b", "hits": unused }]);
+        let error = (!complete).then_some("timeout");
+        let nodes = json!([{ "node": "one", "error": null }, { "node": "two", "error": error }]);
+        hits::Hits::read(&json!({ "rules": rules, "complete": complete, "nodes": nodes }))
+    };
+    let cells = |hits: &hits::Hits| ["a", "b", "unsaved"].map(|rule| hits.text(rule));
+    assert_eq!(cells(&status(true, json!(0))), ["1,234", "0", "–"]);
+    assert_eq!(status(true, json!(12_340_000_000_u64)).text("b"), "12.34G");
+    assert!(status(true, json!(0)).notes().is_empty());
+    let partial = status(false, Value::Null);
+    assert_eq!(cells(&partial), ["1,234+", "?", "–"]);
+    assert!(partial.notes()[0].ends_with(": two."));
+    assert_eq!(cells(&hits::Hits::read(&Value::Null)), ["?"; 3]);
+}
+
+#[test]
+fn only_earlier_policies_shadow_a_rule() {
+    let rule = |name: &str, prefix: &str| {
+        let when = json!({ "path": { "prefix": prefix } });
+        json!({ "name": name, "when": when, "action": { "pool": "web" } })
+    };
+    let edge = json!({ "name": "edge", "spec": { "rules": [rule("api", "/api")] } });
+    let edge = shadows::EarlierPolicy::new(&edge);
+    let lists = [["edge", "own"], ["own", "edge"], ["hidden", "own"], ["edge", "other"]];
+    let lists = lists.map(|list| list.map(str::to_owned));
+    let servers = [("a", 0), ("b", 1), ("c", 2), ("d", 3), ("e", 0), ("f", 0), ("g", 0)];
+    let chains = shadows::chains("own", servers.map(|(name, at)| (name, &lists[at][..])));
+    let own = [rule("shop", "/shop"), rule("cart", "/shop/cart"), rule("v1", "/api/v1")];
+    let found = shadows::shadowed(&own, &chains, |name| (name == "edge").then_some(&edge));
+    assert_eq!(found.keys().collect::<Vec<_>>(), [&2]);
+    assert_eq!(found[&2].labels(), ["Unreachable on a, e, f and 1 more: shadowed by edge/api"]);
+}

@@ -16,6 +16,7 @@ fn report() -> IssuanceReport {
         renewal: None,
         order: None,
         failure: Some(IssuanceFailure {
+            message_key: None,
             count: 3,
             first_at_ms: AT_MS,
             last_at_ms: AT_MS,

@@ -13,8 +13,8 @@ use ballast_model::api::{
     SecondFactorOffer, SecondFactorRequest,
 };
 use ballast_model::{
-    AnyDraft, CommandBody, Draft, Edit, FieldErrors, Outcome, Precondition, Problem, Resource,
-    Role, SecondFactor, TokenSpec, UserSpec,
+    AnyDraft, CommandBody, Draft, Edit, FieldErrors, Kind, Outcome, Precondition, Problem,
+    Resource, Role, SecondFactor, TokenSpec, UserSpec, message,
 };
 
 use crate::app::{random_id, sha256_hex};
@@ -25,7 +25,7 @@ use crate::failure::{self, Answer, Failure};
 use crate::openapi::schema;
 use crate::prepare::prepare;
 use crate::route::{Access, Route};
-use crate::routes::{NOTE, OF_CLUSTER, PUBLIC_BODY_MAX_BYTES};
+use crate::routes::{NOTE, PUBLIC_BODY_MAX_BYTES};
 use crate::{sessions, write};
 
 pub(crate) use factor::{UsedCodes, check_code};
@@ -100,18 +100,18 @@ fn common_routes() -> Vec<Route> {
     let (rules, end) = ("/api/v1/account-rules", "/api/v1/users/{name}/end-sessions");
     vec![
         Route::new(Method::GET, rules, OWN, async |call| show_rules(&call))
-            .unless_limited(OF_CLUSTER)
+            .unless_limited()
             .described("read_account_rules", "Returns the requirements for all accounts")
             .answers("200", "The rules", schema("AccountRules")),
         Route::new(Method::PUT, rules, admin, async |call| set_rules(&call).await)
-            .unless_limited(OF_CLUSTER)
+            .unless_limited()
             .described("put_account_rules", "Sets the requirements for all accounts")
             .with_parameters(NOTE)
             .reads(PUBLIC_BODY_MAX_BYTES)
             .takes(schema("AccountRules"))
             .answers("200", "The rules", schema("AccountRules")),
         Route::new(Method::POST, end, admin, async |call| end_sessions(&call, call.name()).await)
-            .unless_limited(OF_CLUSTER)
+            .unless_limited()
             .described(
                 "end_sessions",
                 "Ends all sessions of a local user, or of an SSO user given as name@provider",
@@ -122,7 +122,9 @@ fn common_routes() -> Vec<Route> {
 }
 
 fn show(call: &Call) -> Answer {
-    let Some(caller) = &call.caller else { return Err(Failure::internal("nobody is signed in")) };
+    let Some(caller) = &call.caller else {
+        return Err(Failure::internal("request has no authenticated caller"));
+    };
     let user = own_user(call).ok();
     let factor = user.as_ref().and_then(|user| user.spec.second_factor.as_ref());
     let snapshot = call.app.snapshot();
@@ -163,7 +165,10 @@ async fn check_not_weakened(call: &Call, wanted: Option<Role>) -> Answer<()> {
         return Ok(());
     }
     let mut errors = FieldErrors::default();
-    let why = "can't be weakened with a token that expires or is limited to networks";
+    let why = message!(
+        "auth.2fa_rule_weakened",
+        "cannot be weakened with a token that expires or is restricted to networks"
+    );
     errors.push("second_factor_role", "not_allowed", why);
     Err(Failure::invalid(errors))
 }
@@ -174,7 +179,11 @@ async fn change_password(call: &Call) -> Answer {
     check_password(call, &user, &change.old_password).await?;
     let mut errors = FieldErrors::default();
     if change.old_password == change.new_password {
-        errors.push("new_password", "unchanged", "is the old one");
+        errors.push(
+            "new_password",
+            "unchanged",
+            message!("auth.password_unchanged", "must differ from the current password"),
+        );
         return Err(Failure::invalid(errors));
     }
     let mut spec = user.redacted().spec;
@@ -209,8 +218,11 @@ async fn offer_factor(call: &Call) -> Answer {
     let user = own_user(call)?;
     check_password(call, &user, &request.password).await?;
     if user.spec.second_factor.is_some() {
-        let detail = "take the present one away first: `ballastctl totp disable`";
-        return Err(Failure::new(409, "second_factor_exists", "There is one already", detail));
+        let detail = message!(
+            "auth.2fa_enabled",
+            "2FA is already enabled; disable it first with `ballastctl totp disable`"
+        );
+        return Err(Failure::new(409, "second_factor_exists", "2FA is already enabled", detail));
     }
     let secret: [u8; totp::SECRET_BYTES] = rand::random();
     let text = totp::base32(&secret);
@@ -231,8 +243,11 @@ async fn confirm_factor(call: &Call) -> Answer {
     let enrolment = factor::Enrolment::open(call.app.store.keys(), &confirmation.enrolment)
         .filter(|enrolment| enrolment.is_of(&user.uid, now_ms()));
     let Some(secret) = enrolment.and_then(|enrolment| enrolment.secret()) else {
-        let detail = "it is of somebody else, or older than 10 minutes: begin again";
-        return Err(Failure::new(409, "enrolment_invalid", "The enrolment can't be used", detail));
+        let detail = message!(
+            "auth.2fa_setup_expired",
+            "the 2FA setup is more than 10 minutes old or belongs to another user; start again"
+        );
+        return Err(Failure::new(409, "enrolment_invalid", "Invalid 2FA setup", detail));
     };
     let code = factor::cleaned(&confirmation.code);
     let Some(step) = totp::step_of(&secret, &code, now_ms()) else {
@@ -275,7 +290,7 @@ async fn end_own_sessions(call: &Call) -> Answer {
 async fn end_sessions(call: &Call, name: &str) -> Answer {
     let snapshot = call.app.fresh_snapshot().await?;
     let Some(ending) = session::end_all(name, &snapshot.state, now_ms()) else {
-        return Err(Failure::not_found(format!("users/{name}")));
+        return Err(Failure::missing(Kind::User, name));
     };
     propose(call, name, ending, "ended all sessions").await?;
     Ok(failure::no_content())
@@ -287,8 +302,11 @@ fn own_user(call: &Call) -> Answer<User> {
     let snapshot = call.app.snapshot();
     let user = caller.and_then(|caller| snapshot.state.config.users.get(&caller.actor));
     user.cloned().ok_or_else(|| {
-        let detail = "this is for users who sign in with a password that is kept here";
-        Failure::new(409, "no_local_user", "There is no such account", detail)
+        let detail = message!(
+            "auth.local_users_only",
+            "this operation is only available to local users who are signed in with a password"
+        );
+        Failure::new(409, "no_local_user", "Not a local user", detail)
     })
 }
 
@@ -298,8 +316,8 @@ async fn check_password(call: &Call, user: &User, password: &str) -> Answer<()> 
     let _share = call.app.passwords.share(&call.source)?;
     let hash = user.spec.password_hash.as_deref();
     if !call.app.passwords.verify(password, hash).await? {
-        let detail = "that is not your present password";
-        return Err(Failure::new(403, "password_wrong", "The password is wrong", detail));
+        let detail = message!("auth.password_incorrect", "the current password is incorrect");
+        return Err(Failure::new(403, "password_wrong", "Incorrect password", detail));
     }
     call.app.throttle.take_back(&user.name, &call.source);
     Ok(())

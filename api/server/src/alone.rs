@@ -5,7 +5,7 @@
 use axum::http::{Method, StatusCode};
 use ballast_model::api::{ContinueAloneReport, ContinueAloneRequest};
 use ballast_model::ha::GroupState;
-use ballast_model::{Origin, Role};
+use ballast_model::{Origin, Role, message};
 use ballast_raft_store::Store;
 use ballast_raft_store::recovery::{DroppedNodes, RecoveryError};
 
@@ -14,7 +14,7 @@ use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
 use crate::openapi::schema;
 use crate::route::{Access, Route};
-use crate::routes::{NOTE, OF_CLUSTER, PUBLIC_BODY_MAX_BYTES};
+use crate::routes::{NOTE, PUBLIC_BODY_MAX_BYTES};
 
 /// Drops all nodes but this one. It changes nothing where this is the only node already.
 ///
@@ -48,7 +48,7 @@ pub(crate) fn route() -> Route {
             "Drops all other nodes so that this node has a quorum on its own; fails if another \
              node is up",
         )
-        .unless_limited(OF_CLUSTER)
+        .unless_limited()
         .with_parameters(NOTE)
         .reads(PUBLIC_BODY_MAX_BYTES)
         .takes(schema("ContinueAloneRequest"))
@@ -59,17 +59,20 @@ async fn confirm(call: &Call) -> Answer {
     let request: ContinueAloneRequest = call.json()?;
     let app = &call.app;
     if request.cluster_name != app.snapshot().state.cluster.name {
-        let detail = "cluster_name is not the name of this cluster; nothing was changed";
+        let detail = message!(
+            "api.wrong_cluster_name",
+            "cluster_name does not match the name of this cluster; nothing was changed"
+        );
         return Err(Failure::new(422, "wrong_cluster_name", "Wrong cluster name", detail));
     }
     match continue_alone(&app.store, &*app.node, call.origin(), call.reason()?).await {
         Ok(report) => failure::json(StatusCode::OK, &report),
         Err(error @ RecoveryError::PeerAlive(_)) => {
-            Err(Failure::new(409, "node_alive", "Another node is up", error.to_string()))
+            Err(Failure::new(409, "node_alive", "Another node is up", error.to_message()))
         }
         Err(error) => {
-            let detail = crate::status::chain(&error);
-            Err(Failure::new(409, "not_able", "This node can't continue alone", detail))
+            let detail = failure::with_causes(error.to_message(), &error);
+            Err(Failure::new(409, "not_able", "This node cannot continue alone", detail))
         }
     }
 }

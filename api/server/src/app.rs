@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use ballast_clock::now_ms;
-use ballast_model::{Snapshot, hex};
+use ballast_model::{Snapshot, hex, message};
 use ballast_raft_store::{ProposeError, Store};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -136,7 +136,12 @@ impl Bodies {
     pub(crate) fn hold(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Failure> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let held = Arc::clone(&self.memory).try_acquire_many_owned(bytes);
-        held.map_err(|_| Failure::busy("too many changes or large bodies at once"))
+        held.map_err(|_| {
+            Failure::busy(message!(
+                "api.too_many_bodies",
+                "too many changes or large requests are in progress"
+            ))
+        })
     }
 }
 

@@ -15,7 +15,7 @@ use std::net::IpAddr;
 
 use axum::http::{HeaderMap, Method, header};
 use ballast_clock::now_ms;
-use ballast_model::{Role, Scope, Snapshot, TokenSpec, UserSpec};
+use ballast_model::{Role, Scope, Snapshot, TokenSpec, UserSpec, message};
 
 use crate::app::{App, equal_in_constant_time, sha256_hex};
 use crate::failure::Failure;
@@ -64,15 +64,23 @@ pub(crate) fn authenticate(
             scheme.eq_ignore_ascii_case("bearer").then(|| secret.trim())
         });
         let Some(bearer) = bearer else {
-            return Err(Failure::unauthenticated("Authorization must be a Bearer token"));
+            return Err(Failure::unauthenticated(message!(
+                "auth.not_bearer",
+                "the Authorization header must contain a Bearer token"
+            )));
         };
         let caller = match bearer.starts_with(TOKEN_PREFIX) {
             true => by_token(app, &snapshot, bearer, source),
             false => by_session(app, &snapshot, bearer, false),
         };
-        let refusal = "the token or session is not known, has expired, was revoked, or may not be used \
-                       from your address";
-        return caller.map(Some).ok_or_else(|| Failure::unauthenticated(refusal));
+        let refusal = || {
+            message!(
+                "auth.token_invalid",
+                "the token or session is unknown, expired, revoked, or not allowed from your \
+                 address"
+            )
+        };
+        return caller.map(Some).ok_or_else(|| Failure::unauthenticated(refusal()));
     }
     let mut values =
         session::from_cookies(headers, session::COOKIE, app.sessions.mark()).peekable();
@@ -82,7 +90,7 @@ pub(crate) fn authenticate(
     values
         .find_map(|value| by_session(app, &snapshot, value, true))
         .map(Some)
-        .ok_or_else(|| Failure::unauthenticated("the session has ended"))
+        .ok_or_else(Failure::session_ended)
 }
 
 /// Requires a session that came by cookie to prove, for anything but a read, that it is the
@@ -105,8 +113,12 @@ pub(crate) fn check_csrf(
     Err(Failure::new(
         403,
         "csrf_token_invalid",
-        "The request lacks its proof",
-        "a change that is authorized by cookie needs the session's csrf_token in X-CSRF-Token",
+        "Missing or invalid CSRF token",
+        message!(
+            "auth.csrf_token_invalid",
+            "a write that is authenticated by cookie must send the session's csrf_token in the \
+             X-CSRF-Token header"
+        ),
     ))
 }
 

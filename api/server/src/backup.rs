@@ -16,7 +16,9 @@ use ballast_model::backup::{
     Backup, BackupError, BackupFile, BackupLock, BackupOrigin, BackupReport, NodeBackups,
     RestoreChoice, resource_named,
 };
-use ballast_model::{CommandBody, FieldErrors, PlanOptions, Role, Sealed, Snapshot, plan};
+use ballast_model::{
+    CommandBody, FieldErrors, Message, PlanOptions, Role, Sealed, Snapshot, message, plan,
+};
 use ballast_raft_store::{ClusterKey, Store};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -30,7 +32,7 @@ use crate::openapi::schema;
 use crate::peer::BACKUPS;
 use crate::prepare::prepare;
 use crate::route::{Access, ParameterText, Route};
-use crate::routes::{DECLARATION_MAX_BYTES, OF_CLUSTER};
+use crate::routes::DECLARATION_MAX_BYTES;
 use crate::status::chain;
 use crate::warnings::warnings;
 use crate::write;
@@ -70,7 +72,7 @@ pub(crate) fn routes() -> Vec<Route> {
             ),
         Route::new(Method::GET, "/api/v1/backups", viewer, async |call| kept(&call).await)
             .described("list_backups", "Lists the automatic backups of each node")
-            .unless_limited(OF_CLUSTER)
+            .unless_limited()
             .answers("200", "The report from each node", schema("BackupReport")),
         Route::new(Method::POST, "/api/v1/restore", admin, async |call| restore(&call).await)
             .in_turns(|app| &app.applies)
@@ -92,8 +94,9 @@ pub(crate) fn routes() -> Vec<Route> {
             ])
             .reads(DECLARATION_MAX_BYTES)
             .if_too_large(
-                "restore it in parts, one kind of resource after the other: `ballastctl restore FILE --only \
-                 certificates`",
+                || message!("restore.too_large", "restore one resource kind at a time, for example \
+                                                  with `ballastctl restore FILE --only \
+                                                  certificates`"),
             )
             .takes(json!({
                 "type": "object",
@@ -144,7 +147,7 @@ pub fn back_up(store: &Store, lock: &BackupLock) -> Result<Vec<u8>, SealError> {
     let entries = history.records().map(|record| history::entry(&history, record));
     backup.history = entries.filter_map(|entry| serde_json::to_value(entry).ok()).collect();
     for missing in &backup.missing {
-        tracing::warn!(missing, "the backup is not complete");
+        tracing::warn!(missing, "backup is incomplete");
     }
     ballast_backup::seal(&backup, lock)
 }
@@ -158,7 +161,7 @@ async fn make(call: &Call) -> Answer {
     let made = tokio::task::spawn_blocking(move || back_up(&store, &lock));
     let file = made.await.map_err(Failure::internal)?.map_err(|error| match error {
         SealError::Lock(why) => {
-            Failure::new(422, "invalid_lock", "Nobody could open the backup", why)
+            Failure::new(422, "invalid_lock", "Invalid backup encryption settings", why)
         }
         other => Failure::internal(other),
     })?;
@@ -197,7 +200,7 @@ fn read(body: Value) -> Answer<Backup> {
 
 /// What is in a file. Takes a moment and 64 MiB where there is a passphrase.
 fn open(sent: &BackupFile) -> Answer<Value> {
-    let fault = |field: &str, code: &str, why: String| {
+    let fault = |field: &str, code: &str, why: Message| {
         let mut faults = FieldErrors::default();
         faults.push(field, code, why);
         Failure::invalid(faults)
@@ -206,27 +209,39 @@ fn open(sent: &BackupFile) -> Answer<Value> {
     match ballast_backup::has_passphrase(file) {
         Ok(true) => {}
         Ok(false) => {
-            let why = "opens with the secret key of a recipient, which is to stay with you: decrypt it with \
-                       `age -d -i key.txt`, and restore that";
-            return Err(fault("file", "needs_identity", why.to_owned()));
+            let why = message!(
+                "restore.needs_identity",
+                "is encrypted to an age recipient, whose private key must not be uploaded; decrypt \
+                 it with `age -d -i key.txt` and restore the result"
+            );
+            return Err(fault("file", "needs_identity", why));
         }
         // Somebody may have decrypted it already.
         Err(OpenError::Foreign) => {
-            let why = "is no backup: neither a file of age nor what was in one";
+            let why = message!(
+                "restore.not_a_backup",
+                "is not a backup: expected an age file or its decrypted contents"
+            );
             let text = call::parse(file, DECLARATION_MAX_BYTES);
-            return text.map_err(|_| fault("file", "no_backup", why.to_owned()));
+            return text.map_err(|_| fault("file", "no_backup", why));
         }
-        Err(error) => return Err(fault("file", "no_backup", error.to_string())),
+        Err(error) => return Err(fault("file", "no_backup", error.to_message())),
     }
     let Some(passphrase) = sent.passphrase.clone().filter(|text| !text.is_empty()) else {
-        return Err(fault("passphrase", "required", "is needed to open the backup".to_owned()));
+        return Err(fault(
+            "passphrase",
+            "required",
+            message!("restore.passphrase_required", "is required to decrypt the backup"),
+        ));
     };
     match ballast_backup::content(file, &Key::Passphrase(passphrase)) {
         Ok(text) => call::parse(&text, DECLARATION_MAX_BYTES),
-        Err(OpenError::WrongPassphrase) => {
-            Err(fault("passphrase", "wrong_passphrase", "does not open the backup".to_owned()))
-        }
-        Err(error) => Err(fault("file", "no_backup", error.to_string())),
+        Err(OpenError::WrongPassphrase) => Err(fault(
+            "passphrase",
+            "wrong_passphrase",
+            message!("restore.wrong_passphrase", "does not decrypt the backup"),
+        )),
+        Err(error) => Err(fault("file", "no_backup", error.to_message())),
     }
 }
 
@@ -235,7 +250,14 @@ async fn restore(call: &Call) -> Answer {
     let choice = choice(call)?;
     let options = PlanOptions { prune: call.flag("prune")?, label: None };
     if options.prune && !choice.only.is_empty() {
-        return Err(Failure::parameter("prune", "is for whole backups; leave out only"));
+        return Err(Failure::parameter(
+            "prune",
+            message!(
+                "restore.prune_with_only",
+                "cannot be combined with the only parameter, because it applies to the whole \
+                 backup"
+            ),
+        ));
     }
     let body = call.large_json(Ok).await?;
     let mut backup =
@@ -243,7 +265,7 @@ async fn restore(call: &Call) -> Answer {
     if !choice.only.is_empty() {
         backup.keep_only(&choice.only).map_err(|error| unusable(&error))?;
     }
-    call.explain(format!("restored from the backup of index {}", backup.index))?;
+    call.explain(format!("restored from the backup at index {}", backup.index))?;
     let snapshot = call.app.fresh_snapshot().await?;
     check_unchanged(call, &snapshot)?;
     let rules = account_rules::decide(&backup, &choice, snapshot.state.cluster.second_factor_role);
@@ -251,7 +273,7 @@ async fn restore(call: &Call) -> Answer {
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
     let restored = heavy(call.body.len(), move || {
         let seal = |secret: &[u8], present| seal_again(&keys, secret, present);
-        backup.restore(&now.state.config, &choice, seal).map_err(|error| unusable(&error))
+        backup.restore_keyed(&now.state.config, &choice, seal).map_err(|error| unusable(&error))
     });
     let restored = restored.await??;
 
@@ -307,7 +329,14 @@ fn choice(call: &Call) -> Answer<RestoreChoice> {
     let mut only = BTreeSet::new();
     for (_, text) in call.query.iter().filter(|(key, _)| key == "only") {
         let resource = resource_named(text).ok_or_else(|| {
-            Failure::parameter("only", format!("is {text:?}, not kind/name, such as pool/web"))
+            Failure::parameter(
+                "only",
+                message!(
+                    "api.not_a_resource",
+                    "must have the form kind/name, such as pool/web (got {text:?})",
+                    text
+                ),
+            )
         })?;
         only.insert(resource);
     }
@@ -326,7 +355,11 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot) -> Answer<()> {
     if (since.changed.is_empty() && is_known) || write::is_repetition(call, snapshot)? {
         return Ok(());
     }
-    let detail = format!("it is no longer that of index {index}: look at the preview again");
+    let detail = message!(
+        "restore.configuration_changed",
+        "the configuration has changed since index {index}; preview the restore again",
+        index
+    );
     Err(Failure::new(412, "configuration_changed", "The configuration has changed", detail))
 }
 
@@ -337,6 +370,6 @@ pub(crate) fn seal_again(keys: &ClusterKey, secret: &[u8], present: Option<Seale
 }
 
 fn unusable(error: &BackupError) -> Failure {
-    let detail = format!("it {error}");
-    Failure::new(422, "backup_unusable", "The backup can't be restored", detail)
+    let detail = message!("restore.unusable", "the file {reason}", reason = error.message());
+    Failure::new(422, "backup_unusable", "Cannot restore the backup", detail)
 }

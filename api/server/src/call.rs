@@ -6,13 +6,14 @@ use aws_lc_rs::hmac;
 use axum::http::{HeaderMap, Method, header};
 use ballast_clock::now_ms;
 use ballast_model::api::revision_of_etag;
-use ballast_model::hex;
 pub(crate) use ballast_model::json::read_draft;
-use ballast_model::json::{self, JsonError};
+use ballast_model::json::{self, SyntaxError};
 use ballast_model::pem::holds_private_key;
 use ballast_model::{
-    Command, CommandBody, IdempotencyKey, Origin, Precondition, Problem, Scope, Snapshot, limits,
+    Command, CommandBody, IdempotencyKey, Message, Origin, Precondition, Problem, Scope, Snapshot,
+    limits,
 };
+use ballast_model::{hex, message};
 use ballast_raft_store::ProposeError;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -73,7 +74,7 @@ impl Call {
         match self.parameter(key) {
             None | Some("false") => Ok(false),
             Some("true" | "") => Ok(true),
-            Some(other) => Err(Failure::parameter(key, format!("is {other:?}, not true or false"))),
+            Some(other) => Err(Failure::not_one_of(key, other, "true, false")),
         }
     }
 
@@ -81,7 +82,15 @@ impl Call {
         let Some(text) = self.parameter(key) else { return Ok(default) };
         match text.parse() {
             Ok(number) if (min..=max).contains(&number) => Ok(number),
-            _ => Err(Failure::parameter(key, format!("must be a number from {min} to {max}"))),
+            _ => Err(Failure::parameter(
+                key,
+                message!(
+                    "api.number_out_of_range",
+                    "must be a number between {min} and {max}",
+                    min,
+                    max
+                ),
+            )),
         }
     }
 
@@ -91,9 +100,28 @@ impl Call {
         given
             .map(|(_, text)| match text.split_once('=') {
                 Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-                _ => Err(Failure::parameter("label", format!("is {text:?}, not key=value"))),
+                _ => Err(Failure::parameter(
+                    "label",
+                    message!(
+                        "api.not_a_label",
+                        "must have the form key=value (got {text:?})",
+                        text
+                    ),
+                )),
             })
             .collect()
+    }
+
+    /// The `client` filter: an address or a network.
+    pub(crate) fn client_network(&self) -> Answer<Option<ballast_model::Cidr>> {
+        let text = self.parameter("client").filter(|text| !text.is_empty());
+        text.map(str::parse).transpose().map_err(|_| {
+            let reason = message!(
+                "api.invalid_network",
+                "must be an IP address or a network in CIDR notation, such as 192.0.2.0/24"
+            );
+            Failure::parameter("client", reason)
+        })
     }
 
     pub(crate) fn header(&self, name: impl header::AsHeaderName) -> Option<&str> {
@@ -105,10 +133,18 @@ impl Call {
         let mut values = self.headers.get_all(name).iter();
         let Some(value) = values.next() else { return Ok(None) };
         if values.next().is_some() {
-            return Err(Failure::parameter(name, "must stand there once"));
+            return Err(Failure::parameter(
+                name,
+                message!("api.repeated", "must be given only once"),
+            ));
         }
         let text = value.to_str();
-        text.map(Some).map_err(|_| Failure::parameter(name, "must be of visible ASCII characters"))
+        text.map(Some).map_err(|_| {
+            Failure::parameter(
+                name,
+                message!("api.not_ascii", "must contain only visible ASCII characters"),
+            )
+        })
     }
 
     /// What the caller is limited to.
@@ -151,7 +187,10 @@ impl Call {
             return match revisions.and_then(|revisions| revisions.into_iter().max()) {
                 Some(revision) => Ok(Precondition::Revision(revision)),
                 None => {
-                    let why = "must be an ETag as it was given out, such as \"69\" with its quotes";
+                    let why = message!(
+                        "api.invalid_etag",
+                        "must be an ETag returned by the API, including its quotes, such as \"69\""
+                    );
                     Err(Failure::parameter("If-Match", why))
                 }
             };
@@ -159,7 +198,10 @@ impl Call {
         match self.condition("If-None-Match")? {
             None => Ok(Precondition::Any),
             Some("*") => Ok(Precondition::Absent),
-            Some(_) => Err(Failure::parameter("If-None-Match", "must be * for a write")),
+            Some(_) => Err(Failure::parameter(
+                "If-None-Match",
+                message!("api.if_none_match", "must be * in a write request"),
+            )),
         }
     }
 
@@ -189,7 +231,7 @@ impl Call {
                 let max = limits::IDEMPOTENCY_KEY_MAX_BYTES;
                 return Err(Failure::parameter(
                     "Idempotency-Key",
-                    format!("must have 1 to {max} bytes"),
+                    message!("api.length_out_of_range", "must be 1 to {max} bytes long", max),
                 ));
             }
         };
@@ -243,7 +285,7 @@ impl Call {
     ) -> Answer<T> {
         self.check_content_type()?;
         let (body, max_bytes) = (self.body.clone(), self.route.body_max_bytes);
-        let reading = move || match quickly(&json::decode(&body).map_err(malformed)?) {
+        let reading = move || match quickly(&json::decode_keyed(&body).map_err(malformed)?) {
             Some(made) => Ok(made),
             None => read(parse(&body, max_bytes)?),
         };
@@ -272,8 +314,12 @@ impl Call {
         Err(Failure::new(
             415,
             "unsupported_media_type",
-            "The body is of a type that is not understood",
-            format!("Content-Type is {content_type:?}; it must be application/json"),
+            "Unsupported media type",
+            message!(
+                "api.unsupported_media_type",
+                "Content-Type must be application/json (got {content_type:?})",
+                content_type
+            ),
         ))
     }
 }
@@ -282,10 +328,19 @@ impl Call {
 fn read_note(note: &str) -> Answer<String> {
     if note.len() > limits::NOTE_MAX_BYTES {
         let max = limits::NOTE_MAX_BYTES;
-        return Err(Failure::parameter("note", format!("must have {max} bytes at most")));
+        return Err(Failure::parameter(
+            "note",
+            message!("api.too_long", "must not exceed {max} bytes", max),
+        ));
     }
     if holds_private_key(note) {
-        return Err(Failure::parameter("note", "holds a private key, which everybody could read"));
+        return Err(Failure::parameter(
+            "note",
+            message!(
+                "api.note_has_private_key",
+                "must not contain a private key, because other users can read notes"
+            ),
+        ));
     }
     Ok(note.trim().to_owned())
 }
@@ -297,16 +352,16 @@ pub(crate) fn read<T: DeserializeOwned>(value: Value) -> Answer<T> {
 
 /// Reads the body of a route that allows so many bytes.
 pub(crate) fn parse(body: &[u8], max_bytes: usize) -> Answer<Value> {
-    let text = json::decode(body).map_err(malformed)?;
+    let text = json::decode_keyed(body).map_err(malformed)?;
     if tree_bytes(text.as_bytes()) > TREE_MAX_GROWTH * max_bytes {
         return Err(Failure::new(
             413,
             "body_too_large",
-            "The body is too large",
-            "it is made of too many values",
+            "Request body too large",
+            message!("api.too_many_values", "the request body contains too many JSON values"),
         ));
     }
-    json::parse(&text).map_err(malformed)
+    json::parse_keyed(&text).map_err(malformed)
 }
 
 /// About how much memory the values of a JSON text take once it is read. An object takes the same whether
@@ -329,10 +384,9 @@ fn tree_bytes(body: &[u8]) -> usize {
     bytes
 }
 
-fn malformed(error: JsonError) -> Failure {
-    let JsonError { why, line, column } = error;
-    let detail = format!("line {line}, column {column}: {why}");
-    Failure::new(400, "malformed_json", "The body can't be read as JSON", detail)
+fn malformed(error: SyntaxError) -> Failure {
+    let detail = Message::from(error);
+    Failure::new(400, "malformed_json", "Request body is not valid JSON", detail)
 }
 
 #[cfg(test)]

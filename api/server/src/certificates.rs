@@ -3,7 +3,7 @@
 use axum::http::{Method, StatusCode};
 use ballast_clock::now_ms;
 use ballast_model::issuance::{IssuanceReport, IssuanceStep};
-use ballast_model::{CommandBody, Kind, Role, State};
+use ballast_model::{CommandBody, Kind, Role, State, message};
 
 use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
@@ -65,17 +65,14 @@ fn report(call: &Call, state: &State) -> Answer<IssuanceReport> {
     if !scope::sees(call.scope(), &state.config, Kind::Certificate, name)
         || state.config.certificates.get(name).is_none()
     {
-        return Err(Failure::not_found(format!("certificates/{name}")));
+        return Err(Failure::missing(Kind::Certificate, name));
     }
     state.issuance_report(name, now_ms()).ok_or_else(|| {
-        let detail = format!(
-            "certificate {name} has no acme: whoever declares it brings the next chain and key"
+        let detail = message!(
+            "api.not_acme",
+            "certificate {name} does not use ACME; to renew it, upload a new chain and key",
+            name
         );
-        Failure::new(
-            409,
-            "not_by_acme",
-            "The cluster does not get this certificate by itself",
-            detail,
-        )
+        Failure::new(409, "not_by_acme", "Not an ACME certificate", detail)
     })
 }

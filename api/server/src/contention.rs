@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use ballast_model::Kind;
+use ballast_model::{Kind, message};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
@@ -77,5 +77,8 @@ impl Retries {
 }
 
 fn busy() -> Failure {
-    Failure::busy("too many changes of this resource at once; nothing was changed, try again")
+    Failure::busy(message!(
+        "api.write_contention",
+        "too many concurrent changes to this resource; nothing was changed, so try again"
+    ))
 }

@@ -16,8 +16,8 @@ use ballast_model::json::read_draft_fully;
 use ballast_model::limits::{EDIT_MAX_COUNT, FAULT_MAX_COUNT};
 use ballast_model::plan::{Plan, PlanAction};
 use ballast_model::{
-    AnyDraft, CommandBody, Config, Edit, FieldError, FieldErrors, Kind, PlanOptions, Precondition,
-    Problem, ResourceRef, Scope, Snapshot, State, plan,
+    AnyDraft, CommandBody, Config, Edit, FieldError, FieldErrors, Kind, Message, PlanOptions,
+    Precondition, Problem, ResourceRef, Scope, Snapshot, State, message, plan,
 };
 use serde_json::Value;
 
@@ -29,6 +29,7 @@ use crate::warnings::warnings;
 use crate::{outlook, scope, unconfirmed, write};
 pub(crate) use export::export;
 use pruning::Pruning;
+pub(crate) use pruning::some;
 
 /// What a declaration may hold, so that what is named stands before what names it.
 const DECLARED: [Kind; 9] = [
@@ -82,7 +83,7 @@ pub(crate) async fn plan(call: &Call) -> Answer {
             }
             Err(rejection) => {
                 let failure = write::refused(rejection, found);
-                return Err(scope::without_others(&scope, config, failure));
+                return Err(scope::without_others(&scope, config, body.edits(), failure));
             }
         }
         Ok((plan, found))
@@ -201,13 +202,21 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot, declared: &Declared) -> Ans
     if (since.changed.is_empty() && is_known) || write::is_repetition(call, snapshot)? {
         return Ok(());
     }
-    let told: Vec<_> = since.changed.iter().map(|(it, what)| format!("{it} {what}")).collect();
-    let detail = match (told.as_slice(), index <= snapshot.index) {
-        (_, false) => {
-            format!("index {index} is yet to come: the present one is {}", snapshot.index)
-        }
-        ([], true) => format!("index {index} is too old to know what was deleted since: plan anew"),
-        (told, true) => format!("since index {index}: {}", pruning::some(told)),
+    let detail = if index > snapshot.index {
+        Failure::future_index(index, snapshot.index)
+    } else if since.changed.is_empty() {
+        message!(
+            "api.index_too_old",
+            "index {index} is too old to determine what has been deleted since; create a new plan",
+            index
+        )
+    } else {
+        message!(
+            "api.changed_since",
+            "since index {index}: {changes}",
+            index,
+            changes = some(since.changed.values().cloned())
+        )
     };
     let title = "The configuration has changed";
     let mut problem = Problem::new(412, "configuration_changed", title, detail);
@@ -223,11 +232,17 @@ fn is_conflict(failure: &Failure) -> bool {
 fn options(call: &Call) -> Answer<PlanOptions> {
     let mut labels = call.labels()?;
     if labels.len() > 1 {
-        return Err(Failure::parameter("label", "can be given once"));
+        return Err(Failure::parameter(
+            "label",
+            message!("api.repeated", "must be given only once"),
+        ));
     }
     let options = PlanOptions { prune: call.flag("prune")?, label: labels.pop() };
     if options.label.is_some() && !options.prune {
-        return Err(Failure::parameter("label", "says what prune may delete; add prune=true"));
+        return Err(Failure::parameter(
+            "label",
+            message!("api.requires_prune", "only affects pruning; add prune=true"),
+        ));
     }
     Ok(options)
 }
@@ -278,12 +293,23 @@ impl Declared {
     fn read(document: Value) -> Answer<Self> {
         let mut errors = FieldErrors::default();
         let Value::Object(mut lists) = document else {
-            errors.here("invalid_type", "a declaration is an object of lists of resources");
+            errors.here(
+                "invalid_type",
+                message!(
+                    "api.configuration_not_an_object",
+                    "the configuration must be an object that contains lists of resources"
+                ),
+            );
             return Err(Failure::invalid(errors));
         };
         let count: usize = lists.values().filter_map(Value::as_array).map(Vec::len).sum();
         if count > EDIT_MAX_COUNT {
-            let message = format!("holds {count} resources; the most is {EDIT_MAX_COUNT}");
+            let message = message!(
+                "api.too_many_resources",
+                "the configuration contains {count} resources; the limit is {max}",
+                count,
+                max = EDIT_MAX_COUNT
+            );
             errors.here("out_of_range", message);
             return Err(Failure::invalid(errors));
         }
@@ -295,13 +321,21 @@ impl Declared {
                     declared.kinds.insert(kind);
                     declared.read_list(kind, list, &mut errors);
                 }
-                Some(_) => errors.push(kind.field(), "invalid_type", "must be a list"),
+                Some(_) => errors.push(
+                    kind.field(),
+                    "invalid_type",
+                    message!("api.not_a_list", "must be a list"),
+                ),
             }
         }
         for key in lists.keys() {
             let message = match Kind::from_noun(key).filter(|kind| kind.field() == key) {
-                Some(_) => "is no part of a declaration: it says who acts and where",
-                None => "is not known",
+                Some(_) => message!(
+                    "api.not_declarable",
+                    "is not allowed in a configuration file; accounts and nodes are managed \
+                     separately"
+                ),
+                None => message!("api.unknown_kind", "is not a known resource kind"),
             };
             errors.push(key, "unknown_field", message);
         }
@@ -312,11 +346,13 @@ impl Declared {
         for (i, value) in list.into_iter().enumerate() {
             let pointer = format!("/{}/{i}", kind.field());
             if let Value::String(name) = &value {
-                let one = kind.singular();
                 errors.at(&pointer, "invalid_type", || {
-                    format!(
-                        "must be a whole {one}, as {{\"name\": {name:?}, \"spec\": {{…}}}}; one that is \
-                         there already is named where it is used"
+                    message!(
+                        "api.name_instead_of_resource",
+                        "must be a complete {kind} with a name and a spec, not just the name \
+                         {name:?}; to use an existing one, refer to it where it is needed",
+                        kind = Message::kind(kind),
+                        name
                     )
                 });
                 continue;
@@ -325,7 +361,7 @@ impl Declared {
                 Ok(draft) => draft,
                 Err(faults) => {
                     for fault in faults {
-                        errors.at(&fault.pointer, &fault.code, || fault.message);
+                        errors.at(&fault.pointer, &fault.code, || fault.to_message());
                     }
                     continue;
                 }
@@ -334,7 +370,12 @@ impl Declared {
             if let Some(first) = self.pointers.insert(resource.clone(), pointer.clone()) {
                 errors.of(resource.clone(), |errors| {
                     errors.at(&format!("{pointer}/name"), "duplicate", || {
-                        format!("{resource} stands at {first} already")
+                        message!(
+                            "api.duplicate_resource",
+                            "{resource} is already defined at {first}",
+                            resource = Message::from(&resource),
+                            first
+                        )
                     });
                 });
             }
@@ -361,8 +402,12 @@ impl Declared {
             state.complete_for_older_nodes(draft);
             for node in state.omit_dropped_nodes(draft) {
                 let (kind, name) = (draft.kind(), draft.name());
-                let message = format!(
-                    "traffic group {name} is applied without node {node}, which was dropped: apply it again after the node rejoins"
+                let message = message!(
+                    "warning.dropped_node_omitted",
+                    "traffic group {name} is applied without node {node}, which was dropped; apply \
+                     it again after the node rejoins",
+                    name,
+                    node
                 );
                 self.warnings.push(plan::Warning::new("dropped_node_omitted", kind, name, message));
             }
@@ -379,8 +424,8 @@ impl Declared {
                 error.pointer.insert_str(0, prefix);
             }
         }
-        if let [only] = failure.problem.errors.as_slice() {
-            failure.problem.detail = format!("{} {}", only.pointer, only.message);
+        if !failure.problem.errors.is_empty() {
+            failure.problem.summarize_errors();
         }
         failure
     }

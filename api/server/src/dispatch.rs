@@ -14,8 +14,8 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, MethodRouter};
 use axum::{RequestExt, Router};
-use ballast_model::Role;
 use ballast_model::limits::NAME_MAX_CHARS;
+use ballast_model::{Role, message};
 use ballast_raft_store::ProposeError;
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
@@ -173,7 +173,13 @@ async fn admit(app: Arc<App>, route: Arc<Route>, mut request: Request) -> Answer
     let request_id = request.extensions().get::<RequestId>().map(|id| id.0.clone());
     let path: Vec<_> = match request.extract_parts::<RawPathParams>().await {
         Ok(parameters) => parameters.iter().map(|(k, v)| (k.to_owned(), v.to_owned())).collect(),
-        Err(_) => return Err(Failure::new(400, "malformed_path", "The path can't be read", "")),
+        Err(_) => {
+            let detail = message!(
+                "api.malformed_path",
+                "the request path is not valid percent-encoded UTF-8"
+            );
+            return Err(Failure::new(400, "malformed_path", "Malformed path", detail));
+        }
     };
     let (parts, body) = request.into_parts();
     let from = source.as_deref().unwrap_or("");
@@ -186,7 +192,7 @@ async fn admit(app: Arc<App>, route: Arc<Route>, mut request: Request) -> Answer
                 source = source.as_deref().unwrap_or(""),
                 request_id = request_id.as_deref().unwrap_or(""),
                 code = failure.code(),
-                "refused"
+                "request refused"
             );
         }
         // A browser that is not signed in, or whose cookie has expired, reads all the time.
@@ -244,7 +250,10 @@ fn authorize(
 ) -> Answer<Option<Caller>> {
     let Access::AtLeast(needed) = route.access else { return Ok(None) };
     let Some(caller) = auth::authenticate(app, headers, source)? else {
-        return Err(Failure::unauthenticated("this needs a session or an API token"));
+        return Err(Failure::unauthenticated(message!(
+            "auth.credentials_required",
+            "this request requires a session or an API token"
+        )));
     };
     if caller.role < needed {
         return Err(Failure::forbidden(needed, caller.role));
@@ -252,14 +261,16 @@ fn authorize(
     if !caller.scope.is_unlimited() {
         match route.limited {
             Some(scope::Limited::Decided) => {}
-            Some(scope::Limited::Refused(why)) => return Err(scope::refused(why)),
-            None => return Err(scope::refused("this can't be limited")),
+            Some(scope::Limited::Refused) | None => return Err(scope::cluster_wide()),
         }
     }
     if caller.must_enrol && !route.is_account {
-        let detail =
-            "an administrator asks for a second factor: add one with `ballastctl totp enable`";
-        return Err(Failure::new(403, "second_factor_required", "Add a second factor", detail));
+        let detail = message!(
+            "auth.2fa_required",
+            "an administrator requires 2FA for your account; set it up with `ballastctl totp \
+             enable`"
+        );
+        return Err(Failure::new(403, "second_factor_required", "2FA setup required", detail));
     }
     auth::check_csrf(app, &caller, &route.method, headers)?;
     Ok(Some(caller))
@@ -273,8 +284,15 @@ fn read_query(route: &Route, query: &str) -> Answer<Vec<(String, String)>> {
         Some((unknown, _)) => Err(Failure::parameter(
             &format!("{unknown:?}"),
             match route.parameters {
-                [] => "is not understood; there are no parameters here".to_owned(),
-                known => format!("is not understood; known are {}", known.join(", ")),
+                [] => message!(
+                    "api.no_parameters",
+                    "is not a known parameter; this endpoint takes none"
+                ),
+                known => message!(
+                    "api.unknown_parameter",
+                    "is not a known parameter; expected one of {known}",
+                    known = known.join(", ")
+                ),
             },
         )),
     }
@@ -293,7 +311,10 @@ async fn turn(bodies: &Bodies) -> Answer<OwnedSemaphorePermit> {
     let permit = Arc::clone(&bodies.work).acquire_owned();
     match tokio::time::timeout(TURN_TIMEOUT, permit).await {
         Ok(permit) => permit.map_err(Failure::internal),
-        Err(_) => Err(Failure::busy("too many declarations are being worked on")),
+        Err(_) => Err(Failure::busy(message!(
+            "api.too_many_configurations",
+            "too many configuration requests are in progress"
+        ))),
     }
 }
 
@@ -321,7 +342,12 @@ async fn read_body(
         Ok((read.freeze(), held))
     };
     tokio::time::timeout(BODY_TIMEOUT, reading).await.map_err(|_| {
-        Failure::new(408, "body_timeout", "The body took too long", "it did not arrive in 30 s")
+        let detail = message!(
+            "api.body_timeout",
+            "the request body was not received within {seconds} s",
+            seconds = BODY_TIMEOUT.as_secs()
+        );
+        Failure::new(408, "body_timeout", "Request timeout", detail)
     })?
 }
 
@@ -337,11 +363,16 @@ fn broken(route: &Route, error: &axum::BoxError) -> Failure {
         return Failure::new(
             413,
             "body_too_large",
-            "The body is too large",
-            format!("the most is {} bytes here", route.body_max_bytes),
+            "Request body too large",
+            message!(
+                "api.body_too_large",
+                "the request body exceeds this endpoint's limit of {max} bytes",
+                max = route.body_max_bytes
+            ),
         );
     }
-    Failure::new(400, "body_broken", "The body broke off", "it did not end")
+    let detail = message!("api.body_incomplete", "the request body ended unexpectedly");
+    Failure::new(400, "body_broken", "Incomplete request body", detail)
 }
 
 async fn run(call: Call) -> Answer {
@@ -435,6 +466,10 @@ fn signs_in_as(call: &Call) -> Option<String> {
 }
 
 async fn method_not_allowed(method: Method) -> Failure {
-    let detail = format!("{method} is not among the methods in Allow");
-    Failure::new(405, "method_not_allowed", "The path has no such method", detail)
+    let detail = message!(
+        "api.method_not_allowed",
+        "{method} is not supported for this path; see the Allow header",
+        method
+    );
+    Failure::new(405, "method_not_allowed", "Method not allowed", detail)
 }

@@ -176,7 +176,7 @@ pub(crate) fn stream(call: &Call) -> Answer {
     };
     let permit = Arc::clone(&call.app.event_streams)
         .try_acquire_owned()
-        .map_err(|_| Failure::busy("too many event streams are open"))?;
+        .map_err(|_| Failure::too_many_streams())?;
     let mut keep_alive = interval(KEEP_ALIVE_INTERVAL);
     keep_alive.reset();
     let reader = call.app.events.read(after, now_ms());
@@ -216,10 +216,7 @@ fn kinds(call: &Call) -> Answer<Vec<String>> {
     let kinds: Vec<String> = list.split(',').map(|kind| kind.trim().to_owned()).collect();
     match kinds.iter().find(|kind| !KINDS.contains(&kind.as_str())) {
         None => Ok(kinds),
-        Some(unknown) => {
-            let known = KINDS.join(", ");
-            Err(Failure::parameter("kinds", format!("holds {unknown:?}; known are {known}")))
-        }
+        Some(unknown) => Err(Failure::not_one_of("kinds", unknown, &KINDS.join(", "))),
     }
 }
 

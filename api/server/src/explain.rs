@@ -2,7 +2,8 @@
 
 use axum::http::StatusCode;
 use ballast_model::explain::ExplainRequest;
-use ballast_model::{FieldErrors, Problem};
+use ballast_model::validate::unknown_reference;
+use ballast_model::{FieldErrors, Kind, Message, Problem, message};
 
 use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
@@ -20,7 +21,7 @@ pub(crate) async fn explain(call: &Call) -> Answer {
     let mut errors = FieldErrors::default();
     errors.range("path", request.path.len(), 1, TEXT_MAX_BYTES);
     errors.require(request.path.starts_with('/'), "path", "invalid_path", || {
-        "must start with '/'".to_owned()
+        message!("api.path_not_absolute", "must start with '/'")
     });
     errors.range("host", request.host.len(), 0, TEXT_MAX_BYTES);
     errors.range("method", request.method.len(), 1, 64);
@@ -29,7 +30,12 @@ pub(crate) async fn explain(call: &Call) -> Answer {
     let fields = request.headers.iter().chain(&request.cookies);
     let described_bytes: usize = fields.map(|(name, value)| name.len() + value.len()).sum();
     errors.require(described_bytes <= DESCRIBED_MAX_BYTES, "headers", "out_of_range", || {
-        format!("and cookies have {described_bytes} bytes; {DESCRIBED_MAX_BYTES} are allowed")
+        message!(
+            "api.headers_too_large",
+            "and cookies must not exceed {max} bytes in total (got {bytes})",
+            max = DESCRIBED_MAX_BYTES,
+            bytes = described_bytes
+        )
     });
     let known = call.snapshot();
     let server = known.state.config.virtual_servers.get(&request.virtual_server);
@@ -37,12 +43,16 @@ pub(crate) async fn explain(call: &Call) -> Answer {
         None => errors.push(
             "virtual_server",
             "unknown_reference",
-            format!("there is no virtual server {:?}", request.virtual_server),
+            unknown_reference(Kind::VirtualServer, &request.virtual_server),
         ),
         Some(server) => {
             let protocol = server.spec.protocol;
             errors.require(protocol.is_http(), "virtual_server", "not_allowed", || {
-                format!("speaks {}; requests are those of http and https", protocol.as_str())
+                message!(
+                    "api.explain_not_http",
+                    "must use protocol http or https (got {protocol})",
+                    protocol = protocol.as_str()
+                )
             });
         }
     }
@@ -57,13 +67,13 @@ pub(crate) async fn explain(call: &Call) -> Answer {
             delegate::ask(&call.app, (&nodes, addresses), delegate::EXPLAIN, &request).await;
         asked.map(|(_, report)| report)
     } else {
-        call.app.node.explain(request).await
+        call.app.node.explain(request).await.map_err(Message::verbatim)
     };
     match report {
         Ok(mut report) => {
             scope::limit_explanation(call.scope(), &call.app.snapshot().state.config, &mut report);
             failure::json(StatusCode::OK, &report)
         }
-        Err(why) => Err(Failure::new(409, "not_able", "This node can't tell", why)),
+        Err(why) => Err(Failure::new(409, "not_able", "Cannot explain the request", why)),
     }
 }

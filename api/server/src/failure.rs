@@ -7,8 +7,11 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ballast_model::api::Page;
 use ballast_model::pem::without_private_key;
-use ballast_model::{FieldErrors, Message, Problem, Rejection, Role, problem};
+use ballast_model::{
+    FieldErrors, Kind, Message, Problem, Rejection, ResourceRef, Role, message, problem,
+};
 use ballast_raft_store::ProposeError;
+use serde_json::Value;
 
 /// A call that failed: the problem, and what the answer's header says besides.
 #[derive(Debug)]
@@ -23,7 +26,7 @@ pub(crate) struct Failure {
 pub(crate) type Answer<T = Response> = Result<T, Failure>;
 
 impl Failure {
-    pub(crate) fn new(status: u16, code: &str, title: &str, detail: impl Into<Message>) -> Self {
+    pub(crate) fn new(status: u16, code: &str, title: &str, detail: Message) -> Self {
         Problem::new(status, code, title, detail).into()
     }
 
@@ -32,9 +35,9 @@ impl Failure {
     }
 
     /// Says what to do, where the failure has that status.
-    pub(crate) fn with_advice(mut self, status: u16, advice: Option<&str>) -> Self {
+    pub(crate) fn with_advice(mut self, status: u16, advice: Option<fn() -> Message>) -> Self {
         if let Some(advice) = advice.filter(|_| self.problem.status == status) {
-            self.problem.detail = format!("{}; {advice}", self.problem.detail);
+            self.problem.set_message(Message::clauses([self.problem.to_message(), advice()]));
         }
         self
     }
@@ -49,49 +52,129 @@ impl Failure {
     }
 
     /// A query parameter or header that can't be used.
-    pub(crate) fn parameter(name: &str, why: impl std::fmt::Display) -> Self {
-        Self::new(
-            400,
-            "invalid_parameter",
-            "A parameter can't be accepted",
-            format!("{name} {why}"),
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "takes a `Message` like the other constructors"
+    )]
+    pub(crate) fn parameter(name: &str, reason: Message) -> Self {
+        let detail = message!("api.parameter", "{name} {reason}", name, reason);
+        Self::new(400, "invalid_parameter", "Invalid parameter", detail)
+    }
+
+    /// A query parameter whose value is not in the `expected` list.
+    pub(crate) fn not_one_of(name: &str, value: &str, expected: &str) -> Self {
+        Self::parameter(
+            name,
+            message!(
+                "api.not_one_of",
+                "must be one of {expected} (got {value:?})",
+                expected,
+                value
+            ),
         )
     }
 
-    pub(crate) fn not_found(what: impl std::fmt::Display) -> Self {
-        let detail = format!("there is no {what}");
-        Self::new(404, "not_found", "There is no such resource", detail)
+    /// A resource that does not exist or is hidden. The response is the same as the store's, so it does not reveal which.
+    pub(crate) fn missing(kind: Kind, name: &str) -> Self {
+        Rejection::NotFound { resource: ResourceRef { kind, name: name.to_owned() } }.into()
     }
 
-    pub(crate) fn unauthenticated(detail: &str) -> Self {
-        Self::new(401, "unauthenticated", "Sign in first", detail)
+    pub(crate) fn missing_member(pool: &str, member: &str) -> Self {
+        Self::not_found(message!(
+            "api.member_not_found",
+            "pool {pool} has no member {member}",
+            pool,
+            member
+        ))
+    }
+
+    pub(crate) fn not_found(detail: Message) -> Self {
+        Self::new(404, "not_found", "Not found", detail)
+    }
+
+    pub(crate) fn session_ended() -> Self {
+        Self::unauthenticated(message!(
+            "auth.session_ended",
+            "the session has ended; sign in again"
+        ))
+    }
+
+    pub(crate) fn too_many_streams() -> Self {
+        Self::busy(message!("api.too_many_streams", "too many event streams are open"))
+    }
+
+    pub(crate) fn future_index(index: u64, current: u64) -> Message {
+        message!(
+            "api.future_index",
+            "index {index} does not exist yet; the current index is {current}",
+            index,
+            current
+        )
+    }
+
+    pub(crate) fn unauthenticated(detail: Message) -> Self {
+        Self::new(401, "unauthenticated", "Authentication required", detail)
     }
 
     pub(crate) fn forbidden(needed: Role, has: Role) -> Self {
-        let detail = format!("this needs role {}; yours is {}", needed.as_str(), has.as_str());
-        Self::new(403, "forbidden", "Your role does not allow this", detail)
+        let detail = message!(
+            "auth.role_required",
+            "this operation requires the {required} role; your role is {role}",
+            required = needed.as_str(),
+            role = has.as_str()
+        );
+        Self::new(403, "forbidden", "Permission denied", detail)
     }
 
-    pub(crate) fn busy(detail: &str) -> Self {
-        Self::new(503, "busy", "Too much at once", detail).retry_after(1)
+    pub(crate) fn busy(detail: Message) -> Self {
+        Self::new(503, "busy", "Server busy", detail).retry_after(1)
     }
 
     /// Messages repeat names, among others, and may do so where somebody has put a private key.
     fn forget_private_keys(&mut self) {
         let problem = &mut *self.problem;
-        let messages = problem.errors.iter_mut().map(|error| &mut error.message);
-        for text in messages.chain([&mut problem.detail]) {
-            if let Cow::Owned(shown) = without_private_key(text) {
-                *text = shown;
-            }
+        for error in &mut problem.errors {
+            error.set_message(redacted(error.to_message()));
+            error.pointer = without_private_key(&error.pointer).into_owned();
         }
+        problem.set_message(redacted(problem.to_message()));
     }
 
     /// Something that only a fault of Ballast itself explains.
     pub(crate) fn internal(detail: impl std::fmt::Display) -> Self {
-        tracing::error!(%detail, "internal fault");
-        let detail = "the node's log says more under this request_id";
-        Self::new(500, "internal", "Ballast is at fault", detail)
+        tracing::error!(%detail, "internal error");
+        let detail = message!(
+            "api.internal",
+            "an unexpected error occurred; search the node's log for this request_id"
+        );
+        Self::new(500, "internal", "Internal error", detail)
+    }
+}
+
+/// The `message` of an error, followed by the error's sources.
+pub(crate) fn with_causes(message: Message, error: &dyn std::error::Error) -> Message {
+    match error.source().map(crate::status::chain).filter(|cause| !message.text.contains(cause)) {
+        Some(cause) => message!("api.caused_by", "{error}: {cause}", error = message, cause),
+        None => message,
+    }
+}
+
+/// Cuts a private key out of the text, and drops a message key that would repeat it.
+fn redacted(message: Message) -> Message {
+    let text = without_private_key(&message.text);
+    let mut parameters = message.key.iter().flat_map(|key| key.parameters.values());
+    match matches!(text, Cow::Owned(_)) || parameters.any(has_private_key) {
+        true => Message::verbatim(text),
+        false => message,
+    }
+}
+
+fn has_private_key(value: &Value) -> bool {
+    match value {
+        Value::String(text) => matches!(without_private_key(text), Cow::Owned(_)),
+        Value::Array(items) => items.iter().any(has_private_key),
+        Value::Object(fields) => fields.values().any(has_private_key),
+        _ => false,
     }
 }
 
@@ -109,7 +192,7 @@ impl From<Rejection> for Failure {
 
 impl From<ProposeError> for Failure {
     fn from(error: ProposeError) -> Self {
-        let detail = error.to_string();
+        let detail = error.to_message();
         match error {
             ProposeError::NoQuorum { .. } | ProposeError::StoreFailed { .. } => {
                 Self::new(503, "no_quorum", "The configuration is read-only", detail).retry_after(2)
@@ -120,10 +203,12 @@ impl From<ProposeError> for Failure {
             ProposeError::Unknown => Self::new(
                 504,
                 "outcome_unknown",
-                "The outcome is not known",
-                format!(
-                    "{detail}. Read before you repeat it, or repeat it with the same \
-                     Idempotency-Key: then it is not done twice."
+                "Outcome unknown",
+                message!(
+                    "api.outcome_unknown",
+                    "{cause}; check the current state before retrying, or retry with the same \
+                     Idempotency-Key so that the change is applied only once",
+                    cause = detail
                 ),
             ),
             ProposeError::TooLarge { .. } => {

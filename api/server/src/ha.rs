@@ -12,14 +12,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use ballast_model::diagnostic::{ClusterProblem, short};
+use ballast_model::diagnostic::short;
 use ballast_model::ha::{
     FailoverReport, FailoverRequest, GroupOverview, GroupPart, GroupState, HaNode, HaOverview,
     HaTimeline, HaTransition, MoveReport, Preview, Situation,
 };
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{
-    AnyDraft, AnyResource, Availability, Config, Diagnostic, Kind, NodeRole, State,
+    AnyDraft, AnyResource, Availability, Config, Diagnostic, Kind, Message, NodeRole, State,
+    message,
 };
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
@@ -29,7 +30,7 @@ use crate::app::App;
 use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
 use crate::peer::{self, MoveGroup};
-use crate::status::{chain, reports, reports_with_clocks};
+use crate::status::{reports, reports_with_clocks};
 use crate::{resources, scope, status};
 
 pub(crate) use problems::{faults, outages, problems};
@@ -119,15 +120,20 @@ pub(crate) async fn preview(call: &Call) -> Answer {
     let down = call.parameter("down").unwrap_or("").split(',').map(str::trim);
     let down: Vec<_> = down.filter(|name| !name.is_empty()).map(str::to_owned).collect();
     if let Some(unknown) = down.iter().find(|name| config.nodes.get(name).is_none()) {
-        return Err(Failure::parameter("down", format!("names {unknown:?}, which is no node")));
+        return Err(Failure::parameter(
+            "down",
+            ballast_model::validate::unknown_reference(Kind::Node, unknown),
+        ));
     }
     let reports = reports(&call.app, config).await;
     let mut preview = imagine(config, &reports, &down);
     for report in reports.iter().filter(|report| report.status.is_none()) {
         if report.role == NodeRole::Traffic && !down.contains(&report.name) {
-            preview.warnings.push(format!(
-                "node {} does not answer: what it owns or could take is not counted",
-                report.name
+            preview.warn(message!(
+                "preview.node_silent",
+                "node {node} is not responding, so the preview ignores the traffic groups that it \
+                 owns or could take over",
+                node = report.name
             ));
         }
     }
@@ -143,7 +149,7 @@ pub(crate) async fn failover(call: &Call) -> Answer {
     let config = &snapshot.state.config;
     let group = config.traffic_groups.get(call.name());
     if group.is_some_and(|group| !call.scope().owns(&group.labels)) {
-        return Err(Failure::not_found(format!("traffic-groups/{}", call.name())));
+        return Err(Failure::missing(Kind::TrafficGroup, call.name()));
     }
     let reports = reports(&call.app, config).await;
     let planned = moves::plan(config, &reports, call.name(), request.to.as_deref())?;
@@ -153,8 +159,13 @@ pub(crate) async fn failover(call: &Call) -> Answer {
     audit(call, &report);
     recording::record(call, std::slice::from_ref(&report), note).await;
     if let Some(error) = &report.error {
-        let detail = format!("traffic group {} was not moved: {error}", report.group);
-        return Err(Failure::new(409, "not_moved", "The traffic group was not moved", detail));
+        let detail = message!(
+            "api.failover_failed",
+            "traffic group {group} was not moved: {error}",
+            group = report.group,
+            error = Message::from_parts(error, report.error_key.clone())
+        );
+        return Err(Failure::new(409, "not_moved", "Failover failed", detail));
     }
     failure::json(StatusCode::OK, &FailoverReport { moves: vec![report] })
 }
@@ -171,12 +182,16 @@ pub(crate) async fn move_all(call: &Call) -> Answer<Vec<MoveReport>> {
     let config = &snapshot.state.config;
     let name = call.name();
     if config.nodes.get(name).is_none() {
-        return Err(Failure::not_found(format!("nodes/{name}")));
+        return Err(Failure::missing(Kind::Node, name));
     }
     let reports = reports(&call.app, config).await;
     let report = reports.iter().find(|report| report.name == name);
     if report.is_none_or(|report| report.status.is_none()) {
-        return Err(moves::not_able(format!("node {name} does not answer")));
+        return Err(moves::not_able(message!(
+            "api.node_not_responding",
+            "node {name} is not responding",
+            name
+        )));
     }
     let outages = visible_outages(call, &snapshot.state, &reports).await;
     let moves = owned_by(&reports, name).into_iter().map(|group| async {
@@ -188,6 +203,7 @@ pub(crate) async fn move_all(call: &Call) -> Answer<Vec<MoveReport>> {
                 from: Some(name.to_owned()),
                 to: String::new(),
                 error: Some(failure.problem.detail.clone()),
+                error_key: failure.problem.message_key.clone(),
                 ..MoveReport::default()
             },
         }
@@ -204,7 +220,7 @@ pub(crate) async fn move_all(call: &Call) -> Answer<Vec<MoveReport>> {
 pub(crate) async fn set_availability(call: &Call, availability: Availability) -> Answer {
     resources::change(call, Kind::Node, |resource| {
         let AnyResource::Node(node) = resource else {
-            return Err(Failure::internal("a node is not a node"));
+            return Err(Failure::internal("expected a node resource"));
         };
         let mut draft = node.to_draft();
         draft.spec.availability = availability;
@@ -225,7 +241,7 @@ fn audit(call: &Call, report: &MoveReport) {
         to,
         moved_ms,
         error = error.as_deref().unwrap_or(""),
-        "move of a traffic group"
+        "planned failover"
     );
 }
 
@@ -239,19 +255,29 @@ async fn carry_out(app: &App, config: &Config, planned: Planned) -> MoveReport {
     let asked = match id {
         Some(id) if id == app.store.node_id() => {
             let moving = app.node.move_group(group.clone(), to.clone());
-            tokio::time::timeout(MOVE_TIMEOUT, moving).await.map_err(|_| "it took too long".into())
+            tokio::time::timeout(MOVE_TIMEOUT, moving)
+                .await
+                .map_err(|_| message!("api.timed_out", "timed out"))
         }
         Some(id) => {
             let ask = MoveGroup { group: group.clone(), to: to.clone() };
             let called = app.store.peers().call(id, peer::HA_MOVE, &ask, MOVE_TIMEOUT).await;
-            called.map_err(|error| chain(&error))
+            called.map_err(|error| {
+                let message = error.to_message();
+                let shortened = short(&message.text);
+                if shortened == message.text { message } else { Message::verbatim(shortened) }
+            })
         }
-        None => Err("it is no node any more".to_owned()),
+        None => Err(message!("api.node_removed", "the node was removed")),
     };
     asked.unwrap_or_else(|why| {
-        let why = short(&why);
-        let error = format!("node {ask} did not say that it is done: {why}; see GET /ha");
-        MoveReport { group, from, to, error: Some(error), ..MoveReport::default() }
+        let Message { text, key, .. } = message!(
+            "api.failover_unconfirmed",
+            "node {node} did not confirm the failover: {why}; check GET /ha",
+            node = ask,
+            why
+        );
+        MoveReport { group, from, to, error: Some(text), error_key: key, ..MoveReport::default() }
     })
 }
 
@@ -290,11 +316,7 @@ fn overview_of(config: &Config, reports: &[NodeReport]) -> HaOverview {
         }
     });
     let silent = reports.iter().filter(|r| r.role == NodeRole::Traffic && r.status.is_none());
-    let silent = silent.map(|report| ClusterProblem::NodeSilent {
-        node: report.name.clone(),
-        error: status::known(report.error.as_deref()),
-    });
-    let mut diagnostics: Vec<_> = silent.map(Diagnostic::from).collect();
+    let mut diagnostics: Vec<_> = silent.map(status::node_silent).collect();
     diagnostics.extend(problems(config, reports));
     let problems = status::sentences(&diagnostics);
     HaOverview { groups, nodes: nodes.collect(), problems, diagnostics }

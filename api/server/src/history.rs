@@ -12,10 +12,9 @@ use ballast_model::api::{ApplyReport, Page};
 use ballast_model::history::{ConfigDiff, HistoryDetail, HistoryEntry, RollbackRequest};
 use ballast_model::limits::FAULT_MAX_COUNT;
 use ballast_model::plan::{PlanAction, PlanItem};
-use ballast_model::words::counted;
 use ballast_model::{
-    AnyDraft, CommandBody, Config, Edit, EditAction, Kind, Plan, PlanOptions, Problem, ResourceRef,
-    Snapshot, plan,
+    AnyDraft, CommandBody, Config, Edit, EditAction, Kind, Message, Plan, PlanOptions, Problem,
+    ResourceRef, Snapshot, message, plan,
 };
 use ballast_raft_store::{ClusterKey, History, NotKept, Record};
 
@@ -55,7 +54,14 @@ impl Filter {
         let limit = call.number("limit", LIMIT_DEFAULT_COUNT, 1, LIMIT_MAX_COUNT)?;
         let resource = call.parameter("resource").map(|text| {
             read_resource(text).ok_or_else(|| {
-                Failure::parameter("resource", format!("is {text:?}, not such as pools/web"))
+                Failure::parameter(
+                    "resource",
+                    message!(
+                        "api.not_a_resource",
+                        "must have the form kind/name, such as pool/web (got {text:?})",
+                        text
+                    ),
+                )
             })
         });
         Ok(Self {
@@ -135,7 +141,9 @@ pub(crate) fn entry(history: &History, record: &Record) -> HistoryEntry {
 /// `GET /history/{index}`.
 pub(crate) async fn show(call: &Call) -> Answer {
     let text = call.path_part("index");
-    let index: u64 = text.parse().map_err(|_| Failure::parameter("index", "must be a number"))?;
+    let index: u64 = text.parse().map_err(|_| {
+        Failure::parameter("index", message!("api.not_a_number", "must be a number"))
+    })?;
     // In this order: the history must hold all that has led to the snapshot.
     let snapshot = call.app.snapshot();
     let history = call.app.store.history().await;
@@ -143,7 +151,11 @@ pub(crate) async fn show(call: &Call) -> Answer {
     let Some(record) = view.records().find(|record| record.index == index).cloned() else {
         return Err(match history.oldest() {
             Some(oldest) if index < oldest => gone(NotKept { index, oldest }),
-            _ => Failure::not_found(format!("change of index {index}")),
+            _ => Failure::not_found(message!(
+                "api.change_not_found",
+                "there is no change with index {index}",
+                index
+            )),
         });
     };
     let detail = heavy(ALWAYS_HEAVY, move || {
@@ -161,13 +173,19 @@ pub(crate) async fn diff(call: &Call) -> Answer {
     let snapshot = call.app.snapshot();
     let history = call.app.store.history().await;
     if call.parameter("from").is_none() {
-        return Err(Failure::parameter("from", "is missing: it is the index to compare with"));
+        return Err(Failure::parameter(
+            "from",
+            message!("api.from_required", "is required: the index to compare with"),
+        ));
     }
     let from = call.number("from", 0, 0, u64::MAX)?;
     let to = call.number("to", snapshot.index, 0, u64::MAX)?;
     check_past(&snapshot, from.max(to))?;
     if from > to {
-        return Err(Failure::parameter("from", "must not be greater than to"));
+        return Err(Failure::parameter(
+            "from",
+            message!("api.from_after_to", "must not be greater than the to parameter"),
+        ));
     }
     let until = (to != snapshot.index).then_some(to);
     let view = View::of(call, &snapshot, &history).await?;
@@ -181,11 +199,16 @@ pub(crate) async fn diff(call: &Call) -> Answer {
 pub(crate) async fn roll_back(call: &Call) -> Answer {
     let request: RollbackRequest = call.json()?;
     let to = request.to;
-    call.explain(request.note.unwrap_or_else(|| format!("back to index {to}")))?;
+    call.explain(request.note.unwrap_or_else(|| format!("rolled back to index {to}")))?;
     let only: BTreeSet<_> = request.resources.into_iter().collect();
     if let Some(other) = only.iter().find(|resource| !resource.kind.is_declarable()) {
-        let detail = format!("{other} is no part of a declaration, and has no way back");
-        return Err(Failure::new(422, "not_restorable", "It can't be brought back", detail));
+        let detail = message!(
+            "api.not_restorable",
+            "{resource} cannot be rolled back, because it is not part of the declarative \
+             configuration",
+            resource = Message::from(other)
+        );
+        return Err(Failure::new(422, "not_restorable", "Cannot roll back the resource", detail));
     }
     // In this order: the history must hold all that has led to the snapshot.
     let snapshot = call.app.fresh_snapshot().await?;
@@ -266,9 +289,12 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot, history: &History, view: &V
     if changed.is_empty() {
         return Ok(());
     }
-    let named: Vec<_> = changed.iter().take(5).map(ToString::to_string).collect();
-    let resources = counted(changed.len(), "resource", "resources");
-    let detail = format!("since index {index}: {resources}, such as {}", named.join(", "));
+    let detail = message!(
+        "api.resources_changed_since",
+        "these resources have changed since index {index}: {resources}",
+        index,
+        resources = crate::declaration::some(changed.iter().map(Message::from))
+    );
     let title = "The configuration has changed";
     let mut problem = Problem::new(412, "configuration_changed", title, detail);
     problem.referrers = changed.into_iter().take(FAULT_MAX_COUNT).collect();
@@ -279,18 +305,20 @@ fn check_past(snapshot: &Snapshot, index: u64) -> Answer<()> {
     if index <= snapshot.index {
         return Ok(());
     }
-    let detail = format!("index {index} is yet to come: the present one is {}", snapshot.index);
-    Err(Failure::new(404, "not_found", "There is no such change", detail))
+    Err(Failure::not_found(Failure::future_index(index, snapshot.index)))
 }
 
 /// What was then is not kept.
 fn gone(error: NotKept) -> Failure {
     let detail = match error.oldest {
         u64::MAX => {
-            "there is no history yet: it begins once every node runs a version that keeps it"
-                .to_owned()
+            message!(
+                "api.no_history",
+                "there is no history yet; recording starts once every node runs a version that \
+                 supports it"
+            )
         }
-        _ => error.to_string(),
+        _ => error.to_message(),
     };
-    Failure::new(410, "history_gone", "The history does not reach back that far", detail)
+    Failure::new(410, "history_gone", "History not available", detail)
 }

@@ -20,7 +20,9 @@ use ballast_model::diagnostic::IdentityProblem;
 use ballast_model::sign_in::{
     ProviderTestReport, ProviderTestRequest, SignInOptions, SignInProvider, TicketRequest,
 };
-use ballast_model::{Diagnostic, FieldErrors, IdentityProviderSpec, Resource, Role, State};
+use ballast_model::{
+    Diagnostic, FieldErrors, IdentityProviderSpec, Kind, Message, Resource, Role, State, message,
+};
 use ballast_raft_store::source::{Share, Shares};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -112,7 +114,7 @@ impl Identities {
         let source = source.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let share = self.shares.take(source, PER_SOURCE_MAX_COUNT);
         let turn = share.zip(self.turns.try_acquire().ok());
-        turn.ok_or_else(|| Failure::busy("too many people are signing in at once"))
+        turn.ok_or_else(|| Failure::busy(message!("sso.busy", "too many sign-ins are in progress")))
     }
 
     /// Uses up what is good once. False: it was used, or too much is remembered already.
@@ -169,7 +171,7 @@ pub(crate) fn routes() -> Vec<Route> {
             Access::AtLeast(Role::Admin),
             async |call| test(&call).await,
         )
-        .unless_limited("identity providers concern everybody")
+        .unless_limited()
         .described("test_identity_provider", "Tests an identity provider step by step")
         .without_effect()
         .reads(PUBLIC_BODY_MAX_BYTES)
@@ -263,7 +265,7 @@ pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Opt
             Err(Refusal::Throttled(failure)) => return Err(failure),
             Err(Refusal::Unavailable(error)) => {
                 let provider = provider.name.as_str();
-                tracing::warn!(provider, error, "a directory can't be asked");
+                tracing::warn!(provider, error, "LDAP request failed");
                 unavailable = Some(provider);
             }
         }
@@ -273,10 +275,18 @@ pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Opt
         // Nobody has tried the password: whoever tries again later has not guessed.
         call.app.throttle.take_back(&tried, &call.source);
     }
-    let detail = format!(
-        "{provider} does not answer as it should; the node's log says why, and local users can sign in"
+    Err(provider_unavailable(provider))
+}
+
+/// The cause is only logged, because the caller is not signed in.
+fn provider_unavailable(provider: &str) -> Failure {
+    let detail = message!(
+        "sso.provider_unavailable",
+        "identity provider {provider} is unavailable; see the node's log for the cause. Local \
+         users can still sign in",
+        provider
     );
-    Err(Failure::new(503, "identity_provider_unavailable", "The directory can't be asked", detail))
+    Failure::new(503, "identity_provider_unavailable", "Identity provider unavailable", detail)
 }
 
 async fn ask(
@@ -303,7 +313,7 @@ fn entry_key(dn: &str) -> String {
 fn secret_of(app: &App, spec: &IdentityProviderSpec) -> Result<Option<String>, String> {
     let Some(sealed) = &spec.secret_sealed else { return Ok(None) };
     let secret = app.store.keys().open(sealed).map_err(|error| error.to_string())?;
-    String::from_utf8(secret).map(Some).map_err(|_| "the secret is no text".to_owned())
+    String::from_utf8(secret).map(Some).map_err(|_| "the secret is not valid UTF-8".to_owned())
 }
 
 /// What a provider's user may have here, by the configuration of `index`.
@@ -313,18 +323,23 @@ fn vouch(
     index: u64,
 ) -> Result<Vouched, Failure> {
     let Person { name, subject, groups } = person;
-    let refused = |detail: String| {
-        Failure::new(403, "no_access", "You are known, but may do nothing here", detail)
-    };
+    let refused = |detail: Message| Failure::new(403, "no_access", "Access denied", detail);
     let is_name =
         (1..=USERNAME_MAX_BYTES).contains(&name.len()) && !name.chars().any(char::is_control);
     if !is_name {
-        return Err(refused(format!("{} gives no name that can be used", provider.name)));
+        return Err(refused(message!(
+            "sso.invalid_username",
+            "identity provider {provider} did not return a valid username",
+            provider = provider.name
+        )));
     }
     let user = format!("{name}@{}", provider.name);
     let Some((role, scope)) = provider.spec.access_of(groups) else {
-        let mut failure = refused(format!(
-            "none of the groups of {user} has a role; an administrator can give one to a group"
+        let mut failure = refused(message!(
+            "sso.no_role",
+            "none of the groups of {user} is mapped to a role; ask an administrator to add a \
+             mapping",
+            user
         ));
         failure.actor = Some(user);
         return Err(failure);
@@ -366,8 +381,11 @@ async fn begin_session(call: &Call, vouched: &Vouched) -> Answer {
 async fn redeem(call: &Call) -> Answer {
     let request: TicketRequest = call.json()?;
     let vouched = oidc::redeemed(call, &request).ok_or_else(|| {
-        let detail = "it is not known, was used, or came more than a minute late: sign in again";
-        Failure::new(401, "ticket_invalid", "The ticket opens no session", detail)
+        let detail = message!(
+            "sso.ticket_invalid",
+            "the ticket is unknown, already used, or more than a minute old; sign in again"
+        );
+        Failure::new(401, "ticket_invalid", "Invalid sign-in ticket", detail)
     })?;
     begin_session(call, &vouched).await
 }
@@ -378,7 +396,7 @@ async fn test(call: &Call) -> Answer {
     let snapshot = call.app.snapshot();
     let name = call.name();
     let Some(provider) = snapshot.state.config.identity_providers.get(name) else {
-        return Err(Failure::not_found(format!("identity-providers/{name}")));
+        return Err(Failure::missing(Kind::IdentityProvider, name));
     };
     let _turn = call.app.identities.turn(&call.source)?;
     let mut steps = Steps::default();
@@ -389,7 +407,10 @@ async fn test(call: &Call) -> Answer {
             errors.push(
                 "username",
                 "required",
-                "is required to test a directory; with ballastctl, pass --user",
+                message!(
+                    "sso.username_required",
+                    "is required to test an LDAP provider; with ballastctl, pass --user"
+                ),
             );
             return Err(Failure::invalid(errors));
         };
@@ -398,13 +419,13 @@ async fn test(call: &Call) -> Answer {
         let attempt = Attempt { settings, secret: secret.as_deref(), username, password };
         match ldap::sign_in(attempt, &|_| Ok(()), &mut steps).await {
             Ok(person) => judge(provider, &person, &mut steps, &mut report),
-            Err(Refusal::Credentials) => steps.failed("result", "name or password is refused"),
-            Err(Refusal::Unknown) => steps.failed("result", "the directory has no such user"),
+            Err(Refusal::Credentials) => steps.failed("result", "invalid username or password"),
+            Err(Refusal::Unknown) => steps.failed("result", "user not found in the directory"),
             Err(Refusal::Throttled(_)) => steps.failed("result", "too many attempts"),
             Err(Refusal::Unavailable(why)) => steps.failed("result", why),
         }
         if password.is_none() {
-            steps.skipped("password", "none was given");
+            steps.skipped("password", "no password was given");
         }
     } else if let Some(settings) = &provider.spec.oidc {
         report.ok = oidc::test(call, provider, settings, &mut steps).await;
@@ -413,7 +434,7 @@ async fn test(call: &Call) -> Answer {
         steps.failed("settings", problem.to_string());
     }
     if provider.spec.disabled {
-        steps.failed("enabled", "the provider is disabled: nobody signs in with it");
+        steps.failed("enabled", "the provider is disabled, so nobody can sign in with it");
         report.ok = false;
     }
     report.steps = steps.0;

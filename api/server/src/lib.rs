@@ -88,6 +88,7 @@ pub use backup::back_up;
 pub use peer::{Applied, peer_router, peer_status};
 pub use serve::{ServeError, serve};
 pub use status::audit::AuditExport;
+pub use status::rule_hits::{NodeRuleHits, RuleHitsQuery};
 pub use tail::TailFeed;
 pub use wait::until_carried_out;
 
@@ -167,7 +168,7 @@ pub trait NodeView: Send + Sync + 'static {
         &self,
         _test: ServerTest,
     ) -> BoxFuture<'static, Result<ServerTestReport, String>> {
-        Box::pin(std::future::ready(Err("this node serves no clients".to_owned())))
+        Box::pin(std::future::ready(Err("this node does not serve traffic".to_owned())))
     }
 
     /// Tells what this node's kernel would do with a packet, by the program that forwards packets. Nothing is counted or
@@ -178,7 +179,7 @@ pub trait NodeView: Send + Sync + 'static {
         &self,
         _packet: FiveTuple,
     ) -> BoxFuture<'static, Result<PacketVerdict, String>> {
-        Box::pin(std::future::ready(Err("this node's kernel forwards no packets".to_owned())))
+        Box::pin(std::future::ready(Err("kernel modes are not active on this node".to_owned())))
     }
 
     /// Up to `filter.limit` of the connections that this node's kernel forwards, and how many match in total.
@@ -200,11 +201,16 @@ pub trait NodeView: Send + Sync + 'static {
         _uid: &str,
         _one_of: u32,
     ) -> Result<mpsc::Receiver<PacketSample>, String> {
-        Err("this node's kernel forwards no packets".to_owned())
+        Err("kernel modes are not active on this node".to_owned())
     }
 
     /// Prometheus metrics of the node, in text format 0.0.4.
     fn metrics(&self) -> String;
+
+    /// This node's hit counts of policy rules.
+    fn rule_hits(&self, _query: &RuleHitsQuery) -> NodeRuleHits {
+        NodeRuleHits::default()
+    }
 
     /// The latest lines of the node's own log, the newest last; empty where it keeps none.
     fn recent_log(&self) -> String {
@@ -243,7 +249,7 @@ pub trait NodeView: Send + Sync + 'static {
     ///
     /// Resolves to an error, in a sentence, where it keeps nothing or can't read it.
     fn measured(&self, _ask: Ask) -> BoxFuture<'static, Result<Measured, String>> {
-        Box::pin(std::future::ready(Err("this node keeps no measurements".to_owned())))
+        Box::pin(std::future::ready(Err("this node has no metrics history".to_owned())))
     }
 
     /// Moves a traffic group to the node `to`. Called on the node that owns the group, or on `to`
@@ -254,7 +260,7 @@ pub trait NodeView: Send + Sync + 'static {
     ///
     /// Resolves to an error, in a sentence, where there is no answer.
     fn ask(&self, _request: WebRequest) -> BoxFuture<'static, Result<WebAnswer, String>> {
-        Box::pin(std::future::ready(Err("this node asks no servers outside".to_owned())))
+        Box::pin(std::future::ready(Err("this node does not make outbound requests".to_owned())))
     }
 }
 

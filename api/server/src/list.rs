@@ -3,8 +3,8 @@
 //! A cursor names the last resource of its page by what the list is sorted by, not by its place, so
 //! that resources that come or go meanwhile move no page.
 
-use ballast_model::AnyResource;
 use ballast_model::api::Page;
+use ballast_model::{AnyResource, message};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
@@ -90,8 +90,13 @@ impl Sort {
             "revision" => By::Revision,
             "updated_at_ms" => By::UpdatedAt,
             _ => {
-                let known = "name, revision and updated_at_ms, each with or without - before it";
-                return Err(Failure::parameter("sort", format!("is {text:?}; known are {known}")));
+                let reason = message!(
+                    "api.invalid_sort",
+                    "must be name, revision or updated_at_ms, optionally prefixed with - (got \
+                     {text:?})",
+                    text
+                );
+                return Err(Failure::parameter("sort", reason));
             }
         };
         Ok(Self { by, descending })
@@ -113,8 +118,17 @@ impl Position {
         let position = bytes.and_then(|bytes| serde_json::from_slice::<Self>(&bytes).ok());
         match position {
             Some(position) if position.sort == sort => Ok(position),
-            Some(_) => Err(Failure::parameter("cursor", "belongs to a list with another sort")),
-            None => Err(Failure::parameter("cursor", "is none that was given out")),
+            Some(_) => Err(Failure::parameter(
+                "cursor",
+                message!(
+                    "api.cursor_sort_mismatch",
+                    "belongs to a list with a different sort order"
+                ),
+            )),
+            None => Err(Failure::parameter(
+                "cursor",
+                message!("api.invalid_cursor", "is not a cursor returned by the API"),
+            )),
         }
     }
 

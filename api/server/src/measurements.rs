@@ -15,7 +15,7 @@ use ballast_model::measurements::{
     KEPT_MS, LONG_STEP_MS, Measurements, MissingPart, POINT_DEFAULT_COUNT, POINT_MAX_COUNT,
     SHORT_STEPS_KEPT_MS, STEP_MIN_MS, plain_step_ms,
 };
-use ballast_model::{Config, Kind, NodeRole, ResourceRef, Role};
+use ballast_model::{Config, Kind, NodeRole, ResourceRef, Role, message};
 use ballast_raft_store::PeerError;
 use ballast_timeline::{Ask, Grid, Measured, Subject};
 use futures_util::future::join_all;
@@ -125,7 +125,7 @@ async fn show(call: &Call) -> Answer {
                 sum.add(&columns);
                 marks.extend(seen);
                 if lost_bytes > 0 {
-                    let why = format!("{lost_bytes} bytes of its measurements are damaged");
+                    let why = format!("{lost_bytes} bytes of its metrics history are corrupt");
                     missing.push(MissingPart { node, why });
                 }
             }
@@ -165,13 +165,20 @@ fn subject(call: &Call) -> Answer<Subject> {
         (None, Some(pool), Some(member)) => Ok(Subject::Member { pool, member }),
         (None, None, None) if call.scope().is_unlimited() => Ok(Subject::All),
         (None, None, None) => {
-            let why = "must name one of yours: your account is limited to labels";
+            let why = message!(
+                "scope.virtual_server_required",
+                "must name a virtual server in your scope"
+            );
             Err(Failure::parameter("virtual_server", why))
         }
-        (Some(_), _, _) => {
-            Err(Failure::parameter("virtual_server", "can't stand beside pool or member"))
-        }
-        (None, None, Some(_)) => Err(Failure::parameter("member", "needs the pool beside it")),
+        (Some(_), _, _) => Err(Failure::parameter(
+            "virtual_server",
+            message!("api.conflicting_subjects", "cannot be combined with pool or member"),
+        )),
+        (None, None, Some(_)) => Err(Failure::parameter(
+            "member",
+            message!("api.member_requires_pool", "requires the pool parameter"),
+        )),
     }
 }
 
@@ -201,12 +208,16 @@ fn is_there(config: &Config, subject: &Subject) -> bool {
 }
 
 fn nothing_known(subject: &Subject) -> Failure {
-    Failure::not_found(match subject {
-        Subject::All => "measurement".to_owned(),
-        Subject::Member { pool, member } => format!("member {member} of pools/{pool}"),
-        Subject::Pool { pool } => format!("pools/{pool}"),
-        Subject::VirtualServer { virtual_server } => format!("virtual-servers/{virtual_server}"),
-    })
+    match subject {
+        Subject::All => {
+            Failure::not_found(message!("api.no_metrics", "there is no metrics history"))
+        }
+        Subject::Member { pool, member } => Failure::missing_member(pool, member),
+        Subject::Pool { pool } => Failure::missing(Kind::Pool, pool),
+        Subject::VirtualServer { virtual_server } => {
+            Failure::missing(Kind::VirtualServer, virtual_server)
+        }
+    }
 }
 
 /// The steps that are asked for, or suit the time that is.
@@ -215,7 +226,10 @@ fn grid(call: &Call, now_ms: u64) -> Answer<Grid> {
     let since_ms =
         call.number("since_ms", until_ms.saturating_sub(LENGTH_DEFAULT_MS), 0, u64::MAX)?;
     if since_ms >= until_ms {
-        return Err(Failure::parameter("since_ms", "must be before until_ms, and in the past"));
+        return Err(Failure::parameter(
+            "since_ms",
+            message!("api.since_after_until", "must be in the past and before until_ms"),
+        ));
     }
     // Nothing is older.
     let since_ms = since_ms.max(now_ms.saturating_sub(KEPT_MS + LONG_STEP_MS));
@@ -227,8 +241,15 @@ fn grid(call: &Call, now_ms: u64) -> Answer<Grid> {
     };
     let unit_ms = if is_old { LONG_STEP_MS } else { STEP_MIN_MS };
     if !step_ms.is_multiple_of(unit_ms) {
-        let why = if is_old { ", because some of that time is more than a day ago" } else { "" };
-        return Err(Failure::parameter("step_ms", format!("must be a multiple of {unit_ms}{why}")));
+        let why = match is_old {
+            true => message!(
+                "api.step_for_old_data",
+                "must be a multiple of {unit_ms} for data older than a day",
+                unit_ms
+            ),
+            false => message!("api.step_not_multiple", "must be a multiple of {unit_ms}", unit_ms),
+        };
+        return Err(Failure::parameter("step_ms", why));
     }
     // In range by the check.
     let step_s = u32::try_from(step_ms / 1_000).map_err(Failure::internal)?;
@@ -236,8 +257,11 @@ fn grid(call: &Call, now_ms: u64) -> Answer<Grid> {
     if u64::from(grid.count) > POINT_MAX_COUNT {
         // The ends may take one more each.
         let least_ms = plain_step_ms(length_ms, POINT_MAX_COUNT - 2, is_old);
-        let why = format!(
-            "would make more than {POINT_MAX_COUNT} points: take {least_ms}, or a shorter time"
+        let why = message!(
+            "api.too_many_points",
+            "would produce more than {max} points; use {least_ms} or a shorter time range",
+            max = POINT_MAX_COUNT,
+            least_ms
         );
         return Err(Failure::parameter("step_ms", why));
     }
@@ -252,9 +276,10 @@ fn nodes(call: &Call, config: &Config) -> Answer<Vec<(String, u64)>> {
     });
     let nodes: Vec<_> = nodes.map(|node| (node.name.clone(), node.spec.node_id)).collect();
     match wanted {
-        Some(wanted) if nodes.is_empty() => {
-            Err(Failure::parameter("node", format!("{wanted:?} is no traffic node")))
-        }
+        Some(wanted) if nodes.is_empty() => Err(Failure::parameter(
+            "node",
+            message!("api.not_a_traffic_node", "must name a traffic node (got {wanted:?})", wanted),
+        )),
         _ => Ok(nodes),
     }
 }
@@ -263,15 +288,14 @@ fn nodes(call: &Call, config: &Config) -> Answer<Vec<(String, u64)>> {
 async fn measured_by(app: &App, id: u64, ask: &Ask) -> Result<Measured, String> {
     if id == app.store.node_id() {
         let reading = timeout(READ_TIMEOUT, app.node.measured(ask.clone())).await;
-        return reading
-            .unwrap_or_else(|_| Err("reading its measurements takes too long".to_owned()));
+        return reading.unwrap_or_else(|_| Err("reading the metrics history timed out".to_owned()));
     }
     let answer: Result<Result<Measured, String>, PeerError> =
         app.store.peers().call(id, peer::MEASURED, ask, READ_TIMEOUT).await;
     match answer {
         Ok(measured) => measured,
         Err(PeerError::Refused { status: 404, .. }) => {
-            Err("its version keeps no measurements".to_owned())
+            Err("its version does not support metrics history".to_owned())
         }
         Err(error) => Err(short(&chain(&error))),
     }

@@ -8,7 +8,7 @@ use ballast_model::api::DrainRequest;
 use ballast_model::member_wait::find_member;
 use ballast_model::{
     AdminState, AnyDraft, AnyResource, Edit, FieldErrors, Kind, MemberSpec, MemberState, PoolSpec,
-    Precondition, Rejection, ResourceRef,
+    Precondition, Rejection, ResourceRef, message,
 };
 
 use crate::call::{self, Call};
@@ -220,7 +220,7 @@ fn changed_pool(
     change: impl Fn(&mut PoolSpec) -> Answer<()>,
 ) -> Answer<AnyDraft> {
     let AnyResource::Pool(pool) = resource else {
-        return Err(Failure::internal("a pool is not a pool"));
+        return Err(Failure::internal("expected a pool resource"));
     };
     let mut draft = pool.to_draft();
     change(&mut draft.spec)?;
@@ -235,8 +235,7 @@ fn member_name(call: &Call) -> String {
 
 fn member_mut<'a>(call: &Call, pool: &'a mut PoolSpec) -> Result<&'a mut MemberSpec, Failure> {
     let name = member_name(call);
-    pool.member_mut(&name)
-        .ok_or_else(|| Failure::not_found(format!("member {name} in pools/{}", call.name())))
+    pool.member_mut(&name).ok_or_else(|| Failure::missing_member(call.name(), &name))
 }
 
 fn drain_until_ms(request: DrainRequest) -> Answer<Option<u64>> {
@@ -254,7 +253,12 @@ fn check_name(member: &MemberSpec, name: &str) -> Result<(), Failure> {
         return Ok(());
     }
     let mut errors = FieldErrors::default();
-    let message = format!("is {:?}, but the path says {name:?}", member.name());
+    let message = message!(
+        "api.name_mismatch",
+        "must match the name in the URL, {name:?} (got {given:?})",
+        name,
+        given = member.name()
+    );
     errors.push("name", "name_mismatch", message);
     Err(Failure::invalid(errors))
 }

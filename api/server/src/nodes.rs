@@ -2,14 +2,14 @@
 //! no longer.
 
 use axum::http::Method;
-use ballast_model::{CommandBody, Kind, NodeRole, Role};
+use ballast_model::{CommandBody, Kind, Message, NodeRole, Role, message};
 use ballast_raft_store::TokenError;
 
 use crate::call::Call;
 use crate::failure::{Answer, Failure};
 use crate::openapi::{schema, schema_of};
 use crate::route::{Access, Route};
-use crate::routes::{NOTE, OF_CLUSTER};
+use crate::routes::NOTE;
 use crate::{cluster, ha, resources, write};
 
 const ADMIN: Access = Access::AtLeast(Role::Admin);
@@ -23,7 +23,7 @@ pub(crate) fn routes() -> Vec<Route> {
                 set_role(&call, role).await
             })
             .described(id, summary)
-            .unless_limited(OF_CLUSTER)
+            .unless_limited()
             .with_parameters(NOTE)
             .answers("200", "The node", schema_of("Resource", Kind::Node))
         };
@@ -37,7 +37,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Creates a single-use join token for replacing a failed node, valid for 15 minutes \
              and shown only once",
         )
-        .unless_limited(OF_CLUSTER)
+        .unless_limited()
         .with_parameters(NOTE)
         .answers("201", "The join token", schema("JoinTokenInfo")),
         Route::new(Method::POST, "/api/v1/cluster/key-changes", ADMIN, async |call| {
@@ -48,7 +48,7 @@ pub(crate) fn routes() -> Vec<Route> {
             "Starts rotating the cluster's key and CA, for example after a node is stolen; the \
              rotation continues in the background",
         )
-        .unless_limited(OF_CLUSTER)
+        .unless_limited()
         .with_parameters(NOTE)
         .answers(
             "200",
@@ -71,7 +71,7 @@ async fn replace(call: &Call) -> Answer {
     let token = call.app.store.create_replacement_token(name, origin, note).await;
     let token = token.map_err(|error| match error {
         error @ TokenError::Alive { .. } => {
-            Failure::new(409, "node_alive", "The node is there", error.to_string())
+            Failure::new(409, "node_alive", "The node is still up", error.to_message())
         }
         other => cluster::refused_token(other),
     })?;
@@ -95,8 +95,18 @@ async fn set_role(call: &Call, role: NodeRole) -> Answer {
         let moves = ha::move_all(call).await?;
         if let Some(failed) = moves.iter().find(|moved| moved.error.is_some()) {
             let why = failed.error.as_deref().unwrap_or_default();
-            let detail = format!("traffic group {} stays where it is: {why}", failed.group);
-            return Err(Failure::new(409, "not_moved", "The node is still needed", detail));
+            let detail = message!(
+                "api.failover_failed",
+                "traffic group {group} was not moved: {error}",
+                group = failed.group,
+                error = Message::from_parts(why, failed.error_key.clone())
+            );
+            return Err(Failure::new(
+                409,
+                "not_moved",
+                "The node still owns a traffic group",
+                detail,
+            ));
         }
     }
     let done = write::commit(call, body(), Vec::new()).await?;

@@ -12,7 +12,9 @@ use axum::response::IntoResponse;
 use ballast_model::packets::{
     FiveTuple, PacketQuestion, PacketReport, PacketSample, PacketVerdict,
 };
-use ballast_model::{Diagnostic, FieldErrors, Resource, Role, Snapshot, VirtualServerSpec};
+use ballast_model::{
+    Diagnostic, FieldErrors, Kind, Message, Resource, Role, Snapshot, VirtualServerSpec, message,
+};
 use ballast_raft_store::PeerError;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -130,10 +132,12 @@ async fn explain(call: &Call) -> Answer {
         })
     } else {
         let verdict = app.node.explain_packet(packet).await;
-        verdict.map(|verdict| (app.store.node_name().to_owned(), known.index, verdict))
+        verdict
+            .map_err(Message::verbatim)
+            .map(|verdict| (app.store.node_name().to_owned(), known.index, verdict))
     };
     let (node, index, mut verdict): (_, _, PacketVerdict) =
-        answer.map_err(|why| Failure::new(409, "not_able", "This node can't tell", why))?;
+        answer.map_err(|why| Failure::new(409, "not_able", "Cannot explain the packet", why))?;
     crate::scope::limit_packet(call.scope(), config, &mut verdict);
     let failing = status::packets::failing_handshakes(config, &nodes).into_iter();
     let mut diagnostics: Vec<_> = failing.map(Diagnostic::from).collect();
@@ -152,13 +156,16 @@ fn packet(call: &Call, known: &Snapshot, question: &PacketQuestion) -> Answer<Fi
         errors.push(
             "virtual_server",
             "unknown_reference",
-            format!("there is no virtual server {:?}", question.virtual_server),
+            ballast_model::validate::unknown_reference(
+                Kind::VirtualServer,
+                &question.virtual_server,
+            ),
         );
         return Err(Failure::invalid(errors));
     };
     let spec = &server.spec;
     errors.require(spec.mode.forwards_packets(), "virtual_server", "not_allowed", || {
-        "is in mode proxy, where connections end at the node; packets are those of nat, dr and tunnel".to_owned()
+        message!("api.explain_proxy_mode", "must use mode nat, dr or tunnel (got proxy)")
     });
     errors.range("source_port", question.source_port, 1, u16::MAX);
     let source = question.source.to_canonical();
@@ -168,11 +175,14 @@ fn packet(call: &Call, known: &Snapshot, question: &PacketQuestion) -> Answer<Fi
     };
     let is_of_family = |address: &IpAddr| address.is_ipv4() == source.is_ipv4();
     errors.require(address.is_some_and(is_of_family), "address", "invalid_address", || {
-        "must be one of the virtual server's, of the same address family as source".to_owned()
+        message!(
+            "api.address_not_served",
+            "must be an address of the virtual server, in the same address family as source"
+        )
     });
     let port = question.port.or_else(|| spec.port_numbers().next()).unwrap_or_default();
     errors.require(spec.has_port(port), "port", "out_of_range", || {
-        format!("is {port}, which the virtual server does not serve")
+        message!("api.port_not_served", "must be a port of the virtual server (got {port})", port)
     });
     match address {
         Some(address) if errors.is_empty() => Ok(FiveTuple {
@@ -188,7 +198,7 @@ async fn capture(call: &Call) -> Answer {
     let (known, name) = (call.snapshot(), call.name());
     let server = known.state.config.virtual_servers.get(name);
     let Some(server) = server.filter(|server| call.scope().owns(&server.labels)) else {
-        return Err(Failure::not_found(format!("virtual-servers/{name}")));
+        return Err(Failure::missing(Kind::VirtualServer, name));
     };
     let has_content = call.flag("content")?;
     let role = call.caller.as_ref().map_or(Role::Viewer, |caller| caller.role);
@@ -199,10 +209,12 @@ async fn capture(call: &Call) -> Answer {
     let nodes = traffic_nodes(call)?;
     let _permit = Arc::clone(&call.app.event_streams)
         .try_acquire_owned()
-        .map_err(|_| Failure::busy("too many event streams are open"))?;
+        .map_err(|_| Failure::too_many_streams())?;
     let mut grant = crate::auth::Grant::of(call).for_server(Some(name.to_owned()));
     let gathering = call.app.shutdown.run_until_cancelled(gather(&call.app, nodes, &ask));
-    let samples = gathering.await.ok_or_else(|| Failure::busy("the node is stopping"))??;
+    let samples = gathering
+        .await
+        .ok_or_else(|| Failure::busy(message!("api.stopping", "the node is stopping")))??;
     grant.check()?;
     let headers = [
         (header::CONTENT_TYPE, "application/vnd.tcpdump.pcap"),
@@ -213,9 +225,7 @@ async fn capture(call: &Call) -> Answer {
 
 fn ask(call: &Call, server: &Resource<VirtualServerSpec>) -> Answer<CaptureAsk> {
     if !server.spec.mode.forwards_packets() {
-        let why =
-            "it is in mode proxy, where connections end at the node; ballastctl tail shows them";
-        return Err(not_able(why));
+        return Err(not_able(proxy_mode()));
     }
     let one_of = call.number("one_of", 1, 1, ONE_OF_MAX)?;
     Ok(CaptureAsk {
@@ -227,8 +237,16 @@ fn ask(call: &Call, server: &Resource<VirtualServerSpec>) -> Answer<CaptureAsk> 
     })
 }
 
-fn not_able(why: impl Into<ballast_model::Message>) -> Failure {
-    Failure::new(409, "not_able", "There are no packets to copy", why)
+fn proxy_mode() -> Message {
+    message!(
+        "api.proxy_mode",
+        "the virtual server uses mode proxy, not a kernel mode; use `ballastctl tail` to see its \
+         traffic"
+    )
+}
+
+fn not_able(why: Message) -> Failure {
+    Failure::new(409, "not_able", "Cannot capture packets", why)
 }
 
 /// The first packets that come to any of the nodes, in the order of their times.
@@ -242,7 +260,7 @@ async fn gather(
             true => copy(&*app.node, ask).await,
             false => copy_of_peer(app, id, ask).await,
         };
-        samples.map_err(|why| format!("node {node}: {why}"))
+        samples.map_err(|why| message!("api.node_error", "node {node}: {why}", node, why))
     });
     let mut asked: FuturesUnordered<_> = asked.collect();
     let (mut samples, mut faults, mut is_any_able) = (Vec::new(), Vec::new(), false);
@@ -260,7 +278,7 @@ async fn gather(
         }
     }
     if !is_any_able {
-        return Err(not_able(faults.join("; ")));
+        return Err(not_able(Message::clauses(faults)));
     }
     samples.sort_by_key(|sample| sample.at_us);
     samples.truncate(usize::try_from(ask.count).unwrap_or(usize::MAX));
@@ -274,7 +292,7 @@ async fn copy_of_peer(app: &App, id: u64, ask: &CaptureAsk) -> Result<Vec<Packet
     match answer {
         Ok(samples) => samples,
         Err(PeerError::Refused { status: 404, .. }) => {
-            Err("its version forwards no packets".to_owned())
+            Err("its version does not support kernel modes".to_owned())
         }
         Err(error) => Err(chain(&error)),
     }

@@ -23,6 +23,7 @@ use crate::NodeView;
 use crate::auth::token_uses::{TokenUse, TokenUses};
 use crate::packets::{self, CaptureAsk};
 use crate::status::audit::AuditExport;
+use crate::status::rule_hits::{NodeRuleHits, RuleHitsQuery};
 use crate::support::machine::{self, NodeFacts};
 
 pub(crate) mod tail_sessions;
@@ -39,6 +40,8 @@ pub(crate) const HA_TIMELINE: &str = "ha/timeline";
 pub(crate) const HA_MOVE: &str = "ha/move";
 /// Path of [`token_uses`], below `/peer/v1/`.
 pub(crate) const TOKEN_USES: &str = "token-uses";
+/// Path of [`rule_hits`], below `/peer/v1/`.
+pub(crate) const RULE_HITS: &str = "rule-hits";
 /// Path of [`tail`], below `/peer/v1/`.
 const TAIL: &str = "tail";
 /// Path of [`facts`], below `/peer/v1/`.
@@ -119,6 +122,7 @@ pub fn peer_router(node: Arc<dyn NodeView>) -> Router {
         .route(&format!("/{HA_TIMELINE}"), post(ha_timeline))
         .route(&format!("/{HA_MOVE}"), post(move_group))
         .route(&format!("/{TOKEN_USES}"), post(token_uses))
+        .route(&format!("/{RULE_HITS}"), post(rule_hits))
         .route(&format!("/{FACTS}"), post(facts))
         .route(&format!("/{BACKUPS}"), post(backups))
         .route(&format!("/{AUDIT_EXPORT}"), post(audit_export))
@@ -208,6 +212,13 @@ async fn move_group(
 
 async fn token_uses(State(node): State<Arc<dyn NodeView>>) -> Json<BTreeMap<String, TokenUse>> {
     Json(node.token_uses().map(TokenUses::all).unwrap_or_default())
+}
+
+async fn rule_hits(
+    State(node): State<Arc<dyn NodeView>>,
+    Json(query): Json<RuleHitsQuery>,
+) -> Json<NodeRuleHits> {
+    Json(node.rule_hits(&query))
 }
 
 async fn facts(State(node): State<Arc<dyn NodeView>>) -> Json<NodeFacts> {

@@ -9,8 +9,8 @@ use ballast_clock::now_s;
 use ballast_model::limits::IDENTITY_TEXT_MAX_BYTES;
 use ballast_model::spec::user::PASSWORD_MAX_BYTES;
 use ballast_model::{
-    AnyDraft, CertificateSpec, Config, Draft, FieldErrors, IdentityProviderSpec, ResourceRef,
-    Sealed, ServerTls, Spec, TokenSpec, UserSpec,
+    AnyDraft, CertificateSpec, Config, Draft, FieldErrors, IdentityProviderSpec, Message,
+    ResourceRef, Sealed, ServerTls, Spec, TokenSpec, UserSpec, message,
 };
 use ballast_raft_store::ClusterKey;
 use ballast_tls::ocsp::{self, StapleError, Subject};
@@ -43,7 +43,11 @@ pub(crate) async fn prepare(
         let resource = ResourceRef { kind: draft.kind(), name: draft.name().to_owned() };
         errors.of(resource, |errors| {
             errors.within("spec", |errors| {
-                errors.push(field, "server_only_field", "is set by the server only; leave it out");
+                errors.push(
+                    field,
+                    "server_only_field",
+                    message!("api.server_only_field", "is set by the server and must be omitted"),
+                );
             });
         });
         return Ok(None);
@@ -210,7 +214,7 @@ fn certificate(
     let present = sealed.and_then(|sealed| keys.open(sealed).ok());
     let Some(chain) = read_chain(&spec.chain_pem, errors) else { return };
     if let Err(error) = ballast_tls::leaf::check_order(&chain) {
-        errors.push("chain_pem", "invalid_chain", error.to_string());
+        errors.push("chain_pem", "invalid_chain", error.message());
     }
     check_staple(&chain, spec, errors);
     spec.fingerprint_sha256 = chain.first().map(|leaf| sha256_hex(leaf));
@@ -248,7 +252,11 @@ fn check_staple(chain: &[CertificateDer<'_>], spec: &CertificateSpec, errors: &m
                 errors.push(
                     "ocsp_response",
                     "invalid_ocsp_response",
-                    format!("can't be used: {error}"),
+                    message!(
+                        "api.invalid_ocsp_response",
+                        "cannot be stapled: {error}",
+                        error = error.message()
+                    ),
                 );
             }
         }
@@ -257,10 +265,13 @@ fn check_staple(chain: &[CertificateDer<'_>], spec: &CertificateSpec, errors: &m
         let has_responder =
             ballast_tls::leaf::facts(chain).is_ok_and(|facts| facts.responder_url.is_some());
         errors.require(has_responder, "ocsp_fetch", "not_allowed", || {
-            "needs a certificate that names a responder of OCSP with http".to_owned()
+            message!(
+                "api.no_ocsp_responder",
+                "requires a certificate with an http:// OCSP responder URL"
+            )
         });
         if let Err(error) = Subject::of_chain(chain) {
-            errors.push("ocsp_fetch", "not_allowed", error.to_string());
+            errors.push("ocsp_fetch", "not_allowed", error.message());
         }
     }
 }
@@ -269,7 +280,11 @@ fn check_staple(chain: &[CertificateDer<'_>], spec: &CertificateSpec, errors: &m
 fn read_chain(text: &str, errors: &mut FieldErrors) -> Option<Vec<CertificateDer<'static>>> {
     let chain = pem::certificates(text).ok()?;
     if chain.len() > CHAIN_MAX_COUNT {
-        let message = format!("holds more than {CHAIN_MAX_COUNT} certificates");
+        let message = message!(
+            "api.chain_too_long",
+            "must not contain more than {max} certificates",
+            max = CHAIN_MAX_COUNT
+        );
         errors.push("chain_pem", "invalid_certificate", message);
         return None;
     }
@@ -281,7 +296,7 @@ fn authorities(field: &str, text: &str, errors: &mut FieldErrors) {
     if pem::certificates(text).is_ok()
         && let Err(error) = Trusted::load(Some(text), &mut SystemRoots::default())
     {
-        errors.push(field, "invalid_certificate", error.to_string());
+        errors.push(field, "invalid_certificate", error.message());
     }
 }
 
@@ -295,7 +310,12 @@ fn revocations(field: &str, text: &str, authorities_pem: &str, errors: &mut Fiel
     for (number, der) in (1..).zip(pem::revocation_lists(text).unwrap_or_default()) {
         // Whose they are does not matter for reading them.
         if let Err(error) = trusted.clone().client_verifier(&provider, &[der], true) {
-            let message = format!("its list {number} can't be used: {error}");
+            let message = message!(
+                "api.invalid_crl",
+                "contains an invalid CRL (number {number}): {error}",
+                number,
+                error
+            );
             return errors.push(field, "invalid_certificate", message);
         }
     }
@@ -307,26 +327,29 @@ fn check_key(
     errors: &mut FieldErrors,
 ) -> bool {
     let Ok(key) = rustls::crypto::aws_lc_rs::sign::any_supported_type(key) else {
-        let this = match chain.first().and_then(|leaf| ballast_tls::leaf::rsa_bits(leaf)) {
-            Some(bits) => format!("; its certificate is for RSA of {bits} bits"),
-            None => String::new(),
-        };
-        let message = format!(
-            "can't be used: it must be RSA of 2048 to 8192 bits, ECDSA with P-256, P-384 or P-521, or \
-             Ed25519{this}"
+        let mut message = message!(
+            "api.unsupported_key",
+            "must be an RSA (2048 to 8192 bits), ECDSA (P-256, P-384 or P-521) or Ed25519 key"
         );
+        if let Some(bits) = chain.first().and_then(|leaf| ballast_tls::leaf::rsa_bits(leaf)) {
+            let found =
+                message!("api.rsa_key_size", "the certificate has a {bits}-bit RSA key", bits);
+            message = Message::clauses([message, found]);
+        }
         errors.push("private_key_pem", "unsupported_key", message);
         return false;
     };
     match CertifiedKey::new(chain, key).keys_match() {
         Ok(()) => true,
         Err(rustls::Error::InconsistentKeys(_)) => {
-            let message = "does not belong to the first certificate of chain_pem";
+            let message =
+                message!("api.key_mismatch", "does not match the first certificate in chain_pem");
             errors.push("private_key_pem", "key_mismatch", message);
             false
         }
         Err(error) => {
-            let message = format!("its first certificate can't be used: {error}");
+            let message =
+                message!("api.invalid_leaf", "starts with an invalid certificate: {error}", error);
             errors.push("chain_pem", "invalid_certificate", message);
             false
         }

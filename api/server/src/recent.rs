@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use ballast_model::{Kind, ResourceRef, Snapshot};
+use ballast_model::{Kind, Message, ResourceRef, Snapshot, message};
 use ballast_raft_store::{Change, Store};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
@@ -29,7 +29,7 @@ struct Latest {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Since {
     /// Each resource that can be declared, with what became of it, in a few words.
-    pub(crate) changed: BTreeMap<ResourceRef, String>,
+    pub(crate) changed: BTreeMap<ResourceRef, Message>,
     /// Whether all deletions are known.
     pub(crate) is_complete: bool,
 }
@@ -51,15 +51,37 @@ impl Recent {
         for resource in kinds.flat_map(|kind| now.state.config.resources(*kind)) {
             if resource.revision() > index {
                 let named = ResourceRef { kind: resource.kind(), name: resource.name().to_owned() };
-                changed.insert(named, format!("changed (index {})", resource.revision()));
+                let change = message!(
+                    "api.resource_changed",
+                    "{resource} changed (index {index})",
+                    resource = Message::from(&named),
+                    index = resource.revision()
+                );
+                changed.insert(named, change);
             }
         }
         for change in latest.kept.iter().filter(|change| change.index > index) {
             let declarable = change.changed.iter().filter(|it| it.kind.is_declarable());
             for resource in declarable {
                 let is_there = now.state.config.resource(resource.kind, &resource.name).is_some();
-                let what = if is_there { "changed" } else { "deleted" };
-                let text = format!("{what} by {} (index {})", change.origin.actor, change.index);
+                let (named, actor, index) =
+                    (Message::from(resource), &change.origin.actor, change.index);
+                let text = match is_there {
+                    true => message!(
+                        "api.resource_changed_by",
+                        "{named} changed by {actor} (index {index})",
+                        named,
+                        actor,
+                        index
+                    ),
+                    false => message!(
+                        "api.resource_deleted_by",
+                        "{named} deleted by {actor} (index {index})",
+                        named,
+                        actor,
+                        index
+                    ),
+                };
                 changed.insert(resource.clone(), text);
             }
         }

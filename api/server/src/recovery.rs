@@ -53,7 +53,7 @@ pub(crate) async fn let_in(
         }
         Err(failure) => {
             if let Err(error) = identity.restore_recovery(pending) {
-                tracing::warn!(%error, "a setup code that came to nothing is used up all the same");
+                tracing::warn!(%error, "cannot reinstate the setup code after a failed setup; create a new one");
             }
             Err(failure)
         }
@@ -68,7 +68,7 @@ pub(crate) fn announce(app: &App, last: &mut Option<PendingRecovery>) {
         tracing::warn!(
             target: "audit",
             expires_at_ms,
-            "a setup code was made on this machine: it makes an administrator, once"
+            "single-use setup code for an administrator account was created on this node"
         );
     }
     *last = pending;

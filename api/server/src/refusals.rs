@@ -151,10 +151,10 @@ pub(crate) async fn enter(app: &App) {
     match app.store.propose(command).await {
         Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => {}
         Ok(Outcome::Rejected { rejection }) => {
-            tracing::warn!(%rejection, "refused tries are missing in the audit trail");
+            tracing::warn!(%rejection, "refused requests are missing from the audit trail");
         }
         Err(error) => {
-            tracing::debug!(%error, "refused tries wait for their place in the audit trail");
+            tracing::debug!(%error, "recording refused requests failed; will retry");
             refusals.into_iter().for_each(|refusal| app.refusals.add(refusal));
         }
     }

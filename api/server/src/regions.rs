@@ -49,7 +49,7 @@ pub(crate) async fn take_out(app: &App, now_ms: u64) {
             },
             at_ms: now_ms,
             idempotency: None,
-            note: Some("the time of networks in these regions is over".to_owned()),
+            note: Some("removed expired temporary networks".to_owned()),
             body: CommandBody::Edit { edits: edits.clone() },
         };
         match app.store.propose(command).await {
@@ -64,12 +64,12 @@ pub(crate) async fn take_out(app: &App, now_ms: u64) {
             // Somebody else has changed a region meanwhile.
             Ok(Outcome::Rejected { rejection: Rejection::RevisionMismatch { .. } }) => return,
             Ok(Outcome::Rejected { rejection }) => {
-                tracing::warn!(%rejection, "networks stay in their regions though their time is over");
+                tracing::warn!(%rejection, "cannot remove expired networks from regions");
                 return;
             }
             Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => return,
             Err(error) => {
-                tracing::debug!(%error, "can't take networks out of their regions yet");
+                tracing::debug!(%error, "removing expired networks from regions failed; will retry");
                 return;
             }
         }

@@ -14,7 +14,7 @@ use axum::body::Body;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use ballast_model::event::Event;
-use ballast_model::problem;
+use ballast_model::{Message, message, problem};
 use http_body_util::BodyExt;
 use serde_json::Value;
 
@@ -97,8 +97,10 @@ impl Release {
             None if is_write || schema == "Problem" => Body::from(bytes),
             None => {
                 let version = self.version;
-                return Err(too_old(format!(
-                    "clients of version {version} can't read this: upgrade the client"
+                return Err(too_old(message!(
+                    "api.client_cannot_read",
+                    "client version {version} cannot read this response; upgrade the client",
+                    version
                 )));
             }
         };
@@ -113,7 +115,7 @@ impl Release {
     }
 }
 
-fn too_old(detail: String) -> Failure {
+fn too_old(detail: Message) -> Failure {
     Failure::new(409, "client_too_old", "The client is too old", detail)
 }
 

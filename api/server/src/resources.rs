@@ -1,5 +1,7 @@
 //! Reading and writing resources of every kind: one set of operations for all of them.
 
+mod host_names;
+
 use std::sync::Arc;
 
 use axum::http::{HeaderValue, StatusCode, header};
@@ -7,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use ballast_model::api::{Page, ResourceIndex};
 use ballast_model::{
     AnyDraft, AnyResource, CommandBody, Edit, FieldErrors, Kind, Precondition, Problem,
-    ResourceRef, Scope, Snapshot, State,
+    ResourceRef, Scope, Snapshot, State, message,
 };
 use serde_json::Value;
 
@@ -16,8 +18,12 @@ use crate::contention::{self, Retries};
 use crate::failure::{self, Answer, Failure};
 use crate::prepare::prepare;
 use crate::status::Observed;
+use crate::status::rule_hits::RuleHits;
 use crate::write::{self, Done};
 use crate::{app, list, warnings};
+
+/// Returns the `status` of a resource, if its kind has one.
+type StatusOf = Box<dyn Fn(&AnyResource) -> Option<Value> + Send + Sync>;
 
 pub(crate) async fn list(call: &Call, kind: Kind) -> Answer {
     let query = list::Query::of(call)?;
@@ -39,6 +45,10 @@ pub(crate) async fn index(call: &Call) -> Answer {
         let mut items = snapshot.state.config.indexed();
         // Nodes are part of every configuration, and no business of those who are limited.
         items.retain(|item| !is_limited || item.kind.is_declarable());
+        for item in &mut items {
+            let resource = snapshot.state.config.resource(item.kind, &item.name);
+            item.host_names = resource.as_ref().map(host_names::of).unwrap_or_default();
+        }
         failure::json(StatusCode::OK, &ResourceIndex { index: snapshot.index, items })
     });
     listed.await?
@@ -322,27 +332,31 @@ async fn remove_node(call: &Call) -> Answer {
 }
 
 /// The resource, without secrets, with what is observed of it if that was asked for.
-fn shown(resource: &AnyResource, observed: Option<&Observed>) -> Answer<Value> {
+fn shown(resource: &AnyResource, observed: Option<&StatusOf>) -> Answer<Value> {
     let mut value = serde_json::to_value(resource.redacted()).map_err(Failure::internal)?;
     if let (Some(status), Value::Object(fields)) =
-        (observed.and_then(|observed| observed.of(resource)), &mut value)
+        (observed.and_then(|status_of| status_of(resource)), &mut value)
     {
         fields.insert("status".to_owned(), status);
     }
     Ok(value)
 }
 
-async fn observed(call: &Call, kind: Kind) -> Answer<Option<Observed>> {
-    Ok(if call.flag("status")? {
-        Some(Observed::gather(&call.app, kind).await.limited(call))
-    } else {
-        None
-    })
+async fn observed(call: &Call, kind: Kind) -> Answer<Option<StatusOf>> {
+    if !call.flag("status")? {
+        return Ok(None);
+    }
+    if kind == Kind::Policy {
+        let hits = RuleHits::gather(call).await;
+        return Ok(Some(Box::new(move |resource| hits.of(resource))));
+    }
+    let observed = Observed::gather(&call.app, kind).await.limited(call);
+    Ok(Some(Box::new(move |resource| observed.of(resource))))
 }
 
 fn find(snapshot: &Snapshot, kind: Kind, name: &str) -> Answer<AnyResource> {
     let found = snapshot.state.config.resource(kind, name);
-    found.ok_or_else(|| Failure::not_found(format!("{}/{name}", kind.plural())))
+    found.ok_or_else(|| Failure::missing(kind, name))
 }
 
 fn answer(status: StatusCode, resource: &AnyResource, value: &Value) -> Answer<Response> {
@@ -364,7 +378,12 @@ fn read_whole(kind: Kind, document: Value) -> Answer<AnyDraft> {
 fn name_from_path(draft: &mut AnyDraft, name: &str) -> Answer<()> {
     if !draft.name().is_empty() && draft.name() != name {
         let mut errors = FieldErrors::default();
-        let message = format!("is {:?}, but the path says {name:?}", draft.name());
+        let message = message!(
+            "api.name_mismatch",
+            "must match the name in the URL, {name:?} (got {given:?})",
+            name,
+            given = draft.name()
+        );
         errors.push("name", "name_mismatch", message);
         return Err(Failure::invalid(errors));
     }

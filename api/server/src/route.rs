@@ -6,7 +6,7 @@
 use std::fmt;
 
 use axum::http::Method;
-use ballast_model::Role;
+use ballast_model::{Message, Role};
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
@@ -48,7 +48,7 @@ pub(crate) struct Route {
     /// Largest body, in bytes; 0 where none is expected (and any is ignored).
     pub(crate) body_max_bytes: usize,
     /// What to do where it is larger, or the change that it asks for.
-    pub(crate) if_too_large: Option<&'static str>,
+    pub(crate) if_too_large: Option<fn() -> Message>,
     pub(crate) body: Option<BodyText>,
     pub(crate) answers: Vec<AnswerText>,
     /// Whether it changes something, if its method says that it might.
@@ -136,7 +136,7 @@ impl Route {
     }
 
     /// Says what to do where the body is too large.
-    pub(crate) fn if_too_large(self, advice: &'static str) -> Self {
+    pub(crate) fn if_too_large(self, advice: fn() -> Message) -> Self {
         Self { if_too_large: Some(advice), ..self }
     }
 
@@ -150,9 +150,9 @@ impl Route {
         Self { limited: Some(Limited::Decided), ..self }
     }
 
-    /// Refuses callers who are limited to labels, and says why: "… and `why`".
-    pub(crate) fn unless_limited(self, why: &'static str) -> Self {
-        Self { limited: Some(Limited::Refused(why)), ..self }
+    /// Refuses scoped accounts, because it is about the whole cluster.
+    pub(crate) fn unless_limited(self) -> Self {
+        Self { limited: Some(Limited::Refused), ..self }
     }
 
     /// Is about the caller's own account.

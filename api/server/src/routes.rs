@@ -40,9 +40,6 @@ const OPERATOR: Access = Access::AtLeast(Role::Operator);
 const EDITOR: Access = Access::AtLeast(Role::Editor);
 const ADMIN: Access = Access::AtLeast(Role::Admin);
 
-/// Why accounts that are limited to labels can't do something.
-pub(crate) const OF_CLUSTER: &str = "this is about the whole cluster";
-
 /// Every route of the API.
 pub(crate) fn routes() -> Vec<Route> {
     let groups = [
@@ -67,7 +64,7 @@ pub(crate) fn routes() -> Vec<Route> {
     let kinds = Kind::ALL.iter().map(|kind| {
         let limit = |route: Route| match kind.is_declarable() {
             true => route.for_limited(),
-            false => route.unless_limited(OF_CLUSTER),
+            false => route.unless_limited(),
         };
         (kind.plural(), of_kind(*kind).into_iter().map(limit).collect::<Vec<_>>())
     });
@@ -219,7 +216,7 @@ fn of_cluster() -> Vec<Route> {
     vec![
         Route::new(Method::GET, "/api/v1/cluster", VIEWER, async |call| cluster::show(&call))
             .described("read_cluster", "Returns information about the cluster and its nodes")
-            .unless_limited(OF_CLUSTER)
+            .unless_limited()
             .answers("200", "The cluster", schema("ClusterInfo")),
         Route::new(Method::POST, "/api/v1/cluster/join-tokens", ADMIN, async |call| {
             cluster::create_join_token(&call).await
@@ -228,7 +225,7 @@ fn of_cluster() -> Vec<Route> {
             "create_join_token",
             "Creates a single-use join token, valid for 15 minutes and shown only once",
         )
-        .unless_limited(OF_CLUSTER)
+        .unless_limited()
         .with_parameters(NOTE)
         .reads(BODY_MAX_BYTES)
         .may_take(schema("JoinTokenRequest"))
@@ -470,7 +467,7 @@ fn high_availability() -> Vec<Route> {
             "preview_ha",
             "Previews where traffic groups would move, and the resulting load, if nodes failed",
         )
-        .unless_limited(OF_CLUSTER)
+        .unless_limited()
         .with_parameters(&["down"])
         .answers("200", "The predicted failovers and load", schema("Preview")),
         Route::new(
@@ -495,7 +492,7 @@ fn high_availability() -> Vec<Route> {
             "put_node_on_standby",
             "Fails over all of a node's traffic groups to other nodes; works without a quorum",
         )
-        .unless_limited(OF_CLUSTER)
+        .unless_limited()
         .with_parameters(NOTE)
         .answers("200", moved, schema("FailoverReport")),
     ];
@@ -521,7 +518,7 @@ fn high_availability() -> Vec<Route> {
         let route = Route::new(Method::POST, &path, OPERATOR, move |call| async move {
             ha::set_availability(&call, availability).await
         });
-        let route = if_match(route).unless_limited(OF_CLUSTER);
+        let route = if_match(route).unless_limited();
         let route = route.described(id, summary).with_parameters(WRITE);
         routes.push(route.answers("200", "The node", schema_of("Resource", Kind::Node)));
     }

@@ -15,9 +15,10 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ballast_model::validate::unknown_reference;
 use ballast_model::{
-    AnyResource, CommandBody, Config, Edit, EditAction, FieldErrors, Kind, Precondition,
-    ResourceRef, Scope, Snapshot, State,
+    AnyResource, CommandBody, Config, Edit, EditAction, FieldError, FieldErrors, Kind, Message,
+    Precondition, ResourceRef, Scope, Snapshot, State, message,
 };
 
 use crate::failure::{Answer, Failure};
@@ -35,8 +36,8 @@ pub(crate) use warnings::limit_plan;
 pub(crate) enum Limited {
     /// It is done, and leaves out or refuses what is not the sender's.
     Decided,
-    /// It is refused, for this reason.
-    Refused(&'static str),
+    /// It is refused, because it is about the whole cluster.
+    Refused,
 }
 
 /// Codes of faults whose messages name the resource that is in the way.
@@ -44,9 +45,24 @@ const CONFLICTS: [&str; 4] =
     ["address_conflict", "listener_conflict", "mode_conflict", "vrid_conflict"];
 
 /// Why a route can't be called by somebody who is limited.
-pub(crate) fn refused(why: &str) -> Failure {
-    let detail = format!("your account is limited to labels, and {why}");
-    Failure::new(403, "outside_scope", "Your account is limited", detail)
+pub(crate) fn refused(detail: Message) -> Failure {
+    Failure::new(403, "outside_scope", "Outside your account's scope", detail)
+}
+
+/// Refuses an operation that is not about individual resources.
+pub(crate) fn cluster_wide() -> Failure {
+    refused(message!(
+        "scope.cluster_wide",
+        "this operation affects the whole cluster and is not available to scoped accounts"
+    ))
+}
+
+fn name_taken(resource: &ResourceRef) -> Failure {
+    refused(message!(
+        "scope.name_taken",
+        "{resource} already exists outside your scope; choose another name",
+        resource = Message::from(resource)
+    ))
 }
 
 /// The configuration as an account may see it. Nodes stay: what older ones understand depends on them.
@@ -128,10 +144,13 @@ pub(crate) fn check(
             let certificate = before.certificates.get(certificate);
             return match certificate.is_some_and(|it| scope.owns(&it.labels)) {
                 true => Ok(()),
-                false => Err(refused("this certificate is shared: only others may renew it")),
+                false => Err(refused(message!(
+                    "scope.shared_certificate",
+                    "this certificate is outside your scope, so you cannot renew it"
+                ))),
             };
         }
-        _ => return Err(refused("this is about the whole cluster")),
+        _ => return Err(cluster_wide()),
     };
     let mut errors = FieldErrors::default();
     for edit in edits {
@@ -149,24 +168,36 @@ pub(crate) fn check(
 
 fn check_before(scope: &Scope, edit: &Edit, was: Option<&AnyResource>) -> Answer<()> {
     if !edit.kind.is_declarable() {
-        return Err(refused("users, tokens and nodes are the whole cluster's"));
+        return Err(refused(message!(
+            "scope.accounts_and_nodes",
+            "scoped accounts cannot change users, tokens, identity providers or nodes"
+        )));
     }
     if edit.kind == Kind::TrafficGroup {
-        return Err(refused("the addresses of traffic groups are the whole network's"));
+        return Err(refused(message!(
+            "scope.traffic_groups",
+            "scoped accounts cannot change traffic groups, because their addresses affect the \
+             whole network"
+        )));
     }
     if edit.kind == Kind::AcmeAccount {
-        return Err(refused("accounts of authorities are the whole cluster's"));
+        return Err(refused(message!(
+            "scope.acme_accounts",
+            "scoped accounts cannot change ACME accounts"
+        )));
     }
     let Some(was) = was.filter(|was| !scope.owns(was.labels())) else { return Ok(()) };
     if scope.sees(was.labels()) {
-        return Err(refused(&format!("{} is shared: only others may change it", edit.resource())));
+        return Err(refused(message!(
+            "scope.shared",
+            "{resource} is shared and is read-only for your account",
+            resource = Message::from(&edit.resource())
+        )));
     }
     match edit.action {
-        EditAction::Put { .. } => {
-            Err(refused(&format!("the name {} is taken: choose another", edit.resource())))
-        }
+        EditAction::Put { .. } => Err(name_taken(&edit.resource())),
         EditAction::Delete | EditAction::SetMember { .. } => {
-            Err(Failure::not_found(edit.resource()))
+            Err(Failure::missing(edit.kind, &edit.name))
         }
     }
 }
@@ -180,7 +211,7 @@ fn check_after(
     errors: &mut FieldErrors,
 ) {
     errors.require(scope.owns(is.labels()), "labels", "outside_scope", || {
-        format!("must hold {scope}, to which your account is limited")
+        message!("scope.labels_required", "must match your account's scope ({scope})", scope)
     });
     let named = |resource: &AnyResource| resource.to_draft().references();
     let before: BTreeSet<_> =
@@ -191,9 +222,7 @@ fn check_after(
         let is_seen = *kind == Kind::Node || target.is_some_and(|it| scope.sees(it.labels()));
         if !is_seen && !before.contains(&reference.target) {
             // As of one that does not exist.
-            errors.at(&reference.pointer, "unknown_reference", || {
-                format!("there is no {} {name:?}", kind.singular())
-            });
+            errors.at(&reference.pointer, "unknown_reference", || unknown_reference(*kind, name));
         }
     }
 }
@@ -219,8 +248,13 @@ pub(crate) fn pin(scope: &Scope, before: &Snapshot, body: &mut CommandBody) {
     listeners::pin(before, edits);
 }
 
-/// Takes the names of others' resources out of a failure.
-pub(crate) fn without_others(scope: &Scope, config: &Config, mut failure: Failure) -> Failure {
+/// Removes the names of hidden resources from the failure of `edits`.
+pub(crate) fn without_others(
+    scope: &Scope,
+    config: &Config,
+    edits: &[Edit],
+    mut failure: Failure,
+) -> Failure {
     if scope.is_unlimited() {
         return failure;
     }
@@ -230,29 +264,38 @@ pub(crate) fn without_others(scope: &Scope, config: &Config, mut failure: Failur
         .referrers
         .retain(|it| config.resource(it.kind, &it.name).is_some_and(|it| scope.sees(it.labels())));
     if problem.referrers.len() < count {
-        "the resource is in use, also by resources of others".clone_into(&mut problem.detail);
+        problem.set_message(message!(
+            "scope.referenced",
+            "the resource is in use, including by resources outside your scope"
+        ));
     }
     for error in &mut problem.errors {
-        if CONFLICTS.contains(&error.code.as_str()) && names_hidden(scope, config, &error.message) {
-            "is in use by a resource of others".clone_into(&mut error.message);
+        if names_hidden(scope, config, edits, error) {
+            error.set_message(message!(
+                "scope.conflict",
+                "conflicts with a resource outside your scope"
+            ));
         }
     }
-    if let [only] = problem.errors.as_slice() {
-        problem.detail = format!("{} {}", only.pointer, only.message);
+    if !problem.errors.is_empty() {
+        problem.summarize_errors();
     }
     failure
 }
 
-/// Whether an error message names a hidden resource, as in `virtual server shop`. This is for errors that carry no
-/// references: they are reworded, never dropped.
-fn names_hidden(scope: &Scope, config: &Config, message: &str) -> bool {
-    let is_in_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    Kind::ALL.iter().filter(|kind| kind.is_declarable()).any(|kind| {
-        let noun = format!("{} ", kind.singular().replace(['-', '_'], " "));
-        message.match_indices(&noun).any(|(at, _)| {
-            let name = message[at + noun.len()..].split(|c| !is_in_name(c)).next();
-            let named = name.and_then(|name| config.resource(*kind, name));
-            named.is_some_and(|it| !scope.sees(it.labels()))
-        })
-    })
+/// Whether a conflict error may name a hidden resource. Fails closed: an error from an older leader has no key, and
+/// one from a leader that is ahead of `config` can name a resource that is unknown here.
+fn names_hidden(scope: &Scope, config: &Config, edits: &[Edit], error: &FieldError) -> bool {
+    if !CONFLICTS.contains(&error.code.as_str()) {
+        return false;
+    }
+    let is_visible = |named: &ResourceRef| match config.resource(named.kind, &named.name) {
+        Some(resource) => named.kind == Kind::Node || scope.sees(resource.labels()),
+        None => edits.iter().any(|edit| edit.kind == named.kind && edit.name == named.name),
+    };
+    let named = error.to_message().resources();
+    named.is_empty() || !named.iter().all(is_visible)
 }
+
+#[cfg(test)]
+mod tests;

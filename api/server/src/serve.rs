@@ -74,7 +74,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// A listening socket can't be used.
-    #[error("the API's listening socket can't be used")]
+    #[error("cannot use the API's listening socket")]
     Listener(#[source] io::Error),
 }
 
@@ -152,7 +152,7 @@ async fn accept(server: Arc<Server>, listener: tokio::net::TcpListener) {
                 let free_count = server.connections.available_permits();
                 let share = server.shares.take(peer.ip(), per_source_max_count(free_count));
                 let Some(share) = share else {
-                    tracing::debug!(%peer, "too many connections of one source");
+                    tracing::debug!(%peer, "API connection refused: too many connections from this source");
                     continue;
                 };
                 let server = Arc::clone(&server);
@@ -162,7 +162,7 @@ async fn accept(server: Arc<Server>, listener: tokio::net::TcpListener) {
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "the API can't accept a connection");
+                tracing::warn!(%error, "accepting an API connection failed");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -170,7 +170,7 @@ async fn accept(server: Arc<Server>, listener: tokio::net::TcpListener) {
     drop(listener);
     let drained = async { while connections.join_next().await.is_some() {} };
     if timeout(DRAIN_TIMEOUT, drained).await.is_err() {
-        tracing::info!("API connections that did not end by themselves are cut");
+        tracing::info!("closing API connections that are still open after the drain timeout");
         connections.shutdown().await;
     }
 }
@@ -187,14 +187,14 @@ async fn serve_connection(server: &Server, stream: TcpStream, peer: SocketAddr) 
     let stream = match timeout(HANDSHAKE_TIMEOUT, server.acceptor.accept(stream)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => return tracing::debug!(%peer, %error, "TLS handshake failed"),
-        Err(_) => return tracing::debug!(%peer, "TLS handshake took too long"),
+        Err(_) => return tracing::debug!(%peer, "TLS handshake timed out"),
     };
     let result = match stream.get_ref().1.alpn_protocol() {
         Some(ALPN_H2) => serve_h2(server, stream, peer).await,
         _ => serve_h1(server, stream, peer).await,
     };
     if let Err(error) = result {
-        tracing::debug!(%peer, %error, "API connection broke");
+        tracing::debug!(%peer, %error, "API connection failed");
     }
 }
 

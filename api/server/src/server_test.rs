@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use axum::http::uri::Authority;
 use axum::http::{HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
-use ballast_model::{FieldErrors, Protocol, Role};
+use ballast_model::{FieldErrors, Kind, Message, Protocol, Role, message};
 use serde::{Deserialize, Serialize};
 
 use crate::call::Call;
@@ -65,17 +65,21 @@ async fn test(call: &Call) -> Answer {
     let (known, name) = (call.snapshot(), call.name());
     let server = known.state.config.virtual_servers.get(name);
     let Some(server) = server.filter(|server| call.scope().owns(&server.labels)) else {
-        return Err(Failure::not_found(format!("virtual-servers/{name}")));
+        return Err(Failure::missing(Kind::VirtualServer, name));
     };
     let protocol = server.spec.protocol;
     if !protocol.is_http() {
         let protocol = protocol.as_str();
-        return Err(not_able(format!(
-            "it speaks {protocol}; requests are those of http and https"
+        return Err(not_able(message!(
+            "api.test_not_http",
+            "only http and https virtual servers can be tested; this one uses {protocol}",
+            protocol
         )));
     }
     let declared = server.spec.sockets().next().filter(|_| server.spec.enabled);
-    let Some((_, declared)) = declared else { return Err(not_able("it is disabled")) };
+    let Some((_, declared)) = declared else {
+        return Err(not_able(message!("api.test_disabled", "the virtual server is disabled")));
+    };
     let is_secure = protocol == Protocol::Https;
     let (app, config) = (&call.app, &known.state.config);
     // Invalid input is refused here, whichever node sends the request.
@@ -86,7 +90,8 @@ async fn test(call: &Call) -> Answer {
         let sent = delegate::ask(app, (&nodes, &[declared.ip()]), delegate::TEST, &ask).await;
         sent.map(|(node, report)| (node.name.clone(), report))
     } else {
-        send(&*app.node, &ask).await.map(|report| (app.store.node_name().to_owned(), report))
+        let sent = send(&*app.node, &ask).await.map_err(Message::verbatim);
+        sent.map(|report| (app.store.node_name().to_owned(), report))
     };
     let (node, report): (_, ServerTestReport) = sent.map_err(not_able)?;
     failure::json(StatusCode::OK, &ServerTestReport { node, ..report })
@@ -100,8 +105,8 @@ pub(crate) async fn send(node: &dyn NodeView, ask: &TestAsk) -> Result<ServerTes
     node.test_server(ServerTest { address, is_secure: ask.is_secure, host, request }).await
 }
 
-fn not_able(why: impl Into<ballast_model::Message>) -> Failure {
-    Failure::new(409, "not_able", "The virtual server can't be tested", why)
+fn not_able(why: Message) -> Failure {
+    Failure::new(409, "not_able", "Cannot test the virtual server", why)
 }
 
 /// Where a listener can be connected to: one on all addresses by the loopback.
@@ -120,12 +125,20 @@ fn request(wanted: &ServerTestRequest, address: SocketAddr) -> Answer<(String, R
     let mut request = Request::new(());
     match METHODS.into_iter().find(|method| method.as_str() == wanted.method) {
         Some(method) => *request.method_mut() = method,
-        None => errors.push("method", "not_allowed", "must be GET, HEAD or OPTIONS"),
+        None => errors.push(
+            "method",
+            "not_allowed",
+            message!("api.test_method", "must be GET, HEAD or OPTIONS"),
+        ),
     }
     errors.range("path", wanted.path.len(), 1, TEXT_MAX_BYTES);
     match wanted.path.parse::<Uri>() {
         Ok(target) if wanted.path.starts_with('/') => *request.uri_mut() = target,
-        _ => errors.push("path", "invalid_path", "must start with '/', and can't hold blanks"),
+        _ => errors.push(
+            "path",
+            "invalid_path",
+            message!("api.test_path", "must start with '/' and must not contain spaces"),
+        ),
     }
     let host = match wanted.host.trim() {
         "" => address.to_string(),
@@ -136,7 +149,7 @@ fn request(wanted: &ServerTestRequest, address: SocketAddr) -> Answer<(String, R
         host.len() <= TEXT_MAX_BYTES && authority.is_some(),
         "host",
         "invalid_host",
-        || "must be a host name or an address, with or without a port".to_owned(),
+        || message!("api.test_host", "must be a host name or an IP address, with an optional port"),
     );
     let fields = request.headers_mut();
     fields.insert(header::USER_AGENT, HeaderValue::from_static("ballast-test"));
@@ -149,7 +162,14 @@ fn request(wanted: &ServerTestRequest, address: SocketAddr) -> Answer<(String, R
             let known = known.filter(|name| !OWN_FIELDS.contains(&name.as_str()));
             match known.zip(HeaderValue::from_bytes(value.as_bytes()).ok()) {
                 Some((name, value)) => drop(fields.insert(name, value)),
-                None => errors.push(name, "not_allowed", "can't be sent with a test"),
+                None => errors.push(
+                    name,
+                    "not_allowed",
+                    message!(
+                        "api.test_header",
+                        "is not a valid header, or cannot be set in a test request"
+                    ),
+                ),
             }
         }
     });

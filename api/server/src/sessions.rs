@@ -10,7 +10,7 @@ use ballast_model::api::{Credentials, SessionInfo, SetupRequest, SetupState};
 use ballast_model::limits::NAME_MAX_CHARS;
 use ballast_model::{
     AnyDraft, Command, CommandBody, Draft, Edit, FieldErrors, Origin, Outcome, Rejection, Role,
-    SecondFactor, UserSpec,
+    SecondFactor, UserSpec, message,
 };
 use ballast_raft_store::ProposeError;
 use ballast_raft_store::identity::setup_code_hash;
@@ -70,7 +70,7 @@ pub(crate) async fn set_up(call: &Call) -> Answer {
     }
     call.app.throttle.succeeded(SETUP_ATTEMPTS, &call.source);
     let (user, source) = (request.username.as_str(), call.source.as_str());
-    tracing::info!(target: "audit", user, source, "administrator made with a setup code");
+    tracing::info!(target: "audit", user, source, "administrator created with a setup code");
     open(call, &request.username, &hash, StatusCode::CREATED)
 }
 
@@ -102,7 +102,9 @@ pub(crate) async fn log_in(call: &Call) -> Answer {
 
 /// `GET /sessions/current`.
 pub(crate) fn current(call: &Call) -> Answer {
-    let Some(caller) = &call.caller else { return Err(Failure::internal("nobody is signed in")) };
+    let Some(caller) = &call.caller else {
+        return Err(Failure::internal("request has no authenticated caller"));
+    };
     let csrf_token = caller.session.as_ref().map(|claims| call.app.sessions.csrf_token(claims));
     let info = SessionInfo {
         user: caller.actor.clone(),
@@ -125,11 +127,11 @@ pub(crate) async fn log_out(call: &Call) -> Answer {
     match end(&call.app, claims, call.command(ending)?).await {
         Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => {}
         Ok(Outcome::Rejected { rejection }) => {
-            tracing::warn!(%rejection, "a session was ended on this node only");
+            tracing::warn!(%rejection, "sign-out took effect on this node only");
             response = Failure::from(rejection).into_response();
         }
         Err(error) => {
-            tracing::warn!(%error, "a session was ended on this node only");
+            tracing::warn!(%error, "sign-out took effect on this node only");
             if !end_later(call, claims) {
                 response = Failure::from(error).into_response();
             }
@@ -141,7 +143,10 @@ pub(crate) async fn log_out(call: &Call) -> Answer {
 
 /// There is nothing to end where a token asks.
 pub(crate) fn no_session() -> Failure {
-    let detail = "you are signed in with an API token; delete the token instead";
+    let detail = message!(
+        "auth.no_session",
+        "you are authenticated with an API token; delete the token instead"
+    );
     Failure::new(409, "no_session", "There is no session to end", detail)
 }
 
@@ -198,7 +203,7 @@ async fn end_with_quorum(app: &App, claims: &Claims, origin: &Origin) {
         match end(app, claims, command).await {
             Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => return,
             Ok(Outcome::Rejected { rejection }) => {
-                return tracing::warn!(%rejection, "a session was ended on this node only");
+                return tracing::warn!(%rejection, "sign-out took effect on this node only");
             }
             Err(error) => tracing::debug!(%error, "committing a sign-out failed; will retry"),
         }
@@ -257,11 +262,18 @@ pub(crate) fn throttle(call: &Call, user: &str) -> Result<(), Failure> {
 }
 
 pub(crate) fn too_many(wait_s: u64) -> Failure {
-    let detail = format!("too many attempts failed lately; the next one may come in {wait_s} s");
+    let detail = message!(
+        "auth.too_many_attempts",
+        "too many failed attempts; try again in {wait_s} s",
+        wait_s
+    );
     Failure::new(429, "too_many_attempts", "Too many attempts", detail).retry_after(wait_s)
 }
 
 pub(crate) fn wrong_credentials() -> Failure {
-    let detail = "user and password do not go together, or the user is disabled";
-    Failure::new(401, "credentials_invalid", "Signing in failed", detail)
+    let detail = message!(
+        "auth.credentials_invalid",
+        "invalid username or password, or the account is disabled"
+    );
+    Failure::new(401, "credentials_invalid", "Sign-in failed", detail)
 }

@@ -12,8 +12,9 @@ use ballast_model::spec::node::NodeRole;
 use ballast_model::status::{CertificateState, ClusterStatus, NodeReport, NodeStatus, RaftStatus};
 use ballast_model::{
     AnyResource, CertificateSpec, Config, Diagnostic, IdentityProviderSpec, Kind, LdapSettings,
-    Snapshot, State,
+    Message, Snapshot, State, message,
 };
+use ballast_raft_store::PeerError;
 use ballast_tls::leaf;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -32,6 +33,7 @@ mod members;
 pub(crate) mod missing_certificates;
 pub(crate) mod packets;
 mod replication;
+pub(crate) mod rule_hits;
 mod server_errors;
 pub(crate) mod store;
 mod tokens;
@@ -73,21 +75,26 @@ pub(crate) fn metrics(call: &Call) -> Response {
 /// `GET /readyz`.
 pub(crate) fn ready(call: &Call) -> Answer {
     if call.app.shutdown.is_cancelled() {
-        return Err(not_ready("the node is stopping"));
+        return Err(not_ready(message!("api.stopping", "the node is stopping")));
     }
     if call.app.snapshot().state.cluster.uid.is_empty() {
-        return Err(not_ready("the configuration is not here yet"));
+        return Err(not_ready(message!(
+            "api.no_configuration",
+            "the node has not received the configuration yet"
+        )));
     }
     let is_waiting = |applied_index: u64| applied_index == 0;
     match call.app.node.planes().iter().find(|plane| is_waiting(plane.applied_index)) {
-        Some(plane) => {
-            Err(not_ready(&format!("the {} plane has not applied the configuration", plane.plane)))
-        }
+        Some(plane) => Err(not_ready(message!(
+            "api.plane_not_ready",
+            "the {plane} plane has not applied the configuration yet",
+            plane = plane.plane
+        ))),
         None => Ok("ready\n".into_response()),
     }
 }
 
-fn not_ready(why: &str) -> Failure {
+fn not_ready(why: Message) -> Failure {
     Failure::new(503, "not_ready", "This node is not ready", why).retry_after(1)
 }
 
@@ -142,14 +149,43 @@ pub(crate) async fn reports_with_clocks(app: &App, config: &Config) -> (Vec<Node
                     (Some(status), None)
                 }
                 // It is told beside the node's name: a number besides would be taken for another one.
-                Err(error) => (None, Some(chain(&error).replace(&format!("node {id}"), "it"))),
+                Err(error) => (None, Some(why_unreachable(&error))),
             }
         };
-        let report = NodeReport { name: node.name.clone(), role: node.spec.role, status, error };
+        let error_key = error.as_ref().and_then(|error| error.key.clone());
+        let error = error.map(|error| error.text);
+        let report =
+            NodeReport { name: node.name.clone(), role: node.spec.role, status, error, error_key };
         (report, ahead_ms.map(|ahead_ms| (node.name.clone(), ahead_ms)))
     });
     let (reports, clocks): (_, Vec<_>) = join_all(reports).await.into_iter().unzip();
     (reports, Clocks(clocks.into_iter().flatten().collect()))
+}
+
+/// Why a node did not report, without its Raft ID: the report already has its name.
+fn why_unreachable(error: &PeerError) -> Message {
+    match error {
+        PeerError::Unreachable { why, .. } => {
+            message!("status.node_unreachable", "cannot connect: {why}", why)
+        }
+        PeerError::Timeout { timeout, .. } => message!(
+            "status.node_timeout",
+            "the request timed out after {ms} ms",
+            ms = timeout.as_millis()
+        ),
+        PeerError::Broken { why, .. } => {
+            message!("status.node_connection_lost", "lost the connection: {why}", why)
+        }
+        PeerError::Gone { .. } => message!("status.node_exited", "ballastd has exited"),
+        other => other.to_message(),
+    }
+}
+
+/// The problem of a node that did not report.
+pub(crate) fn node_silent(report: &NodeReport) -> Diagnostic {
+    let (node, error) = (report.name.clone(), known(report.error.as_deref()));
+    Diagnostic::from(ClusterProblem::NodeSilent { node, error })
+        .with_error_key(report.error_key.as_deref())
 }
 
 /// An error and what caused it, in one line.
@@ -185,7 +221,7 @@ pub(crate) fn problems(
     let servers = config.virtual_servers.iter().map(AsRef::as_ref);
     let [ended_lists, ending_lists] = lists::problems(servers, now_s);
     problems.extend(ended_lists.into_iter().map(Diagnostic::from));
-    problems.extend(cluster_problems(config, raft, nodes).into_iter().map(Diagnostic::from));
+    problems.extend(cluster_problems(config, raft, nodes));
     problems.extend(members::problems(config, nodes));
     problems.extend(other_packets);
     problems.extend(ha::faults(config, nodes));
@@ -204,22 +240,16 @@ pub(crate) fn problems(
 }
 
 /// What is wrong with the replication, then with each node.
-fn cluster_problems(
-    config: &Config,
-    raft: &RaftStatus,
-    nodes: &[NodeReport],
-) -> Vec<ClusterProblem> {
+fn cluster_problems(config: &Config, raft: &RaftStatus, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     let quorum =
         store::outside_majority(raft, nodes).or_else(|| quorum_problem(config, raft, nodes));
     let mut problems: Vec<_> = quorum.into_iter().chain(store::problems(nodes)).collect();
     problems.extend(replication::copy_problems(config, nodes));
     problems.extend(replication::lag_problems(config, nodes));
+    let mut problems: Vec<_> = problems.into_iter().map(Diagnostic::from).collect();
     for node in nodes {
         match &node.status {
-            None => problems.push(ClusterProblem::NodeSilent {
-                node: node.name.clone(),
-                error: known(node.error.as_deref()),
-            }),
+            None => problems.push(node_silent(node)),
             Some(status) => node_problems(raft, &node.name, status, &mut problems),
         }
     }
@@ -228,7 +258,7 @@ fn cluster_problems(
 
 /// Why something is as it is, where that was told.
 pub(crate) fn known(why: Option<&str>) -> String {
-    short(why.unwrap_or("no reason known"))
+    short(why.unwrap_or("unknown reason"))
 }
 
 fn quorum_problem(
@@ -245,7 +275,7 @@ fn quorum_problem(
     let missing = raft.voters.iter().filter(|id| !is_here(**id)).map(|id| {
         let mut all = config.nodes.iter();
         let node = all.find(|node| node.spec.node_id == *id);
-        node.map_or_else(|| format!("number {id}"), |node| node.name.clone())
+        node.map_or_else(|| format!("ID {id}"), |node| node.name.clone())
     });
     Some(store::quorum_lost(raft, missing.collect(), nodes))
 }
@@ -254,22 +284,24 @@ fn node_problems(
     raft: &RaftStatus,
     name: &str,
     status: &NodeStatus,
-    problems: &mut Vec<ClusterProblem>,
+    problems: &mut Vec<Diagnostic>,
 ) {
     let node = || name.to_owned();
     let entry_count = raft.applied_index.saturating_sub(status.raft.applied_index);
     if entry_count > ENTRIES_BEHIND_MAX_COUNT {
-        problems.push(ClusterProblem::NodeBehind { node: node(), entry_count });
+        problems.push(ClusterProblem::NodeBehind { node: node(), entry_count }.into());
     }
     for status_of in &status.planes {
         let (plane, newest_index) = (status_of.plane.clone(), status.raft.applied_index);
         if let Some(error) = &status_of.error {
             let error = short(error);
-            problems.push(ClusterProblem::PlaneFailed { node: node(), plane, error });
+            problems.push(ClusterProblem::PlaneFailed { node: node(), plane, error }.into());
         } else if status_of.applied_index < newest_index {
             let applied_index = status_of.applied_index;
             let node = node();
-            problems.push(ClusterProblem::PlaneBehind { node, plane, applied_index, newest_index });
+            problems.push(
+                ClusterProblem::PlaneBehind { node, plane, applied_index, newest_index }.into(),
+            );
         }
     }
 }
@@ -325,7 +357,7 @@ fn key_problems(config: &Config) -> impl Iterator<Item = Diagnostic> {
 /// Certificates that the cluster can't get by itself. Of very many the first are named.
 fn issuance_problems(state: &State) -> impl Iterator<Item = Diagnostic> {
     let problems = state.issuance_problems(now_ms());
-    problems.into_iter().take(PROBLEM_MAX_COUNT).map(Diagnostic::from)
+    problems.into_iter().take(PROBLEM_MAX_COUNT).map(|problem| state.issuance_diagnostic(problem))
 }
 
 /// Directories that are asked without TLS.

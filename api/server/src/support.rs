@@ -95,7 +95,9 @@ async fn gather_all(app: &Arc<App>) -> Answer<Gathered> {
         took_ms[format!("node {name}")] = node_ms.into();
         match facts {
             Ok(facts) => nodes.push((name, facts)),
-            Err(error) => missing.push(format!("node {name} did not tell: {}", chain(&error))),
+            Err(error) => {
+                missing.push(format!("cannot collect data from node {name}: {}", chain(&error)));
+            }
         }
     }
     Ok(Gathered {
@@ -134,7 +136,7 @@ fn files(gathered: Gathered) -> Vec<(String, String)> {
             }
         }
     } else {
-        let why = "status, events and nodes are left out: the configuration holds too many texts that could be secrets";
+        let why = "status, events and node data are omitted: the configuration contains too many potential secrets to redact";
         missing = vec![why.to_owned()];
     }
     let mut total_bytes = 0;
@@ -142,7 +144,7 @@ fn files(gathered: Gathered) -> Vec<(String, String)> {
         total_bytes += text.len();
         let fits = total_bytes <= BUNDLE_MAX_BYTES;
         if !fits {
-            missing.push(format!("{name} is left out: the bundle would be too large"));
+            missing.push(format!("{name} is omitted: the bundle would exceed its size limit"));
         }
         fits
     });

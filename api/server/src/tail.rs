@@ -15,8 +15,8 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::IntoResponse;
-use ballast_model::Scope;
 use ballast_model::tail::{RATE_DEFAULT_PER_S, RATE_MAX_PER_S, TEXT_MAX_BYTES, TailFilter};
+use ballast_model::{Message, Scope, message};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
@@ -57,18 +57,21 @@ pub trait TailFeed: Send {
 pub(crate) fn stream(call: &Call) -> Answer {
     let filter = filter(call)?;
     if !is_own(call.scope(), &call.app, &filter) {
-        let why = "must name one of your virtual servers: your account is limited to labels";
+        let why =
+            message!("scope.virtual_server_required", "must name a virtual server in your scope");
         return Err(Failure::parameter("virtual_server", why));
     }
     let app = &call.app;
     let nodes = traffic_nodes(call)?;
     let permit = Arc::clone(&app.event_streams)
         .try_acquire_owned()
-        .map_err(|_| Failure::busy("too many event streams are open"))?;
+        .map_err(|_| Failure::too_many_streams())?;
     let own_name = app.store.node_name().to_owned();
     let own_id = app.store.node_id();
     let feed = match nodes.iter().any(|(_, id)| *id == own_id) {
-        true => Some(app.node.tail(filter.clone()).map_err(|why| Failure::busy(&why))?),
+        true => Some(
+            app.node.tail(filter.clone()).map_err(|why| Failure::busy(Message::verbatim(why)))?,
+        ),
         false => None,
     };
     let (sender, others) = mpsc::channel(MERGED_MAX_COUNT);
@@ -109,19 +112,29 @@ fn filter(call: &Call) -> Answer<TailFilter> {
     let text = |name: &str| match call.parameter(name) {
         None | Some("") => Ok(None),
         Some(text) if text.len() <= TEXT_MAX_BYTES => Ok(Some(text.to_owned())),
-        Some(_) => Err(Failure::parameter(name, format!("is longer than {TEXT_MAX_BYTES} bytes"))),
+        Some(_) => Err(Failure::parameter(
+            name,
+            message!("api.too_long", "must not exceed {max} bytes", max = TEXT_MAX_BYTES),
+        )),
     };
     let status = text("status")?.map(|text| text.parse()).transpose();
-    let client = text("client")?.map(|text| text.parse()).transpose();
     let (rate, most) = (u64::from(RATE_DEFAULT_PER_S), u64::from(RATE_MAX_PER_S));
     Ok(TailFilter {
         virtual_server: text("virtual_server")?,
         pool: text("pool")?,
         member: text("member")?,
-        status: status.map_err(|why| Failure::parameter("status", why))?,
+        status: status.map_err(|_| {
+            Failure::parameter(
+                "status",
+                message!(
+                    "api.invalid_status_filter",
+                    "must be a status code, class or range, such as 503, 5xx or 400-499, or none"
+                ),
+            )
+        })?,
         reason: text("reason")?,
         path_prefix: text("path_prefix")?,
-        client: client.map_err(|why: String| Failure::parameter("client", why))?,
+        client: call.client_network()?,
         min_duration_ms: call.number("min_duration_ms", 0, 0, u64::from(u32::MAX))?,
         // In range by the check.
         rate_max_per_s: call.number("rate_max_per_s", rate, 1, most)? as u32,
@@ -149,7 +162,14 @@ pub(crate) fn traffic_nodes(call: &Call) -> Answer<Vec<(String, u64)>> {
     if let Some(wanted) = call.parameter("node").filter(|wanted| !wanted.is_empty()) {
         nodes.retain(|(name, _)| name == wanted);
         if nodes.is_empty() {
-            return Err(Failure::parameter("node", format!("{wanted:?} is no traffic node")));
+            return Err(Failure::parameter(
+                "node",
+                message!(
+                    "api.not_a_traffic_node",
+                    "must name a traffic node (got {wanted:?})",
+                    wanted
+                ),
+            ));
         }
     }
     Ok(nodes)

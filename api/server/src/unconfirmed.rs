@@ -10,8 +10,8 @@ use ballast_model::diagnostic::{ClusterProblem, short};
 use ballast_model::plan::{Plan, PlanAction, Warning};
 use ballast_model::status::ClusterStatus;
 use ballast_model::{
-    Cluster, Command, CommandBody, Diagnostic, Origin, ProvisionalChange, ResourceRef, Role,
-    Snapshot, UndoneChange,
+    Cluster, Command, CommandBody, Diagnostic, Message, Origin, ProvisionalChange, ResourceRef,
+    Role, Snapshot, UndoneChange, message,
 };
 use serde_json::json;
 
@@ -72,14 +72,24 @@ async fn undo(call: &Call) -> Answer {
     let done = write::commit(call, CommandBody::Undo { change }, Vec::new()).await?;
     let undone = done.state.cluster.undone.iter().find(|undone| undone.index == change);
     let Some(undone) = undone else {
-        return Err(Failure::not_found(format!("trace of change {change} any more")));
+        return Err(Failure::not_found(message!(
+            "api.rollback_record_expired",
+            "the record of rolling back change {change} is no longer available",
+            change
+        )));
     };
     Ok(done.note(failure::json(StatusCode::OK, undone)?))
 }
 
 fn named(call: &Call) -> Answer<u64> {
     let text = call.path_part("index");
-    text.parse().map_err(|_| Failure::not_found(format!("change {text:?}: changes have numbers")))
+    text.parse().map_err(|_| {
+        Failure::not_found(message!(
+            "api.invalid_change",
+            "there is no change {text:?}; changes are identified by their index",
+            text
+        ))
+    })
 }
 
 fn shown(app: &App, change: &ProvisionalChange) -> UnconfirmedChange {
@@ -108,12 +118,14 @@ pub(crate) fn warnings(cluster: &Cluster, plan: &Plan) -> Vec<Warning> {
         let items = plan.items.iter().filter(|item| item.action != PlanAction::Unchanged);
         let again = items.filter(|item| touched.contains(&item.resource));
         let named: Vec<_> = again.take(NAMED_MAX_COUNT).map(|item| &item.resource).collect();
-        let again: Vec<_> = named.iter().map(ToString::to_string).collect();
+        let again: Vec<_> = named.iter().copied().map(Message::from).collect();
         if !again.is_empty() {
-            let message = format!(
-                "change {} waits to be confirmed; where it is undone, this is undone with it: {}",
-                change.index,
-                again.join(", ")
+            let message = message!(
+                "warning.change_unconfirmed_overlap",
+                "change {change} is awaiting confirmation; rolling it back also reverts your \
+                 changes to {resources}",
+                change = change.index,
+                resources = Message::list(again)
             );
             let warning = Warning::general("change_unconfirmed_overlap", message);
             warnings.push(named.iter().fold(warning, |all, it| all.naming(it.kind, &it.name)));
@@ -130,13 +142,18 @@ pub(crate) fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
         let refusal = if left.is_zero() { refusal(snapshot, change.index) } else { None };
         let (change, actor, touched) = (change.index, change.actor.clone(), change.touched());
         match refusal {
-            Some(error) => ClusterProblem::ChangeNotUndone { change, actor, error },
+            Some(why) => {
+                let problem =
+                    ClusterProblem::ChangeNotUndone { change, actor, error: short(&why.text) };
+                Diagnostic::from(problem).with_error_key(why.key.as_deref())
+            }
             None => ClusterProblem::ChangeUnconfirmed {
                 change,
                 actor,
                 resource_count: touched.len(),
                 left_s: i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
-            },
+            }
+            .into(),
         }
     });
     let now_ms = now_ms();
@@ -149,7 +166,7 @@ pub(crate) fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
         overwritten: names(&undone.overwritten),
         left: names(&undone.left),
     });
-    waiting.chain(undone).map(Diagnostic::from).collect()
+    waiting.chain(undone.map(Diagnostic::from)).collect()
 }
 
 /// Adds a scoped account's own changes to its status, from which all cluster-wide problems were removed.
@@ -189,10 +206,10 @@ fn is_news(undone: &UndoneChange, now_ms: u64) -> bool {
 }
 
 /// Why a change can't be undone as things stand.
-fn refusal(snapshot: &Snapshot, change: u64) -> Option<String> {
+fn refusal(snapshot: &Snapshot, change: u64) -> Option<Message> {
     let (origin, body) = (Origin::default(), CommandBody::Undo { change });
     let command = Command { origin, at_ms: 0, idempotency: None, note: None, body };
-    snapshot.state.check(&command).err().map(|rejection| short(&rejection.in_full()))
+    snapshot.state.check(&command).err().map(|rejection| rejection.full_message())
 }
 
 fn names(resources: &[ResourceRef]) -> Vec<String> {

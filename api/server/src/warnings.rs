@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_clock::now_ms;
 use ballast_model::plan::{self, Plan, PlanAction, Warning};
-use ballast_model::{Config, Diagnostic, Kind, Scope, VirtualServerSpec};
+use ballast_model::{Config, Diagnostic, Kind, Message, Scope, VirtualServerSpec, message};
 use ballast_tls::leaf;
 use serde_json::Value;
 
@@ -62,7 +62,11 @@ pub(crate) fn of_write(
             })
         };
         if has_enabled(before) && !has_enabled(after) {
-            let message = format!("pool {name}: no enabled member would be left");
+            let message = message!(
+                "warning.no_enabled_member",
+                "pool {name}: no enabled member would be left",
+                name
+            );
             plan.warn([Warning::new("no_enabled_member", Kind::Pool, name, message)]);
         }
     } else if kind == Kind::VirtualServer {
@@ -116,17 +120,23 @@ fn certificates(config: &Config, changed: &BTreeSet<&str>, warnings: &mut Vec<Wa
         if !shown.contains(name) {
             continue;
         }
-        let warning = |message: String| {
+        let warning = |message: Message| {
             Warning::new("certificate_without_name", Kind::Certificate, name, message)
         };
         if facts.names.is_empty() {
-            let message = format!(
-                "certificate {name} names no host: only clients get it for whom there is no other"
+            let message = message!(
+                "warning.certificate_without_name",
+                "certificate {name} contains no host names, so it is only served when no other \
+                 certificate matches",
+                name
             );
             warnings.push(warning(message));
         } else if facts.is_named_by_subject {
-            let message = format!(
-                "certificate {name} names its host in the common name alone, which browsers don't accept"
+            let message = message!(
+                "warning.certificate_without_san",
+                "certificate {name} has no subject alternative name (SAN); browsers do not accept \
+                 the common name alone",
+                name
             );
             warnings.push(warning(message));
         }
@@ -162,9 +172,13 @@ fn taken_addresses(
             let (owner, other) = (&owner.get().name, &other.name);
             let is_new = changed.contains(owner.as_str()) || changed.contains(other.as_str());
             if is_new && owner != other {
-                let message = format!(
-                    "virtual server {other} won't listen on {address}: there virtual server {owner} \
-                     does, which was made first"
+                let message = message!(
+                    "warning.listener_taken",
+                    "{server} will not listen on {address}, because {owner} was created first and \
+                     uses that address",
+                    server = Message::resource(Kind::VirtualServer, other),
+                    address,
+                    owner = Message::resource(Kind::VirtualServer, owner)
                 );
                 let warning = Warning::new("listener_taken", Kind::VirtualServer, other, message);
                 warnings.push(warning.naming(Kind::VirtualServer, owner));
@@ -194,10 +208,12 @@ fn past_deadlines(config: &Config, plan: &Plan, now_ms: u64) -> Vec<Warning> {
         let members = members.map(|member| member.name().into_owned());
         let over: Vec<_> = members.chain(dns.map(|dns| dns.name())).collect();
         if !over.is_empty() {
-            let message = format!(
-                "pool {}: drain_until_ms is over, so that connections are cut at once: {}",
-                pool.name,
-                over.join(", ")
+            let message = message!(
+                "warning.drain_deadline_passed",
+                "pool {pool}: drain_until_ms is in the past, so connections to these members are \
+                 closed immediately: {members}",
+                pool = pool.name,
+                members = over.join(", ")
             );
             warnings.push(Warning::new("drain_deadline_passed", Kind::Pool, &pool.name, message));
         }

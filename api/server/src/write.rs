@@ -14,7 +14,7 @@ use ballast_model::limits::{CONFIRM_WITHIN_MAX_MS, CONFIRM_WITHIN_MIN_MS};
 use ballast_model::pem::holds_private_key;
 use ballast_model::{
     AnyDraft, Command, CommandBody, Edit, EditAction, FieldError, Outcome, Problem, Rejection,
-    ResourceRef, Snapshot, State,
+    ResourceRef, Snapshot, State, message,
 };
 use ballast_raft_store::Proposal;
 
@@ -155,13 +155,23 @@ async fn attempt(
         // These bring back what an earlier version may have accepted.
         if !matches!(call.route.id.as_str(), "restore" | "roll_back") {
             after.check_newer_rules(config, command.body.edits()).map_err(|rejection| {
-                scope::without_others(scope, config, refused(rejection, faults.to_vec()))
+                scope::without_others(
+                    scope,
+                    config,
+                    command.body.edits(),
+                    refused(rejection, faults.to_vec()),
+                )
             })?;
         }
     }
     let done = match rehearsal {
         Rehearsal::Refused(rejection) => {
-            return Err(scope::without_others(scope, config, refused(rejection, faults.to_vec())));
+            return Err(scope::without_others(
+                scope,
+                config,
+                command.body.edits(),
+                refused(rejection, faults.to_vec()),
+            ));
         }
         _ if !faults.is_empty() => return Err(Problem::invalid(faults.to_vec()).into()),
         Rehearsal::Changes(state) if dry_run => {
@@ -174,7 +184,9 @@ async fn attempt(
         }
         Rehearsal::Changes(_) => {
             if command.body.edits().iter().any(holds_plain_secret) {
-                return Err(Failure::internal("a secret would have entered the log unsealed"));
+                return Err(Failure::internal(
+                    "refusing to write an unencrypted secret to the Raft log",
+                ));
             }
             let prepared = match prepared {
                 Some(prepared) if scope.is_unlimited() => prepared,
@@ -186,7 +198,9 @@ async fn attempt(
             };
             let prepared = prepared.map_err(|rejection| refused(rejection, Vec::new()))?;
             let proposed = propose(app, prepared.rehearsed_on(Arc::clone(&snapshot))).await;
-            return proposed.map_err(|failure| scope::without_others(scope, config, failure));
+            return proposed.map_err(|failure| {
+                scope::without_others(scope, config, command.body.edits(), failure)
+            });
         }
     };
     Ok(Some(done))
@@ -260,7 +274,10 @@ impl Wishes {
             None => None,
             Some("applied") => Some(Duration::from_millis(wait_ms)),
             Some(other) => {
-                return Err(Failure::parameter("wait", format!("is {other:?}, not \"applied\"")));
+                return Err(Failure::parameter(
+                    "wait",
+                    message!("api.invalid_wait", "must be \"applied\" (got {other:?})", other),
+                ));
             }
         };
         Ok(Self { dry_run: call.flag("dry_run")?, wait })

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use ballast_clock::now_ms;
-use ballast_model::{AnyDraft, CommandBody, Outcome, Rejection};
+use ballast_model::{AnyDraft, CommandBody, Outcome, Rejection, message};
 use ballast_raft_store::ProposeError;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -76,8 +76,11 @@ pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> 
     let Some(code) = code.map(cleaned).filter(|code| !code.is_empty()) else {
         // Nothing was guessed.
         call.app.throttle.take_back(&user.name, &call.source);
-        let detail = "send a code of your second factor, or a recovery code, as `code`";
-        return Err(Failure::new(401, "code_required", "A code is needed", detail));
+        let detail = message!(
+            "auth.code_required",
+            "send a 2FA code or a recovery code in the `code` field"
+        );
+        return Err(Failure::new(401, "code_required", "2FA code required", detail));
     };
     let hash = sha256_hex(code.as_bytes());
     let is_same = |known: &String| equal_in_constant_time(known.as_bytes(), hash.as_bytes());
@@ -124,7 +127,7 @@ pub(super) async fn use_up(call: &Call, user: &User, step: u64) -> Answer<()> {
         Ok(Outcome::Replayed { .. }) => Err(Rejection::AlreadyUsed.into()),
         Ok(Outcome::Rejected { rejection }) => Err(rejection.into()),
         Err(error @ ProposeError::NoQuorum { .. }) => {
-            tracing::warn!(%error, user = user.name, "only this node knows that a code was used");
+            tracing::warn!(%error, user = user.name, "no quorum: use of a 2FA code was recorded on this node only");
             Ok(())
         }
         Err(error) => Err(error.into()),
@@ -146,11 +149,17 @@ pub(super) fn recovery_code() -> String {
 }
 
 fn wrong_recovery_code() -> Failure {
-    let detail = "the recovery code is wrong or was already used; each one works once";
-    Failure::new(401, "code_invalid", "The code is not valid", detail)
+    let detail = message!(
+        "auth.recovery_code_invalid",
+        "the recovery code is incorrect or was already used; each code works once"
+    );
+    Failure::new(401, "code_invalid", "Invalid code", detail)
 }
 
 pub(super) fn wrong_code(status: u16) -> Failure {
-    let detail = "the code is wrong or too old; check that the clock of your telephone is right";
-    Failure::new(status, "code_invalid", "The code is not valid", detail)
+    let detail = message!(
+        "auth.code_invalid",
+        "the code is incorrect or has expired; check the clock of your authenticator device"
+    );
+    Failure::new(status, "code_invalid", "Invalid code", detail)
 }

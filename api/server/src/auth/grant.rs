@@ -79,7 +79,7 @@ impl Grant {
     pub(crate) fn check(&mut self) -> Answer<()> {
         match self.holds() {
             true => Ok(()),
-            false => Err(Failure::unauthenticated("the session has ended")),
+            false => Err(Failure::session_ended()),
         }
     }
 

@@ -10,6 +10,7 @@ use argon2::Argon2;
 use argon2::password_hash::PasswordHasher;
 use argon2::password_hash::PasswordVerifier;
 use argon2::password_hash::phc::{ParamsString, PasswordHash};
+use ballast_model::message;
 use tokio::sync::Semaphore;
 
 use crate::failure::Failure;
@@ -73,7 +74,12 @@ impl Passwords {
         // Only tests have no address.
         let source = source.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let share = self.shares.take(source, PER_SOURCE_MAX_COUNT);
-        share.ok_or_else(|| Failure::busy("too many passwords of yours are being checked"))
+        share.ok_or_else(|| {
+            Failure::busy(message!(
+                "auth.source_busy",
+                "too many password checks from your address are in progress"
+            ))
+        })
     }
 
     /// A password's hash, as a PHC string with a fresh salt.
@@ -111,10 +117,9 @@ impl Passwords {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let _place = self
-            .waiting
-            .try_acquire()
-            .map_err(|_| Failure::busy("too many passwords are being checked"))?;
+        let _place = self.waiting.try_acquire().map_err(|_| {
+            Failure::busy(message!("auth.busy", "too many password checks are in progress"))
+        })?;
         let _turn = self.running.acquire().await.map_err(Failure::internal)?;
         tokio::task::spawn_blocking(work).await.map_err(Failure::internal)
     }

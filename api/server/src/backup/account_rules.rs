@@ -4,7 +4,7 @@
 
 use ballast_model::backup::{Backup, RestoreChoice};
 use ballast_model::plan::{ACCOUNT_RULES_RESTORED, Warning};
-use ballast_model::{CommandBody, Outcome, Role, Snapshot};
+use ballast_model::{CommandBody, Outcome, Role, Snapshot, message};
 
 use crate::call::Call;
 use crate::failure::Answer;
@@ -27,24 +27,29 @@ pub(super) fn decide(backup: &Backup, choice: &RestoreChoice, present: Option<Ro
     let (code, message) = match (stricter, present, choice.with_accounts) {
         (Some(role), _, true) => (
             ACCOUNT_RULES_RESTORED,
-            format!(
-                "the 2FA requirement is restored: local users with the role {} or higher must set up 2FA before \
-                 they can do anything else",
-                role.as_str()
+            message!(
+                "restore.2fa_rule_restored",
+                "the 2FA requirement is restored: local users with the role {role} or higher must \
+                 set up 2FA before they can do anything else",
+                role = role.as_str()
             ),
         ),
         (Some(role), _, false) => (
             "restore_note",
-            format!(
-                "the backup requires 2FA from the role {}; with_accounts restores that",
-                role.as_str()
+            message!(
+                "restore.2fa_rule_skipped",
+                "the backup requires 2FA for the role {role} and higher; set with_accounts to \
+                 restore this requirement",
+                role = role.as_str()
             ),
         ),
         (None, Some(role), true) if saved != present => (
             "restore_note",
-            format!(
-                "2FA stays required from the role {}, which is stricter than the backup",
-                role.as_str()
+            message!(
+                "restore.2fa_rule_kept",
+                "2FA remains required for the role {role} and higher, which is stricter than in \
+                 the backup",
+                role = role.as_str()
             ),
         ),
         _ => return Decision::default(),

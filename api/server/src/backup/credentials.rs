@@ -4,7 +4,7 @@
 //! else that grants access again is restored as requested, with a warning.
 
 use ballast_model::plan::Warning;
-use ballast_model::{AnyDraft, Config, Kind, TokenSpec, UserSpec};
+use ballast_model::{AnyDraft, Config, Message, TokenSpec, UserSpec, message};
 
 use crate::auth::password;
 
@@ -30,21 +30,27 @@ pub(super) fn reconcile(
         }
         AnyDraft::IdentityProvider(draft) if !draft.spec.disabled => {
             match config.identity_providers.get(&name) {
-                None => vec!["its users can sign in"],
+                None => vec![message!("restore.provider_created", "its users can sign in")],
                 Some(present) if present.spec != draft.spec => {
-                    vec!["its users can sign in with the settings and roles of the backup"]
+                    vec![message!(
+                        "restore.provider_changed",
+                        "its users can sign in with the settings and roles from the backup"
+                    )]
                 }
                 Some(_) => Vec::new(),
             }
         }
         _ => Vec::new(),
     };
-    let noun = match kind {
-        Kind::User => "user",
-        Kind::Token => "token",
-        _ => "identity provider",
+    let resource = Message::resource(kind, &name);
+    let warning = |effect: Message| {
+        Warning::new(
+            CODE,
+            kind,
+            &name,
+            message!("restore.credential", "{resource}: {effect}", resource, effect),
+        )
     };
-    let warning = |effect| Warning::new(CODE, kind, &name, format!("{noun} {name}: {effect}"));
     effects.into_iter().map(warning).collect()
 }
 
@@ -63,7 +69,7 @@ fn keep_codes_used(
     saved: &mut UserSpec,
     present: Option<&UserSpec>,
     is_same_cluster: bool,
-) -> Option<&'static str> {
+) -> Option<Message> {
     let factor = saved.second_factor.as_mut().filter(|it| !it.recovery_hashes.is_empty())?;
     let enrolled = present.and_then(|it| it.second_factor.as_ref());
     if let Some(enrolled) = enrolled.filter(|it| it.enrolled_at_ms == factor.enrolled_at_ms) {
@@ -71,46 +77,67 @@ fn keep_codes_used(
         return None;
     }
     if present.is_none() && !is_same_cluster {
-        return Some("the recovery codes that were unused at the time of the backup work");
+        return Some(message!(
+            "restore.recovery_codes_valid",
+            "the recovery codes that were unused at the time of the backup are valid"
+        ));
     }
     factor.recovery_hashes.clear();
-    Some("the recovery codes are not restored, because some may have been used")
+    Some(message!(
+        "restore.recovery_codes_dropped",
+        "the recovery codes are not restored, because some may have been used"
+    ))
 }
 
-fn of_user(saved: &UserSpec, present: Option<&UserSpec>) -> Vec<&'static str> {
+fn of_user(saved: &UserSpec, present: Option<&UserSpec>) -> Vec<Message> {
     if saved.disabled {
         return Vec::new();
     }
-    let Some(present) = present else { return vec!["can sign in with the password of the backup"] };
+    let Some(present) = present else {
+        return vec![message!(
+            "restore.user_created",
+            "can sign in with the password from the backup"
+        )];
+    };
     let enrolment = |user: &UserSpec| user.second_factor.as_ref().map(|it| it.enrolled_at_ms);
     let effects = [
-        (present.disabled, "is enabled again"),
-        (!has_password(present, saved), "the password of the backup works again"),
+        (present.disabled, message!("restore.user_enabled", "is enabled again")),
+        (
+            !has_password(present, saved),
+            message!("restore.password_valid", "the password from the backup is valid again"),
+        ),
         (
             enrolment(saved).is_some() && enrolment(saved) != enrolment(present),
-            "the 2FA device of the backup works again",
+            message!("restore.2fa_device_valid", "the 2FA device from the backup is valid again"),
         ),
         (
             saved.role > present.role || !present.scope.includes(&saved.scope),
-            "gets back a higher role or a wider scope",
+            message!("restore.user_widened", "regains a higher role or a wider scope"),
         ),
         (
             present.second_factor_required && !saved.second_factor_required,
-            "can sign in without 2FA again",
+            message!("restore.2fa_optional", "can sign in without 2FA again"),
         ),
     ];
     effects.into_iter().filter_map(|(applies, effect)| applies.then_some(effect)).collect()
 }
 
 /// A token that exists keeps its present secret.
-fn of_token(saved: &TokenSpec, present: Option<&TokenSpec>) -> Option<&'static str> {
+fn of_token(saved: &TokenSpec, present: Option<&TokenSpec>) -> Option<Message> {
     if saved.expires_at_ms.is_some_and(|at_ms| at_ms <= ballast_clock::now_ms()) {
         return None;
     }
     match present {
-        None => Some("its secret from the backup works; if it was revoked, delete it again"),
-        Some(present) => (!present.includes(saved))
-            .then_some("gets back a higher role, a wider scope, more networks or a later expiry"),
+        None => Some(message!(
+            "restore.token_created",
+            "its secret from the backup is valid; if the token was revoked, delete it again"
+        )),
+        Some(present) => (!present.includes(saved)).then(|| {
+            message!(
+                "restore.token_widened",
+                "regains a higher role, a wider scope, more networks or a later expiry"
+            )
+        }),
     }
 }
 

@@ -4,7 +4,7 @@
 //! run could not prune without a warning.
 
 use ballast_model::plan::Warning;
-use ballast_model::{AnyDraft, Config, FieldErrors, ResourceRef};
+use ballast_model::{AnyDraft, Config, FieldErrors, Message, ResourceRef, message};
 
 /// Gives the label to the drafts that lack it, and returns warnings about those that stay outside it. `config` is
 /// what the caller may see.
@@ -24,7 +24,13 @@ pub(super) fn confine(
             (Some(other), declared) if other != value && declared.as_ref() != Some(other) => {
                 errors.of(resource, |errors| {
                     errors.at("/labels", "label_conflict", || {
-                        format!("would replace a resource with the label {key}={other}; to take it over, apply without label")
+                        message!(
+                            "api.label_conflict",
+                            "would replace a resource labeled {key}={other}; to take it over, \
+                             apply without the label option",
+                            key,
+                            other
+                        )
                     });
                 });
             }
@@ -34,8 +40,13 @@ pub(super) fn confine(
                 draft.labels_mut().insert(key.clone(), value.clone());
             }
             _ => {
-                let message = format!(
-                    "{resource} does not have the label {key}={value}, so prune with that label never deletes it"
+                let message = message!(
+                    "warning.outside_label",
+                    "{resource} does not have the label {key}={value}, so pruning by that label \
+                     never deletes it",
+                    resource = Message::from(&resource),
+                    key,
+                    value
                 );
                 warnings.push(Warning::new(
                     "outside_label",

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::plan::{Plan, PlanAction, PlanItem, Warning};
-use ballast_model::{Config, Kind, PlanOptions};
+use ballast_model::{Config, Kind, Message, PlanOptions, message};
 
 use crate::call::Call;
 use crate::failure::{Answer, Failure};
@@ -31,7 +31,7 @@ impl Pruning {
         let max_percent = given.and_then(|_| usize::try_from(percent).ok());
         let allow_empty = call.flag("allow_empty")?;
         if !options.prune && (allow_empty || max_percent.is_some()) {
-            let why = "is about what prune deletes; add prune=true";
+            let why = message!("api.requires_prune", "only affects pruning; add prune=true");
             let name = if allow_empty { "allow_empty" } else { "delete_max_percent" };
             return Err(Failure::parameter(name, why));
         }
@@ -47,9 +47,13 @@ impl Pruning {
         if !self.options.prune || self.allow_empty || resource_count > 0 {
             return Ok(());
         }
-        let detail = "it holds no resource, and prune deletes what is not declared; if that is meant, say \
-                      allow_empty=true and name the kinds, as in {\"pools\": []}";
-        Err(Failure::new(422, "empty_declaration", "The declaration is empty", detail))
+        let detail = message!(
+            "api.empty_configuration",
+            "the configuration contains no resources, and pruning deletes everything that it does \
+             not list; if this is intended, set allow_empty=true and list the kinds to prune, such \
+             as \"pools\": []"
+        );
+        Err(Failure::new(422, "empty_declaration", "Empty configuration", detail))
     }
 
     /// Leaves alone what is of a kind that the declaration does not name.
@@ -63,15 +67,20 @@ impl Pruning {
         }
         plan.warn(kept.iter().map(|(kind, names)| not_pruned(*kind, names)));
         if self.options.prune && named.is_empty() {
-            let text = "the declaration names no kind of resource, so that nothing is deleted";
+            let text = message!(
+                "warning.prune_without_kinds",
+                "the configuration lists no resource kinds, so nothing is pruned"
+            );
             plan.warn([Warning::general("prune_without_kinds", text)]);
         }
         let keys = deleted(plan).filter(|item| item.kind == Kind::Certificate);
         let names: Vec<_> = keys.map(|item| item.name.as_str()).collect();
         if !names.is_empty() {
-            let message = format!(
-                "private keys go with their certificates, and no export has them: {}",
-                some(&names)
+            let message = message!(
+                "warning.private_keys_deleted",
+                "deleting these certificates also deletes their private keys, which exports do not \
+                 include: {names}",
+                names = some(names.iter().map(Message::verbatim))
             );
             let warning = Warning::general("private_keys_deleted", message);
             let named = names.iter().take(NAMED_MAX_COUNT);
@@ -86,9 +95,9 @@ impl Pruning {
         config: &Config,
         plan: &Plan,
         named: &BTreeSet<Kind>,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let max_percent = self.max_percent?;
-        let names: Vec<_> = deleted(plan).map(ToString::to_string).collect();
+        let names: Vec<_> = deleted(plan).map(Message::from).collect();
         let present = named.iter().flat_map(|kind| config.resources(*kind));
         let present_count = present
             .filter(|resource| match &self.options.label {
@@ -99,10 +108,14 @@ impl Pruning {
         let is_too_much =
             names.len() > FEW_COUNT && names.len() * 100 > present_count * max_percent;
         is_too_much.then(|| {
-            format!(
-                "{} of {present_count} resources would be deleted, more than {max_percent} percent: {}",
-                names.len(),
-                some(&names)
+            message!(
+                "warning.too_many_deletions",
+                "{count} of {total} resources would be deleted, which exceeds delete_max_percent \
+                 ({max_percent}%): {names}",
+                count = names.len(),
+                total = present_count,
+                max_percent,
+                names = some(names.iter().cloned())
             )
         })
     }
@@ -110,21 +123,25 @@ impl Pruning {
 
 /// Names resources that prune would delete if the declaration named their kind.
 fn not_pruned(kind: Kind, names: &[String]) -> Warning {
-    let (plural, field, listed) = (kind.plural(), kind.field(), some(names));
-    let message = format!(
-        "prune keeps undeclared {plural}, because the declaration does not name that kind: {listed}; add \"{field}\": [] to delete them"
+    let (field, names_listed) = (kind.field(), some(names.iter().map(Message::verbatim)));
+    let message = message!(
+        "warning.kind_not_pruned",
+        "the configuration has no {field} list, so these are not pruned: {names}; add \"{field}\": \
+         [] to delete them",
+        field,
+        names = names_listed
     );
     let warning = Warning::general("kind_not_pruned", message).with("list", field);
     names.iter().take(NAMED_MAX_COUNT).fold(warning, |all, name| all.naming(kind, name))
 }
 
 /// The problem that [`Pruning::excess`] is where something is to be written.
-pub(super) fn too_many(excess: String) -> Failure {
-    Failure::new(409, "too_many_deletions", "Too much would be deleted", excess)
+pub(super) fn too_many(excess: Message) -> Failure {
+    Failure::new(409, "too_many_deletions", "Too many deletions", excess)
 }
 
 /// The same in a plan. It names only resources that the caller owns.
-pub(super) fn warning(excess: String) -> Warning {
+pub(super) fn warning(excess: Message) -> Warning {
     Warning::general("too_many_deletions", excess)
 }
 
@@ -134,10 +151,12 @@ fn deleted(plan: &Plan) -> impl Iterator<Item = &ballast_model::ResourceRef> {
 }
 
 /// The first of `names`, and how many more there are.
-pub(super) fn some(names: &[impl AsRef<str>]) -> String {
-    let first: Vec<_> = names.iter().take(NAMED_MAX_COUNT).map(AsRef::as_ref).collect();
-    match names.len() - first.len() {
-        0 => first.join(", "),
-        more => format!("{} and {more} more", first.join(", ")),
+pub(crate) fn some(items: impl ExactSizeIterator<Item = Message>) -> Message {
+    let count = items.len().saturating_sub(NAMED_MAX_COUNT);
+    let first = Message::list(items.take(NAMED_MAX_COUNT));
+    if count == 0 {
+        first
+    } else {
+        message!("api.and_more", "{first} and {count} more", first, count)
     }
 }

@@ -3,7 +3,9 @@
 use ballast_model::diagnostic::Hindrance;
 use ballast_model::ha::{GroupState, GroupStatus};
 use ballast_model::status::NodeReport;
-use ballast_model::{Availability, Config, Diagnostic, FieldErrors, NodeRole};
+use ballast_model::{
+    Availability, Config, Diagnostic, FieldErrors, Kind, Message, NodeRole, message,
+};
 
 use super::{imagine, owners, part};
 use crate::failure::{Answer, Failure};
@@ -27,10 +29,14 @@ pub(super) fn plan(
     to: Option<&str>,
 ) -> Answer<Planned> {
     let Some(resource) = config.traffic_groups.get(group) else {
-        return Err(Failure::not_found(format!("traffic-groups/{group}")));
+        return Err(Failure::missing(Kind::TrafficGroup, group));
     };
     if !resource.spec.enabled {
-        return Err(not_able(format!("traffic group {group} is disabled")));
+        return Err(not_able(message!(
+            "api.group_disabled",
+            "traffic group {group} is disabled",
+            group
+        )));
     }
     let owners = owners(reports, group);
     let to = match to {
@@ -43,15 +49,21 @@ pub(super) fn plan(
         return Ok(Planned { group: group.to_owned(), from: Some(to.clone()), to, ask: None });
     }
     if let Some(why) = unfit(config, reports, group, &to) {
-        return Err(not_able(format!("node {to} can't own traffic group {group}: {why}")));
+        return Err(not_able(message!(
+            "api.node_ineligible",
+            "node {to} cannot own traffic group {group}: {why}",
+            to,
+            group,
+            why
+        )));
     }
     let ask = Some(from.clone().unwrap_or_else(|| to.clone()));
     Ok(Planned { group: group.to_owned(), from, to, ask })
 }
 
 /// A move that the state of things does not allow.
-pub(super) fn not_able(detail: String) -> Failure {
-    Failure::new(409, "not_able", "The traffic group can't be moved", detail)
+pub(super) fn not_able(detail: Message) -> Failure {
+    Failure::new(409, "not_able", "Cannot fail over the traffic group", detail)
 }
 
 fn next(config: &Config, reports: &[NodeReport], group: &str, owners: &[String]) -> Answer<String> {
@@ -59,37 +71,45 @@ fn next(config: &Config, reports: &[NodeReport], group: &str, owners: &[String])
     let found = preview.moves.into_iter().find(|candidate| candidate.group == group);
     let to = found.and_then(|candidate| candidate.to);
     to.filter(|to| !is_in_maintenance(config, to)).ok_or_else(|| {
-        not_able(format!(
-            "nobody else can own traffic group {group}: {}",
-            others(config, reports, group, owners)
+        not_able(message!(
+            "api.no_eligible_node",
+            "no other node can own traffic group {group}: {reasons}",
+            group,
+            reasons = others(config, reports, group, owners)
         ))
     })
 }
 
 /// Why each other node can't own it.
-fn others(config: &Config, reports: &[NodeReport], group: &str, owners: &[String]) -> String {
+fn others(config: &Config, reports: &[NodeReport], group: &str, owners: &[String]) -> Message {
     let others = reports
         .iter()
         .filter(|report| report.role == NodeRole::Traffic && !owners.contains(&report.name));
     let reasons = others.filter_map(|report| {
         let why = unfit(config, reports, group, &report.name)?;
-        Some(format!("{}: {why}", report.name))
+        Some(message!("api.node_reason", "{node}: {why}", node = report.name, why))
     });
     let reasons: Vec<_> = reasons.collect();
     if reasons.is_empty() {
-        "there is no other traffic node".to_owned()
+        message!("api.no_other_node", "there is no other traffic node")
     } else {
-        reasons.join("; ")
+        Message::clauses(reasons)
     }
 }
 
 fn check_named(config: &Config, to: &str) -> Answer<()> {
     let mut errors = FieldErrors::default();
     match config.nodes.get(to) {
-        None => errors.at("/to", "unknown_reference", || format!("there is no nodes/{to}")),
+        None => errors.at("/to", "unknown_reference", || {
+            ballast_model::validate::unknown_reference(Kind::Node, to)
+        }),
         Some(node) if node.spec.role == NodeRole::Witness => {
             errors.at("/to", "not_allowed", || {
-                format!("node {to} is a witness: it carries no traffic")
+                message!(
+                    "api.failover_to_witness",
+                    "refers to node {to}, which is a witness and carries no traffic",
+                    to
+                )
             });
         }
         Some(_) => {}
@@ -99,9 +119,11 @@ fn check_named(config: &Config, to: &str) -> Answer<()> {
 
 /// Why a group is not moved to a node on purpose; None where it may be. A node in maintenance takes a
 /// group when nobody else can, by itself: to move one there is a slip.
-fn unfit(config: &Config, reports: &[NodeReport], group: &str, node: &str) -> Option<String> {
-    unable(config, reports, group, node).map(|why| why.message).or_else(|| {
-        is_in_maintenance(config, node).then(|| "it is in maintenance; end that first".to_owned())
+fn unfit(config: &Config, reports: &[NodeReport], group: &str, node: &str) -> Option<Message> {
+    unable(config, reports, group, node).map(|why| why.to_message()).or_else(|| {
+        is_in_maintenance(config, node).then(|| {
+            message!("api.node_in_maintenance", "it is in maintenance; make it available first")
+        })
     })
 }
 

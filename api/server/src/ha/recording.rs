@@ -38,7 +38,9 @@ pub(super) async fn record(call: &Call, moves: &[MoveReport], note: Option<Strin
         return;
     }
     let Ok(place) = PLACES.try_acquire() else {
-        tracing::warn!("a move is missing in the history: too many wait for a quorum");
+        tracing::warn!(
+            "planned failover not recorded in the history: too many entries are waiting for a quorum"
+        );
         return;
     };
     let body = CommandBody::RecordMoves { moves };
@@ -57,17 +59,19 @@ async fn enter(app: &App, command: Command) {
         match app.store.propose(command.clone()).await {
             Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => return,
             Ok(Outcome::Rejected { rejection }) => {
-                return tracing::warn!(%rejection, "a move is missing in the history");
+                return tracing::warn!(%rejection, "planned failover not recorded in the history");
             }
             Err(error @ ProposeError::NoQuorum { .. }) => {
-                tracing::debug!(%error, "a move waits for its place in the history");
+                tracing::debug!(%error, "recording a planned failover failed; will retry");
             }
-            Err(error) => return tracing::warn!(%error, "a move may be missing in the history"),
+            Err(error) => {
+                return tracing::warn!(%error, "planned failover may be missing from the history");
+            }
         }
         tokio::select! {
             () = tokio::time::sleep(PAUSE) => {}
             () = app.shutdown.cancelled() => {
-                return tracing::warn!("a move is missing in the history: there was no quorum");
+                return tracing::warn!("planned failover not recorded in the history: no quorum");
             }
         }
     }

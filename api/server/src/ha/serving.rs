@@ -2,7 +2,7 @@
 
 use ballast_model::diagnostic::ServingProblem;
 use ballast_model::status::NodeReport;
-use ballast_model::{Config, Diagnostic, State};
+use ballast_model::{Config, Diagnostic, State, message};
 
 use super::moves::{Planned, not_able};
 use crate::app::App;
@@ -48,9 +48,13 @@ pub(super) fn check(config: &Config, outages: &[Diagnostic], planned: Planned) -
     }
     match outages.iter().find(|it| failing_on(to, it).iter().any(is_in_group)) {
         None => Ok(planned),
-        Some(outage) => Err(not_able(format!(
-            "traffic group {group} was not moved to {to}: {}; to move it anyway, put the owner into maintenance",
-            outage.message
+        Some(outage) => Err(not_able(message!(
+            "api.failover_causes_outage",
+            "traffic group {group} was not moved to {to}: {outage}; to move it anyway, put the \
+             owner into maintenance",
+            group,
+            to,
+            outage = outage.to_message()
         ))),
     }
 }

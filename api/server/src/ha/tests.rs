@@ -61,12 +61,24 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         pool_outages: Vec::new(),
         virtual_servers: Vec::new(),
     };
-    NodeReport { name: name.to_owned(), role: NodeRole::Traffic, status: Some(status), error: None }
+    NodeReport {
+        name: name.to_owned(),
+        role: NodeRole::Traffic,
+        status: Some(status),
+        error: None,
+        error_key: None,
+    }
 }
 
 fn silent(name: &str) -> NodeReport {
     let error = Some("connection refused".to_owned());
-    NodeReport { name: name.to_owned(), role: NodeRole::Traffic, status: None, error }
+    NodeReport {
+        name: name.to_owned(),
+        role: NodeRole::Traffic,
+        status: None,
+        error,
+        error_key: None,
+    }
 }
 
 fn ha(report: &mut NodeReport) -> &mut HaStatus {
@@ -109,13 +121,16 @@ fn of_two_owners_the_one_that_is_not_meant_is_asked() {
 #[test]
 fn a_target_that_is_not_able_is_refused_with_its_reason() {
     let reports = [report("a", Active), silent("b")];
-    assert!(refusal(&reports, Some("b")).contains("it does not answer"));
+    assert!(refusal(&reports, Some("b")).contains("the node is not responding"));
     let mut b = report("b", Backup);
     ha(&mut b).groups[0].unable = Some("the link of eth0 is down".to_owned());
     let reports = [report("a", Active), b];
     assert!(refusal(&reports, Some("b")).contains("the link of eth0 is down"));
     let anybody = refusal(&reports, None);
-    assert!(anybody.contains("nobody else") && anybody.contains("the link of eth0"), "{anybody}");
+    assert!(
+        anybody.contains("no other node can own") && anybody.contains("the link of eth0"),
+        "{anybody}"
+    );
     let mut b = report("b", Backup);
     ha(&mut b).held_down = Some("it waits 30 s after its start".to_owned());
     assert!(refusal(&[report("a", Active), b], Some("b")).contains("30 s after its start"));
@@ -180,19 +195,22 @@ fn each_fault_is_told_once() {
         let said = said(reports);
         assert!(said.len() == 1 && said[0].contains(text), "{text}: {said:?}");
     };
-    one(&[report("a", Active), report("b", Active)], "owned by a and b at once");
+    one(&[report("a", Active), report("b", Active)], "owned by a and b at the same time");
     one(&[report("a", Active), silent("b")], "no standby left: if a fails");
-    one(&[report("a", Backup), report("b", Backup)], "nobody owns traffic group blue");
+    one(&[report("a", Backup), report("b", Backup)], "traffic group blue has no owner");
 
     let mut heard = report("a", Backup);
     ha(&mut heard).groups[0].heard = Some("b".to_owned());
-    one(&[heard.clone(), silent("b")], "its owner b is heard, but does not answer");
+    one(
+        &[heard.clone(), silent("b")],
+        "its owner b is sending VRRP advertisements, but is not responding",
+    );
     // Who answers and owns nothing is no owner, whatever another heard of it: the reasons count.
     let mut offline = report("b", GroupState::Initialize);
     ha(&mut offline).groups[0].unable = Some("worker 1 hangs".to_owned());
-    one(&[heard.clone(), offline], "nobody owns traffic group blue: b: worker 1 hangs");
+    one(&[heard.clone(), offline], "traffic group blue has no owner: b: worker 1 hangs");
     ha(&mut heard).groups[0].state = GroupState::Initialize;
-    one(&[heard, silent("b")], "nobody owns traffic group blue");
+    one(&[heard, silent("b")], "traffic group blue has no owner");
 
     let mut degraded = report("a", Active);
     ha(&mut degraded).groups[0].degraded = vec!["gateway 192.0.2.1 is lost".to_owned()];
@@ -205,30 +223,38 @@ fn each_fault_is_told_once() {
     ha(&mut vetoed).groups[0].wait = Some(wait.clone());
     one(
         &[report("a", Active), vetoed.clone()],
-        "blue: b waits: node a is not heard on the segment",
+        "blue: takeover by b is blocked: node a is not heard on the segment",
     );
     one(
         &[silent("a"), vetoed.clone()],
-        "nobody owns traffic group blue: a: it does not answer; b:",
+        "traffic group blue has no owner: a: the node is not responding; b:",
     );
     ha(&mut vetoed).groups[0].wait = Some(TakeoverWait { kind: WaitKind::Failback, ..wait });
     assert_eq!(said(&[report("a", Active), vetoed]), [""; 0]);
     let mut twice = report("b", Active);
     ha(&mut twice).groups[0].unheard_owner = Some("a".to_owned());
-    one(&[report("a", Active), twice.clone()], "by a and b at once: they do not hear each other");
+    one(
+        &[report("a", Active), twice.clone()],
+        "by a and b at the same time (split brain): they are not receiving each other's",
+    );
     let told = said(&[silent("a"), twice]);
-    assert!(told.iter().any(|one| one.contains("a reports to own it too")), "{told:?}");
+    assert!(
+        told.iter().any(|one| one.contains("both b and a report that they own it")),
+        "{told:?}"
+    );
 
     let mut deaf = report("b", Backup);
     ha(&mut deaf).heartbeats =
         vec![HeartbeatStatus { node: "a".to_owned(), alive: false, heard_before_ms: None }];
-    one(&[report("a", Active), deaf], "node b gets no heartbeats from a");
+    one(&[report("a", Active), deaf], "node b is not receiving heartbeats from a");
 
     let mut waiting = report("b", Backup);
     ha(&mut waiting).held_down = Some("it has just started".to_owned());
     let told = said(&[report("a", Active), waiting]);
     assert_eq!(told.len(), 2, "{told:?}");
-    assert!(told[0].contains("no standby left") && told[1].contains("owns nothing yet"));
+    assert!(
+        told[0].contains("no standby left") && told[1].contains("cannot own traffic groups yet")
+    );
 
     let mut clashing = report("b", GroupState::Initialize);
     ha(&mut clashing).groups[0].clash = Some("VRID 10 in use by 192.0.2.9".to_owned());
@@ -295,7 +321,7 @@ fn a_group_is_not_moved_to_a_node_that_would_turn_its_clients_away() {
         serving::check(&config, outages, moves::plan(&config, &reports, "blue", Some("b")).unwrap())
     };
     let refused = moved(&[outage("shop", "b")]).unwrap_err();
-    assert!(refused.problem.detail.contains("shop turns away"), "{}", refused.problem.detail);
+    assert!(refused.problem.detail.contains("shop rejects"), "{}", refused.problem.detail);
     assert!(moved(&[outage("other", "b")]).is_ok(), "its address is not in the group");
     assert!(moved(&[outage("shop", "a")]).is_ok());
     assert!(moved(&[outage("shop", "a"), outage("shop", "b")]).is_ok());

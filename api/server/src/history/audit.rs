@@ -71,9 +71,9 @@ fn judge(findings: Vec<AuditFinding>) -> AuditReport {
             };
             let (one, another) = (&first.node.node, &other.node.node);
             if let Some((index, _)) = first.hashes.iter().find(differs) {
-                faults.push(format!("{one} and {another} differ from entry {index} on"));
+                faults.push(format!("{one} and {another} diverge at entry {index}"));
             } else if first.node.heads != other.node.heads {
-                faults.push(format!("{one} and {another} end differently"));
+                faults.push(format!("{one} and {another} have different last entries"));
             }
         }
     }
@@ -101,8 +101,8 @@ mod tests {
         let one = || finding("lb1", &[(3, "a"), (5, "b"), (7, "c")]);
         assert!(judge(vec![one(), finding("lb2", &[(5, "b"), (7, "c")])]).is_intact);
         let report = judge(vec![one(), finding("lb2", &[(3, "a"), (5, "x"), (7, "y")])]);
-        assert_eq!(report.faults, ["lb1 and lb2 differ from entry 5 on"]);
+        assert_eq!(report.faults, ["lb1 and lb2 diverge at entry 5"]);
         let report = judge(vec![one(), finding("lb2", &[(3, "a"), (5, "b")])]);
-        assert_eq!(report.faults, ["lb1 and lb2 end differently"]);
+        assert_eq!(report.faults, ["lb1 and lb2 have different last entries"]);
     }
 }

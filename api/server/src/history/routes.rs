@@ -5,7 +5,6 @@ use ballast_model::Role;
 
 use crate::openapi::schema;
 use crate::route::{Access, ParameterText, Route};
-use crate::routes::OF_CLUSTER;
 
 const VIEWER: Access = Access::AtLeast(Role::Viewer);
 const EDITOR: Access = Access::AtLeast(Role::Editor);
@@ -73,7 +72,7 @@ pub(crate) fn routes() -> Vec<Route> {
         "Verifies that the audit trail is intact and identical on every node",
     )
     .answers("200", "The result from each node", schema("AuditReport"));
-    routes.into_iter().map(Route::for_limited).chain([verify.unless_limited(OF_CLUSTER)]).collect()
+    routes.into_iter().map(Route::for_limited).chain([verify.unless_limited()]).collect()
 }
 
 /// The query parameters that mean something else elsewhere, or are nowhere else.

@@ -71,13 +71,13 @@ pub(super) async fn sign_in(
         false => None,
     };
     let limit = Duration::from_millis(settings.timeout_ms.into());
-    let mut failure = "it has no server".to_owned();
+    let mut failure = "no servers are configured".to_owned();
     for server in &settings.servers {
         let trial = at_server(server, connector.as_ref(), attempt, admit, steps);
         failure = match timeout(limit, trial).await {
             Ok(Err(Refusal::Unavailable(why))) => why,
             Ok(answer) => return answer,
-            Err(_) => format!("no whole answer within {} ms", limit.as_millis()),
+            Err(_) => format!("timed out after {} ms", limit.as_millis()),
         };
         steps.failed("server", format!("{server}: {failure}"));
         failure = format!("{server}: {failure}");
@@ -159,19 +159,19 @@ impl Connection {
     ) -> Result<Self, Refusal> {
         let (is_tls, host, port) = address(server);
         let tcp = connect((host.as_str(), port)).await;
-        let tcp = tcp.map_err(|error| unavailable(format!("connecting failed: {error}")))?;
+        let tcp = tcp.map_err(|error| unavailable(format!("cannot connect: {error}")))?;
         steps.done("connected", server);
         if !is_tls && is_plain {
-            steps.failed("tls", "not used: everybody on the way can read the passwords");
+            steps.failed("tls", "TLS is not used, so passwords are sent in cleartext");
             return Ok(Self { stream: Box::new(tcp), last_id: 0 });
         }
-        let Some(connector) = connector else { return Err(unavailable("TLS is not ready")) };
+        let Some(connector) = connector else { return Err(unavailable("TLS is not initialized")) };
         let tcp = if is_tls { tcp } else { start_tls(tcp).await? };
         let name = ServerName::try_from(host);
-        let name = name.map_err(|_| unavailable("the server's name can't be used"))?;
+        let name = name.map_err(|_| unavailable("invalid TLS server name"))?;
         let tls = connector.connect(name, tcp).await;
-        let tls = tls.map_err(|error| unavailable(format!("TLS failed: {error}")))?;
-        steps.done("tls", "the server's certificate is good");
+        let tls = tls.map_err(|error| unavailable(format!("TLS handshake failed: {error}")))?;
+        steps.done("tls", "the server's certificate is valid");
         Ok(Self { stream: Box::new(tls), last_id: 0 })
     }
 
@@ -183,14 +183,14 @@ impl Connection {
     ) -> Result<(), Refusal> {
         let Some(dn) = &attempt.settings.bind_dn else { return Ok(()) };
         let Some(secret) = attempt.secret.filter(|secret| !secret.is_empty()) else {
-            return Err(unavailable("the password of bind_dn is missing"));
+            return Err(unavailable("no password is set for bind_dn"));
         };
         match self.call(&wire::bind(dn, secret)).await? {
             (0, _) => {
                 steps.done("account", format!("bound as {dn}"));
                 Ok(())
             }
-            (code, text) => Err(unavailable(format!("{dn} may not bind: {}", said(code, &text)))),
+            (code, text) => Err(unavailable(format!("cannot bind as {dn}: {}", said(code, &text)))),
         }
     }
 
@@ -204,10 +204,13 @@ impl Connection {
         match code {
             0 => steps.done("password", format!("bound as {dn}")),
             code if REFUSED_CODES.contains(&code) => {
-                steps.failed("password", format!("{dn} is refused: {}", said(code, &text)));
+                steps.failed(
+                    "password",
+                    format!("bind as {dn} was rejected: {}", said(code, &text)),
+                );
                 return Err(Refusal::Credentials);
             }
-            code => return Err(unavailable(format!("{dn} can't bind: {}", said(code, &text)))),
+            code => return Err(unavailable(format!("cannot bind as {dn}: {}", said(code, &text)))),
         }
         Ok(())
     }
@@ -228,12 +231,12 @@ impl Connection {
                 Ok(entry)
             }
             (None, _) => {
-                steps.failed("found", format!("no entry below {base} matches {filter}"));
+                steps.failed("found", format!("no entry under {base} matches {filter}"));
                 Err(Refusal::Unknown)
             }
             // Whoever of them it was, it might be the wrong one.
             (Some(_), _) => {
-                Err(unavailable(format!("several entries below {base} match {filter}")))
+                Err(unavailable(format!("multiple entries under {base} match {filter}")))
             }
         }
     }
@@ -241,7 +244,7 @@ impl Connection {
     async fn read(&mut self, dn: &str) -> Result<Entry, Refusal> {
         let any = Filter::Present("objectClass".to_owned());
         let found = self.search(dn, Scope::Base, &any, USER_ATTRIBUTES, 1).await?;
-        found.into_iter().next().ok_or_else(|| unavailable(format!("{dn} can't be read")))
+        found.into_iter().next().ok_or_else(|| unavailable(format!("cannot read entry {dn}")))
     }
 
     async fn groups(
@@ -281,11 +284,13 @@ impl Connection {
         loop {
             match self.receive(id).await? {
                 Answer::Entry(entry) if entries.len() < max_count as usize => entries.push(entry),
-                Answer::Entry(_) => return Err(unavailable("it answers more than was asked for")),
+                Answer::Entry(_) => {
+                    return Err(unavailable("the server returned more entries than requested"));
+                }
                 Answer::Reference => {}
                 Answer::Done { code: 0 | SIZE_LIMIT_EXCEEDED, .. } => return Ok(entries),
                 Answer::Done { code, text } => {
-                    let why = format!("searching below {base} failed: {}", said(code, &text));
+                    let why = format!("search under {base} failed: {}", said(code, &text));
                     return Err(unavailable(why));
                 }
             }
@@ -322,7 +327,7 @@ async fn start_tls(mut tcp: TcpStream) -> Result<TcpStream, Refusal> {
     match receive(&mut tcp, id).await? {
         Answer::Done { code: 0, .. } => Ok(tcp),
         Answer::Done { code, text } => {
-            Err(unavailable(format!("it does not begin TLS: {}", said(code, &text))))
+            Err(unavailable(format!("StartTLS failed: {}", said(code, &text))))
         }
         Answer::Entry(_) | Answer::Reference => Err(malformed()),
     }
@@ -337,7 +342,7 @@ async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer
     stream.read_exact(&mut more).await.map_err(|error| broken(&error))?;
     let length = wire::length(first, &more);
     if length > MESSAGE_MAX_BYTES {
-        return Err(unavailable(format!("its answer is longer than {MESSAGE_MAX_BYTES} bytes")));
+        return Err(unavailable(format!("the response exceeds {MESSAGE_MAX_BYTES} bytes")));
     }
     let mut content = Vec::new();
     // Memory is taken as it arrives.
@@ -347,13 +352,13 @@ async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer
         .await
         .map_err(|error| broken(&error))?;
     if read < length {
-        return Err(unavailable("the connection broke off"));
+        return Err(unavailable("the connection closed unexpectedly"));
     }
     match wire::read(&content) {
         Some((answered, answer)) if answered == id => Ok(answer),
         // A notice that it closes the connection (RFC 4511 §4.4.1).
         Some((0, Answer::Done { code, text })) => {
-            Err(unavailable(format!("it ends the connection: {}", said(code, &text))))
+            Err(unavailable(format!("the server closed the connection: {}", said(code, &text))))
         }
         _ => Err(malformed()),
     }
@@ -392,21 +397,22 @@ async fn connector(ca_pem: Option<String>) -> Result<TlsConnector, String> {
 }
 
 fn read_filter(text: &str) -> Result<Filter, Refusal> {
-    Filter::parse(text).map_err(|error| unavailable(format!("{text} is no filter: {error}")))
+    Filter::parse(text).map_err(|error| unavailable(format!("invalid LDAP filter {text}: {error}")))
 }
 
 fn said(code: u32, text: &str) -> String {
     let meaning = match code {
-        SIZE_LIMIT_EXCEEDED => "more entries than it answers",
-        REFERRAL => "another server is in charge, which is not followed",
-        8 => "it wants a stronger way to sign in",
-        13 => "it wants TLS",
-        32 => "there is no such entry",
-        49 => "name or password is wrong",
-        50 => "the rights don't suffice",
-        51 | 52 => "it is busy or not ready",
-        53 => "it does not want to",
-        _ => "it refuses",
+        SIZE_LIMIT_EXCEEDED => "sizeLimitExceeded",
+        REFERRAL => "referral, which is not followed",
+        8 => "strongerAuthRequired",
+        13 => "confidentialityRequired",
+        32 => "noSuchObject",
+        49 => "invalidCredentials",
+        50 => "insufficientAccessRights",
+        51 => "busy",
+        52 => "unavailable",
+        53 => "unwillingToPerform",
+        _ => "LDAP error",
     };
     if text.is_empty() {
         format!("{meaning} ({code})")
@@ -420,9 +426,9 @@ fn unavailable(why: impl Into<String>) -> Refusal {
 }
 
 fn malformed() -> Refusal {
-    unavailable("its answer can't be read")
+    unavailable("malformed LDAP response")
 }
 
 fn broken(error: &io::Error) -> Refusal {
-    unavailable(format!("the connection broke off: {error}"))
+    unavailable(format!("connection lost: {error}"))
 }

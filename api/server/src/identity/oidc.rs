@@ -11,7 +11,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use ballast_clock::now_ms;
 use ballast_model::sign_in::TicketRequest;
-use ballast_model::{IdentityProviderSpec, OidcSettings, Resource, Snapshot};
+use ballast_model::{IdentityProviderSpec, Message, OidcSettings, Resource, Snapshot, message};
 use ballast_policy::jwt::{Claims, JwtError, Verifier, VerifierSettings};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -170,10 +170,18 @@ fn waiting(call: &Call) -> Answer<Option<Waiting>> {
     }
     let port = call.number("port", 0, 1, u16::MAX.into())?;
     let port = u16::try_from(port).ok().filter(|port| *port > 0);
-    let port = port.ok_or_else(|| Failure::parameter("port", "is needed with challenge"))?;
+    let port = port.ok_or_else(|| {
+        Failure::parameter(
+            "port",
+            message!("sso.port_required", "is required when challenge is set"),
+        )
+    })?;
     let challenge = call.parameter("challenge").unwrap_or_default();
     if challenge.len() != CHALLENGE_CHARS || !challenge.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return Err(Failure::parameter("challenge", "must be SHA-256 in hexadecimal"));
+        return Err(Failure::parameter(
+            "challenge",
+            message!("sso.invalid_challenge", "must be a hex-encoded SHA-256 hash"),
+        ));
     }
     Ok(Some(Waiting { port, challenge: challenge.to_owned() }))
 }
@@ -222,14 +230,26 @@ async fn finish(call: &Call, flow: &Flow) -> Answer {
         return Err(not_begun());
     }
     if call.parameter("iss").is_some_and(|issuer| issuer != settings.issuer) {
-        return Err(refused("the answer is from another provider than the one that was asked"));
+        return Err(refused(message!(
+            "sso.issuer_mismatch",
+            "the response came from a different issuer than the configured one"
+        )));
     }
     if let Some(error) = call.parameter("error") {
         let detail = call.parameter("error_description").unwrap_or_default();
-        return Err(refused(&format!("{} says: {error} {detail}", provider.name)));
+        return Err(refused(message!(
+            "sso.provider_error",
+            "{provider} returned an error: {error} {detail}",
+            provider = provider.name,
+            error,
+            detail
+        )));
     }
     let Some(code) = call.parameter("code") else {
-        return Err(refused("the provider sent no code"));
+        return Err(refused(message!(
+            "sso.no_code",
+            "the identity provider did not return an authorization code"
+        )));
     };
     let _turn = call.app.identities.turn(&call.source)?;
     let signed_in = person(call, provider, settings, flow, code).await?;
@@ -275,10 +295,11 @@ async fn person(
 ) -> Answer<SignedIn> {
     // Connection errors name internal addresses, and go to the log only.
     let unreachable = |why: String| unavailable(provider, &why);
-    let failed = |why: String| {
+    let failed = |reason: Message| {
+        let why = reason.text.as_str();
         let provider = provider.name.as_str();
-        tracing::warn!(provider, why, "signing in with an identity provider failed");
-        refused(&why)
+        tracing::warn!(provider, why, "OIDC sign-in failed");
+        refused(reason)
     };
     let found = discover(call, provider, settings).await.map_err(unreachable)?;
     let response = exchange(call, provider, settings, &found, &flow.verifier, code).await;
@@ -329,15 +350,21 @@ async fn exchange(
 }
 
 /// Reads the response to a token request.
-fn tokens(answer: &WebAnswer) -> Result<Tokens, String> {
+fn tokens(answer: &WebAnswer) -> Result<Tokens, Message> {
     if answer.status != 200 {
         let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let text = |name: &str| said.get(name).and_then(Value::as_str).unwrap_or_default();
         let (error, detail) = (text("error"), text("error_description"));
-        return Err(format!("the provider gives no token ({}): {error} {detail}", answer.status));
+        return Err(message!(
+            "sso.token_request_failed",
+            "the token request failed with status {status}: {error} {detail}",
+            status = answer.status,
+            error,
+            detail
+        ));
     }
     serde_json::from_slice(&answer.body)
-        .map_err(|_| "the provider's answer holds no id_token".to_owned())
+        .map_err(|_| message!("sso.no_id_token", "the token response contains no id_token"))
 }
 
 async fn verified(
@@ -346,7 +373,7 @@ async fn verified(
     settings: &OidcSettings,
     found: &Discovered,
     token: &str,
-) -> Result<Claims, String> {
+) -> Result<Claims, Message> {
     let verify = |found: &Discovered| {
         let wanted = VerifierSettings {
             issuer: Some(settings.issuer.clone()),
@@ -361,25 +388,30 @@ async fn verified(
         // The provider may have new keys.
         Err(JwtError::UnknownKey | JwtError::BadSignature) if found.may_be_outdated() => {
             let newer = discover_again(call, provider, settings).await;
-            verify(&*newer.map_err(|why| unavailable(provider, &why).problem.detail)?)
+            verify(&*newer.map_err(|why| unavailable(provider, &why).problem.to_message())?)
         }
         other => other,
     };
-    claims.map_err(|error| error.to_string())
+    claims.map_err(|error| message!("sso.invalid_id_token", "invalid ID token: {error}", error))
 }
 
 /// Checks what makes a token this sign-in's (OpenID Connect Core 1.0 §3.1.3.7).
-fn check(claims: &Claims, settings: &OidcSettings, flow: &Flow) -> Result<(), String> {
+fn check(claims: &Claims, settings: &OidcSettings, flow: &Flow) -> Result<(), Message> {
     let nonce = claims.claim("nonce").and_then(Value::as_str).unwrap_or_default();
     if !equal_in_constant_time(nonce.as_bytes(), flow.nonce.as_bytes()) {
-        return Err("the token is of another sign-in".to_owned());
+        return Err(message!(
+            "sso.nonce_mismatch",
+            "the ID token's nonce does not match this sign-in"
+        ));
     }
     let has_others = matches!(claims.claim("aud"), Some(Value::Array(list)) if list.len() > 1);
     match claims.claim("azp") {
         Some(client) if client.as_str() != Some(settings.client_id.as_str()) => {
-            Err("the token was made for another client".to_owned())
+            Err(message!("sso.wrong_client", "the ID token was issued to another client"))
         }
-        None if has_others => Err("the token does not say which client it was made for".to_owned()),
+        None if has_others => {
+            Err(message!("sso.no_azp", "the ID token has multiple audiences but no azp claim"))
+        }
         _ => Ok(()),
     }
 }
@@ -390,26 +422,33 @@ fn enabled<'a>(
 ) -> Result<(&'a Resource<IdentityProviderSpec>, &'a OidcSettings), Failure> {
     let provider = snapshot.state.config.identity_providers.get(name);
     let provider = provider.filter(|provider| !provider.spec.disabled);
-    provider
-        .and_then(|provider| Some((&**provider, provider.spec.oidc.as_ref()?)))
-        .ok_or_else(|| Failure::not_found(format!("service {name} to sign in with")))
+    provider.and_then(|provider| Some((&**provider, provider.spec.oidc.as_ref()?))).ok_or_else(
+        || {
+            Failure::not_found(message!(
+                "sso.provider_not_found",
+                "there is no enabled OIDC provider named {name}",
+                name
+            ))
+        },
+    )
 }
 
 fn unavailable(provider: &Resource<IdentityProviderSpec>, why: &str) -> Failure {
     let provider = provider.name.as_str();
-    tracing::warn!(provider, why, "an identity provider can't be asked");
-    let detail = format!(
-        "{provider} does not answer as it should; the node's log says why, and local users can sign in"
-    );
-    Failure::new(503, "identity_provider_unavailable", "The provider can't be asked", detail)
+    tracing::warn!(provider, why, "OIDC request failed");
+    super::provider_unavailable(provider)
 }
 
-fn refused(detail: &str) -> Failure {
-    Failure::new(403, "sign_in_failed", "Signing in failed", detail)
+fn refused(detail: Message) -> Failure {
+    Failure::new(403, "sign_in_failed", "Sign-in failed", detail)
 }
 
 fn not_begun() -> Failure {
-    refused("it was not begun in this browser, took more than 10 minutes, or is over: start again")
+    refused(message!(
+        "sso.flow_invalid",
+        "the sign-in was started in another browser, took more than 10 minutes, or was already \
+         completed; start again"
+    ))
 }
 
 /// A failure as a page for people, who have come by a link, or as a problem for programs.

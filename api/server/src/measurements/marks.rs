@@ -110,5 +110,6 @@ fn of_change(record: &Record, is_shown: impl Fn(Kind, &str) -> bool) -> Option<M
         return None;
     }
     let (index, actor, note) = (record.index, record.origin.actor.clone(), record.note.clone());
-    Some(Mark { at_ms: record.at_ms, body: MarkBody::Config { index, actor, note, changed } })
+    let body = MarkBody::Config { index, actor, note, changed };
+    Some(Mark { at_ms: record.at_ms, body, diagnostic: None })
 }

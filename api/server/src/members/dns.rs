@@ -3,6 +3,8 @@
 //! They have no state of their own: each node resolves the name for itself, and an address may belong to another server
 //! tomorrow. The refusal is not a 404, which callers of `DELETE` take for success.
 
+use ballast_model::message;
+
 use std::net::SocketAddr;
 
 use super::member_name;
@@ -34,9 +36,14 @@ pub(super) async fn refuse(call: &Call, address: Option<SocketAddr>) -> Answer<(
 
 fn refusal(call: &Call, name: &str, host: &str) -> Failure {
     let pool = call.name();
-    let detail = format!(
-        "{name} in pool {pool} comes from the DNS name {host}, and can't be changed on its own. To drain one \
-         address, remove it from DNS or use an agent monitor; to drain all, set admin_state in dns_members"
+    let detail = message!(
+        "api.member_from_dns",
+        "{name} in pool {pool} comes from the DNS name {host} and cannot be changed individually. \
+         To drain one address, remove it from DNS or use an agent monitor; to drain all, set \
+         admin_state in dns_members",
+        name,
+        pool,
+        host
     );
     Failure::new(409, "member_from_dns", "The member comes from DNS", detail)
 }

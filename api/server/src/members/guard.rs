@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use ballast_model::limits::POOL_MEMBER_MAX_COUNT;
 use ballast_model::status::{Health, MemberStatus};
-use ballast_model::{AdminState, Config, Kind, MemberSpec, NodeRole, PoolSpec, Reference, Spec};
+use ballast_model::{
+    AdminState, Config, Kind, MemberSpec, NodeRole, PoolSpec, Reference, Spec, message,
+};
 use tokio::time::Instant;
 
 use super::member_name;
@@ -106,13 +108,23 @@ impl Guard {
             servers.push("…".to_owned());
         }
         let detail = match (count, servers.join(", ")) {
-            (0, servers) if !servers.is_empty() => format!(
-                "without {member}, pool {pool} has no healthy member, and these virtual servers would \
-                 reject clients: {servers}. Restore another member first, or force the change"
+            (0, servers) if !servers.is_empty() => message!(
+                "api.last_healthy_member",
+                "without {member}, pool {pool} has no healthy member, and these virtual servers \
+                 would reject clients: {servers}. Restore another member first, or force the \
+                 change",
+                member,
+                pool,
+                servers
             ),
-            _ => format!(
-                "without {member}, the number of healthy members in pool {pool} is {count}, below the \
-                 minimum of {min_count}. Restore another member first, or force the change"
+            _ => message!(
+                "api.too_few_healthy_members",
+                "without {member}, the number of healthy members in pool {pool} is {count}, below \
+                 the minimum of {min_count}. Restore another member first, or force the change",
+                member,
+                pool,
+                count,
+                min_count
             ),
         };
         Failure::new(409, "too_few_healthy_members", "Too few healthy members would remain", detail)

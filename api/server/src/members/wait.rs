@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use axum::response::Response;
-use ballast_model::member_wait::{MemberGoal, MemberWait, conflicting_change};
-use ballast_model::{AdminState, NodeRole};
+use ballast_model::member_wait::{MemberGoal, MemberWait, conflicting_change_message};
+use ballast_model::{AdminState, NodeRole, message};
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
@@ -41,9 +41,8 @@ impl Wait {
             Some("healthy") if enables => MemberGoal::Healthy,
             Some("idle") if !enables => MemberGoal::Idle,
             Some(other) => {
-                let known = if enables { "healthy" } else { "idle" };
-                let why = format!("is {other:?}, not \"applied\" or {known:?}");
-                return Err(Failure::parameter("wait", why));
+                let expected = if enables { "applied, healthy" } else { "applied, idle" };
+                return Err(Failure::not_one_of("wait", other, expected));
             }
         };
         call.query.retain(|(key, _)| key != "wait");
@@ -73,14 +72,17 @@ impl Wait {
         }
         let check_unchanged = || {
             let Some(before) = written.as_ref().and_then(|pool| pool.spec.member(&member)) else {
-                return Err(Failure::not_found(format!(
-                    "member {member} in pools/{}",
-                    call.name()
-                )));
+                return Err(Failure::missing_member(call.name(), &member));
             };
-            let change = conflicting_change(before, self.state, pool().as_ref().map(|it| &it.spec));
+            let change =
+                conflicting_change_message(before, self.state, pool().as_ref().map(|it| &it.spec));
             change.map_or(Ok(()), |detail| {
-                Err(Failure::new(409, "member_changed", "The member was changed meanwhile", detail))
+                Err(Failure::new(
+                    409,
+                    "member_changed",
+                    "The member changed during the wait",
+                    detail,
+                ))
             })
         };
         let mut wait = MemberWait::new(self.goal, call.name(), &member, index, &not_applied);
@@ -106,15 +108,24 @@ impl Wait {
                 424,
                 "member_not_healthy",
                 "The member is not healthy",
-                format!(
-                    "{member} is enabled, and gets traffic once its health checks pass: {pending}"
+                message!(
+                    "api.member_not_healthy",
+                    "{member} is enabled and will receive traffic once its health checks pass: \
+                     {pending}",
+                    member,
+                    pending
                 ),
             )),
             MemberGoal::Idle => Err(Failure::new(
                 424,
                 "member_not_idle",
                 "The member is still in use",
-                format!("{member} gets no new clients, but is not idle yet: {pending}"),
+                message!(
+                    "api.member_not_idle",
+                    "{member} receives no new clients but is not idle yet: {pending}",
+                    member,
+                    pending
+                ),
             )),
             _ => Ok(response),
         }

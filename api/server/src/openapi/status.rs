@@ -59,6 +59,7 @@ fn status_of(kind: Kind) -> Option<Value> {
             "type": "object",
             "properties": { "report": nullable(schema("NodeStatus")), "error": error() },
         }),
+        Kind::Policy => policy(),
         Kind::Pool => {
             per_node(json!({ "members": list("MemberStatus"), "dns": list("DnsStatus") }))
         }
@@ -80,12 +81,7 @@ fn status_of(kind: Kind) -> Option<Value> {
             "traffic": nullable(schema("VirtualServerStatus")),
             "packets": schema("KernelVirtualServer"),
         })),
-        Kind::AcmeAccount
-        | Kind::IdentityProvider
-        | Kind::Monitor
-        | Kind::Policy
-        | Kind::Region
-        | Kind::User => {
+        Kind::AcmeAccount | Kind::IdentityProvider | Kind::Monitor | Kind::Region | Kind::User => {
             return None;
         }
     })
@@ -101,6 +97,42 @@ fn per_node(mut properties: Value) -> Value {
         "required": ["nodes"],
         "properties": { "nodes": { "type": "array", "items": node } },
     })
+}
+
+fn policy() -> Value {
+    let mut status = per_node(json!({}));
+    status["required"] = json!(["nodes", "rules", "complete", "uncounted_virtual_servers"]);
+    let properties = &mut status["properties"];
+    properties["nodes"]["items"]["properties"]["error"]["description"] =
+        "Why the node's hits are missing; null if they are included.".into();
+    properties["rules"] = json!({
+        "type": "array",
+        "description": "The rules, in evaluation order.",
+        "items": {
+            "type": "object",
+            "required": ["name", "hits"],
+            "properties": {
+                "name": { "type": "string", "description": "The rule's name." },
+                "hits": {
+                    "type": ["integer", "null"],
+                    "format": "int64",
+                    "description": "Requests that matched the rule since each node started, summed over all nodes and \
+                        the virtual servers in the caller's scope. If `complete` is false, this is a lower bound, or \
+                        null if no hits are known.",
+                },
+            },
+        },
+    });
+    properties["complete"] = json!({
+        "type": "boolean",
+        "description": "False if a node has an `error` or a virtual server is not counted.",
+    });
+    properties["uncounted_virtual_servers"] = json!({
+        "type": "array",
+        "description": "Virtual servers whose hits are missing because a node reached its limit of counted rules.",
+        "items": { "type": "string" },
+    });
+    status
 }
 
 fn error() -> Value {

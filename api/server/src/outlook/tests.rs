@@ -54,7 +54,13 @@ fn node() -> NodeReport {
         "pool_outages": [{ "pool": "dead", "cause": "all_down" }],
     });
     let status = Some(serde_json::from_value(status).unwrap());
-    NodeReport { name: "lb1".to_owned(), role: NodeRole::Traffic, status, error: None }
+    NodeReport {
+        name: "lb1".to_owned(),
+        role: NodeRole::Traffic,
+        status,
+        error: None,
+        error_key: None,
+    }
 }
 
 fn told(draft: AnyDraft) -> (Vec<String>, Vec<String>) {
@@ -71,7 +77,7 @@ fn told(draft: AnyDraft) -> (Vec<String>, Vec<String>) {
 #[test]
 fn plan_names_the_servers_that_would_turn_clients_away_and_why() {
     let (warnings, codes) = told(pool("web", "alive", &[81]));
-    let expected = "afterwards virtual server shop answers 503 to everybody: no enabled member of pool web is up";
+    let expected = "after this change, virtual server shop returns 503 to all clients: no enabled member of pool web is up";
     assert_eq!(
         (warnings, codes),
         (vec![expected.to_owned()], vec!["virtual_server_unserved".to_owned()])

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use ballast_model::Kind;
 use ballast_model::packets::connections::{
     Connection, ConnectionFilter, ConnectionList, ConnectionState, DEFAULT_COUNT, MAX_COUNT,
 };
+use ballast_model::{Kind, message};
 use ballast_raft_store::PeerError;
 use futures_util::future::join_all;
 use serde_json::json;
@@ -84,7 +84,7 @@ async fn list(call: &Call) -> Answer {
     let (filter, nodes) = (filter(call)?, traffic_nodes(call)?);
     let _permit = Arc::clone(&call.app.event_streams)
         .try_acquire_owned()
-        .map_err(|_| Failure::busy("too many event streams are open"))?;
+        .map_err(|_| Failure::too_many_streams())?;
     let listed = join_all(nodes.iter().map(|(_, id)| of_node(&call.app, *id, &filter))).await;
     let names = nodes.into_iter().map(|(name, _)| name);
     let mut list = merge(names.zip(listed), filter.limit);
@@ -106,29 +106,28 @@ fn filter(call: &Call) -> Answer<ConnectionFilter> {
     let servers = &known.state.config.virtual_servers;
     if let Some(name) = given("virtual_server") {
         let Some(server) = servers.get(name).filter(|it| call.scope().owns(&it.labels)) else {
-            return Err(Failure::not_found(format!("virtual-servers/{name}")));
+            return Err(Failure::missing(Kind::VirtualServer, name));
         };
         if !server.spec.mode.forwards_packets() {
-            let why = "it is in mode proxy, where connections end at the node; ballastctl tail shows them";
-            return Err(Failure::new(
-                409,
-                "not_able",
-                "Its connections are not in the kernel",
-                why,
-            ));
+            let why = super::proxy_mode();
+            return Err(Failure::new(409, "not_able", "Cannot list connections", why));
         }
         filter.virtual_servers = Some(vec![name.to_owned()]);
     } else if !call.scope().is_unlimited() {
         let own = servers.iter().filter(|server| call.scope().owns(&server.labels));
         filter.virtual_servers = Some(own.map(|server| server.name.clone()).collect());
     }
-    let client = given("client").map(str::parse).transpose();
-    filter.client = client.map_err(|why: String| Failure::parameter("client", why))?;
-    let state = given("state").map(str::parse).transpose();
-    filter.state = state.map_err(|why: String| Failure::parameter("state", why))?;
+    filter.client = call.client_network()?;
+    let states: Vec<_> = ConnectionState::ALL.iter().map(|state| state.as_str()).collect();
+    let unknown = |text| Failure::not_one_of("state", text, &states.join(", "));
+    filter.state =
+        given("state").map(|text| text.parse().map_err(|_| unknown(text))).transpose()?;
     filter.member = given("member").map(str::to_owned);
     if filter.member.as_ref().is_some_and(|member| member.len() > MEMBER_MAX_BYTES) {
-        return Err(Failure::parameter("member", "must be a member's name or address"));
+        return Err(Failure::parameter(
+            "member",
+            message!("api.invalid_member", "must be the name or address of a member"),
+        ));
     }
     if let (Some(_), Some(names)) = (&filter.member, &mut filter.virtual_servers) {
         // A match would reveal a member of a hidden pool.

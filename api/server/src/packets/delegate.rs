@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ballast_model::status::NodeReport;
-use ballast_model::{Config, NodeRole};
+use ballast_model::{Config, Message, NodeRole, message};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -30,7 +30,7 @@ pub(crate) async fn ask<'a, T: DeserializeOwned>(
     (nodes, addresses): (&'a [NodeReport], &[IpAddr]),
     path: &str,
     question: &impl Serialize,
-) -> Result<(&'a NodeReport, T), String> {
+) -> Result<(&'a NodeReport, T), Message> {
     let traffic = nodes.iter().filter(|node| node.role == NodeRole::Traffic);
     let mut up: Vec<_> = traffic.filter_map(|node| Some((node, node.status.as_ref()?))).collect();
     up.sort_by_key(|(_, status)| {
@@ -43,9 +43,17 @@ pub(crate) async fn ask<'a, T: DeserializeOwned>(
         let response = app.store.peers().call(status.node_id, path, question, PEER_TIMEOUT).await;
         match response.unwrap_or_else(|error| Err(chain(&error))) {
             Ok(response) => return Ok((node, response)),
-            Err(why) => _ = first_error.get_or_insert(format!("node {}: {why}", node.name)),
+            Err(why) => {
+                _ = first_error.get_or_insert(message!(
+                    "api.node_error",
+                    "node {node}: {why}",
+                    node = node.name,
+                    why
+                ));
+            }
         }
     }
-    Err(first_error
-        .unwrap_or_else(|| "this node is a witness, and no traffic node responds".to_owned()))
+    Err(first_error.unwrap_or_else(|| {
+        message!("api.no_traffic_node", "this node is a witness, and no traffic node is responding")
+    }))
 }

@@ -48,6 +48,6 @@ pub(super) fn account(
 /// ECDSA on P-256, which every authority has to take (RFC 8555 §6.2).
 fn new_key() -> Answer<String> {
     let made = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &SystemRandom::new());
-    let key = made.map_err(|_| Failure::internal("no key could be made for the ACME account"))?;
+    let key = made.map_err(|_| Failure::internal("cannot generate a key for the ACME account"))?;
     Ok(STANDARD.encode(key.as_ref()))
 }

@@ -4,7 +4,7 @@
 
 use axum::http::Method;
 use ballast_model::diff::{FieldDiff, diff};
-use ballast_model::{AnyResource, Config, Edit};
+use ballast_model::{AnyResource, Config, Edit, Message, message};
 use serde_json::Value;
 
 use super::{Release, too_old};
@@ -38,8 +38,13 @@ pub(crate) fn check_write(
         };
         if !lost.is_empty() {
             let (resource, version, lost) = (edit.resource(), release.version, lost.join(", "));
-            return Err(too_old(format!(
-                "{resource} would lose settings that clients of version {version} do not know ({lost}): upgrade the client"
+            return Err(too_old(message!(
+                "api.client_drops_settings",
+                "{resource} would lose settings that client version {version} does not support \
+                 ({lost}); upgrade the client",
+                resource = Message::from(&resource),
+                version,
+                lost
             )));
         }
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ballast_model::resource::Labels;
-use ballast_model::{Kind, ResourceRef, Scope, Snapshot};
+use ballast_model::{Kind, Message, ResourceRef, Scope, Snapshot, message};
 use ballast_raft_store::{History, Record};
 
 use super::{is_for_teams, refused};
@@ -112,9 +112,12 @@ impl View {
             return Ok(Some(self.before.keys().filter(|it| is_own(it)).cloned().collect()));
         }
         match named.iter().find(|it| !is_own(it)) {
-            Some(other) => {
-                Err(refused(&format!("{other} is not yours, or was not at index {index}")))
-            }
+            Some(other) => Err(refused(message!(
+                "scope.rollback",
+                "{resource} is outside your scope, or was at index {index}",
+                resource = Message::from(other),
+                index
+            ))),
             None => Ok(Some(named)),
         }
     }

@@ -3,12 +3,13 @@
 //! Invariant: only addresses and ports that a change adds are checked, so a team can still edit a virtual server whose
 //! overlap an administrator created.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ballast_model::{
     AnyDraft, Config, Edit, EditAction, FieldErrors, Kind, Precondition, Scope, Snapshot, State,
-    Transport, VirtualServerSpec,
+    Transport, VirtualServerSpec, message,
 };
 
 use crate::failure::{Answer, Failure};
@@ -27,13 +28,20 @@ pub(super) fn check(scope: &Scope, before: &State, edits: &[Edit], after: &Confi
         errors.of(edit.resource(), |errors| {
             if let Some(taken) = first_taken(reserved, was, &server.spec) {
                 errors.at("/spec/addresses", "listener_conflict", || {
-                    format!(
-                        "is in use by a resource of others: choose another address or port than {taken}"
+                    message!(
+                        "scope.listener_taken",
+                        "conflicts with a resource outside your scope on {taken}; choose another \
+                         address or port",
+                        taken
                     )
                 });
-            } else if takes_ssh(after, &server.spec) && !was.is_some_and(|it| takes_ssh(after, it)) {
+            } else if takes_ssh(after, &server.spec) && !was.is_some_and(|it| takes_ssh(after, it))
+            {
                 errors.at("/spec/addresses", "address_conflict", || {
-                    "would forward a node's SSH port, which needs an account without a scope".to_owned()
+                    message!(
+                        "scope.ssh_port",
+                        "would forward a node's SSH port, which scoped accounts cannot do"
+                    )
                 });
             }
         });
@@ -58,6 +66,51 @@ pub(super) fn pin(before: &Snapshot, edits: &mut [Edit]) {
     });
     if let Some((edit, exists)) = first {
         edit.precondition = Precondition::KindUnchanged { since: before.index, exists };
+    }
+}
+
+/// Decides which errors of a virtual server a scoped account may read. Nodes report them as plain text, so this goes
+/// by the configuration: an error can only name what shares the server's ports, or what the server refers to.
+pub(super) struct ErrorFilter<'a> {
+    scope: &'a Scope,
+    config: &'a Config,
+    hidden_ports: OnceCell<Ports>,
+}
+
+impl<'a> ErrorFilter<'a> {
+    pub(super) fn new(scope: &'a Scope, config: &'a Config) -> Self {
+        Self { scope, config, hidden_ports: OnceCell::new() }
+    }
+
+    /// The text to show instead of the errors of this virtual server, if they could name a hidden resource.
+    pub(super) fn replacement(&self, name: &str) -> Option<&'static str> {
+        let hidden_ports = self.hidden_ports.get_or_init(|| {
+            let mut ports = Ports::default();
+            let servers = self.config.virtual_servers.iter();
+            servers
+                .filter(|it| !self.scope.sees(&it.labels))
+                .for_each(|it| ports.add_server(&it.spec));
+            ports.merged()
+        });
+        let server = self.config.virtual_servers.get(name);
+        if server.is_some_and(|it| first_taken(hidden_ports, None, &it.spec).is_some()) {
+            return Some("the address is in use by a virtual server outside your scope");
+        }
+        self.uses_hidden(Kind::VirtualServer, name).then_some(
+            "the error may involve a resource outside your scope; an administrator can see the details",
+        )
+    }
+
+    /// Whether the resource is hidden or depends on one that is. References between kinds have no cycles.
+    fn uses_hidden(&self, kind: Kind, name: &str) -> bool {
+        let Some(resource) = self.config.resource(kind, name) else { return true };
+        // A certificate's ACME account plays no part in serving it.
+        let mut targets = resource
+            .references()
+            .into_iter()
+            .map(|it| it.target)
+            .filter(|it| it.kind != Kind::AcmeAccount);
+        !self.scope.sees(resource.labels()) || targets.any(|it| self.uses_hidden(it.kind, &it.name))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use ballast_model::{
     CommandBody, Config, FieldErrors, IdentityProviderSpec, Kind, Role, TokenSpec, UserSpec,
+    message,
 };
 
 use crate::auth::password;
@@ -27,7 +28,11 @@ pub(crate) fn check_made_by(
                 errors.push(
                     "spec",
                     "not_allowed",
-                    "would let somebody do more than the token that makes it, from more networks or for longer",
+                    message!(
+                        "auth.exceeds_token",
+                        "would grant more than your token has: more permissions, more networks or \
+                         a later expiry"
+                    ),
                 );
             });
         }

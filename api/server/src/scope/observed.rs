@@ -5,15 +5,13 @@ use std::sync::Arc;
 use ballast_model::diagnostic::{ServingProblem, Subject};
 use ballast_model::event::{Event, EventBody};
 use ballast_model::status::{ClusterStatus, NodeStatus};
-use ballast_model::{Config, Diagnostic, Kind, ResourceRef, Scope};
+use ballast_model::{Config, Diagnostic, Kind, Message, ResourceRef, Scope, message};
 use serde_json::{Map, Value};
 
-use super::names_hidden;
+use super::listeners::ErrorFilter;
 use super::warnings::limit_outage;
 use crate::status::sentences;
 
-/// Replaces a listener's error that names another team's virtual server.
-const TAKEN: &str = "the address is in use by a virtual server outside your scope";
 /// Parameters of problems that hold the names of resources.
 const NAMING: [(&str, Kind); 7] = [
     ("certificate", Kind::Certificate),
@@ -50,9 +48,10 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     }
     let sees = |kind, name: &str| sees(scope, config, kind, name);
     status.listeners.retain(|it| sees(Kind::VirtualServer, &it.virtual_server));
-    for error in status.listeners.iter_mut().filter_map(|it| it.error.as_mut()) {
-        if names_hidden(scope, config, error) {
-            TAKEN.clone_into(error);
+    let filter = ErrorFilter::new(scope, config);
+    for listener in status.listeners.iter_mut().filter(|it| it.error.is_some()) {
+        if let Some(replacement) = filter.replacement(&listener.virtual_server) {
+            listener.error = Some(replacement.to_owned());
         }
     }
     status.virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
@@ -88,6 +87,7 @@ pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Di
         return;
     }
     let sees = |kind: Kind, name: &str| kind.is_declarable() && sees(scope, config, kind, name);
+    let filter = ErrorFilter::new(scope, config);
     let limit = |diagnostic: Diagnostic| {
         if let Some(outage @ ServingProblem::Unserved { .. }) = diagnostic.read() {
             return limit_outage(outage, &sees);
@@ -98,13 +98,18 @@ pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Di
                 matches!(diagnostic.code.as_str(), "no_leader" | "outside_majority" | "quorum_lost")
             }
         };
-        is_seen.then(|| without_hidden(scope, config, diagnostic))
+        is_seen.then(|| without_hidden(scope, config, &filter, diagnostic))
     };
     *all = std::mem::take(all).into_iter().filter_map(limit).collect();
 }
 
 /// A problem of a visible resource. If it also names a hidden one, its code and severity stay and its details go.
-fn without_hidden(scope: &Scope, config: &Config, diagnostic: Diagnostic) -> Diagnostic {
+fn without_hidden(
+    scope: &Scope,
+    config: &Config,
+    filter: &ErrorFilter<'_>,
+    diagnostic: Diagnostic,
+) -> Diagnostic {
     let is_hidden = |kind, name: &Value| {
         let resource = name.as_str().and_then(|name| config.resource(kind, name));
         resource.is_some_and(|it| !scope.sees(it.labels()))
@@ -113,17 +118,27 @@ fn without_hidden(scope: &Scope, config: &Config, diagnostic: Diagnostic) -> Dia
         Some(Value::Array(names)) => names.iter().any(|name| is_hidden(*kind, name)),
         name => name.is_some_and(|name| is_hidden(*kind, name)),
     });
-    let error = diagnostic.parameters.get("error").and_then(Value::as_str);
-    let is_hiding = refers_to_hidden || error.is_some_and(|it| names_hidden(scope, config, it));
-    let Some(subject) = diagnostic.resource.clone().filter(|_| is_hiding) else {
+    let Some(subject) = diagnostic.resource.clone() else { return diagnostic };
+    let Some(kind) = Kind::from_noun(&subject.kind) else { return diagnostic };
+    let error = Message::from_parts("", diagnostic.error_key().map(Box::new));
+    let named = [diagnostic.to_message().resources(), error.resources()].concat();
+    let is_hiding = refers_to_hidden
+        || named.iter().any(|it| it.kind != Kind::Node && !sees(scope, config, it.kind, &it.name))
+        || (kind == Kind::VirtualServer
+            && diagnostic.parameters.contains_key("error")
+            && filter.replacement(&subject.name).is_some());
+    if !is_hiding {
         return diagnostic;
-    };
-    let message = format!(
-        "{} {}: problem {} involves a resource outside your scope; an administrator can see the details",
-        subject.kind, subject.name, diagnostic.code
+    }
+    let Message { text: message, key: message_key, .. } = message!(
+        "scope.hidden_problem",
+        "{resource}: problem {code} involves a resource outside your scope; an administrator can \
+         see the details",
+        resource = Message::resource(kind, &subject.name),
+        code = diagnostic.code
     );
     let resource = Some(Subject { member: None, ..subject });
-    Diagnostic { resource, parameters: Map::new(), message, message_key: None, ..diagnostic }
+    Diagnostic { resource, parameters: Map::new(), message, message_key, ..diagnostic }
 }
 
 /// Leaves those samples that name a virtual server or pool, and only such as an account sees.
@@ -132,7 +147,11 @@ pub(crate) fn limit_metrics(scope: &Scope, config: &Config, text: String) -> Str
         return text;
     }
     let is_wanted = |line: &&str| {
-        let named = [("virtual_server", Kind::VirtualServer), ("pool", Kind::Pool)];
+        let named = [
+            ("virtual_server", Kind::VirtualServer),
+            ("pool", Kind::Pool),
+            ("policy", Kind::Policy),
+        ];
         let mut named =
             named.into_iter().filter_map(|(label, kind)| Some((kind, value_of(line, label)?)));
         let mut is_about_any = false;

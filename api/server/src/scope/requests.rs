@@ -38,7 +38,7 @@ pub(crate) fn limit_explanation(scope: &Scope, config: &Config, report: &mut Exp
         report.rule = Some(format!("{policy}/{HIDDEN}"));
     }
     if is_decided_by_others {
-        "a policy outside your scope decides".clone_into(&mut report.verdict);
+        "decided by a policy outside your scope".clone_into(&mut report.verdict);
     }
     if report.pool.as_ref().is_some_and(|pool| !sees(scope, config, Kind::Pool, pool)) {
         // Otherwise the name is in a resource that the account can read.

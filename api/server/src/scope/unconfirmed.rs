@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use ballast_model::limits::PROVISIONAL_CHANGE_MAX_COUNT;
 use ballast_model::resource::Labels;
 use ballast_model::{
-    CommandBody, Config, Edit, EditAction, ProvisionalChange, Rejection, Scope, State,
+    CommandBody, Config, Edit, EditAction, ProvisionalChange, Rejection, Scope, State, message,
 };
 
 use super::{is_for_teams, refused};
@@ -35,7 +35,10 @@ pub(super) fn check_settled_by(scope: &Scope, state: &State, change: u64) -> Ans
 pub(super) fn check_room(state: &State, body: &CommandBody) -> Answer<()> {
     let is_full = state.cluster.provisional.len() >= WAITING_MAX_COUNT;
     match is_full && matches!(body, CommandBody::ProvisionalEdit { .. }) {
-        true => Err(refused("too many changes are unconfirmed: confirm one, or try again later")),
+        true => Err(refused(message!(
+            "scope.too_many_unconfirmed",
+            "too many changes are awaiting confirmation; confirm one or try again later"
+        ))),
         false => Ok(()),
     }
 }
@@ -56,7 +59,7 @@ pub(super) fn check_names(scope: &Scope, state: &State, edits: &[Edit]) -> Answe
     for (change, back) in absent.filter(|(_, it)| names.contains(&(it.kind, it.name.as_str()))) {
         let resource = back.resource();
         if !scope.is_unlimited() && !owns_edit(scope, config, back) {
-            return Err(refused(&format!("the name {resource} is taken: choose another")));
+            return Err(super::name_taken(&resource));
         }
         // With other labels it may be meant for another team, whose resource the rollback would take over.
         if labels_of(back).is_some_and(|it| !created.contains(&(back.kind, back.name.as_str(), it)))

@@ -5,7 +5,7 @@
 
 use ballast_model::diagnostic::{ServingProblem, Subject};
 use ballast_model::plan::Warning;
-use ballast_model::{Config, Diagnostic, Kind, Plan, Scope};
+use ballast_model::{Config, Diagnostic, Kind, Message, Plan, Scope, message};
 
 /// Removes hidden resources from the warnings of `plan`, which leads from `before` to `after`.
 pub(crate) fn limit_plan(scope: &Scope, before: &Config, after: &Config, plan: &mut Plan) {
@@ -32,8 +32,11 @@ pub(super) fn limit_outage(
         return None;
     }
     if !cause.resource.as_ref().is_some_and(|subject| sees_subject(subject, sees)) {
-        let message = "a pool or JWT provider outside your scope is unavailable";
-        *cause = Diagnostic { code: "outside_scope".to_owned(), ..Diagnostic::text_only(message) };
+        *cause = Diagnostic { code: "outside_scope".to_owned(), ..Diagnostic::text_only("") };
+        cause.set_message(message!(
+            "scope.hidden_outage",
+            "a pool or JWT provider outside your scope is unavailable"
+        ));
     }
     let first = Subject::new(Kind::VirtualServer, &virtual_servers[0]);
     let mut limited = Diagnostic::from(outage);
@@ -49,13 +52,19 @@ fn limit_warning(warning: Diagnostic, sees: &impl Fn(Kind, &str) -> bool) -> Opt
     if warning.resource.as_ref().is_some_and(|subject| !sees_subject(subject, sees)) {
         return None;
     }
-    if Warning::resources_of(&warning).iter().all(|it| sees(it.kind, &it.name)) {
+    let mut named =
+        Warning::resources_of(&warning).into_iter().chain(warning.to_message().resources());
+    if named.all(|it| sees(it.kind, &it.name)) {
         return Some(warning.into());
     }
     let Subject { kind: noun, name, .. } = warning.resource.as_ref()?;
     let (kind, code) = (Kind::from_noun(noun)?, &warning.code);
-    let message = format!(
-        "{noun} {name}: warning {code} involves a resource outside your scope; an administrator can see the details"
+    let message = message!(
+        "scope.hidden_warning",
+        "{resource}: warning {code} involves a resource outside your scope; an administrator can \
+         see the details",
+        resource = Message::resource(kind, name),
+        code
     );
     Some(Warning::new(code, kind, name, message))
 }
@@ -64,9 +73,13 @@ fn limit_warning(warning: Diagnostic, sees: &impl Fn(Kind, &str) -> bool) -> Opt
 fn outage_of_others(cause: &Diagnostic, sees: &impl Fn(Kind, &str) -> bool) -> Option<Warning> {
     let subject = cause.resource.as_ref().filter(|subject| sees_subject(subject, sees))?;
     let Subject { kind: noun, name, .. } = subject;
-    let message =
-        format!("{noun} {name}: virtual servers outside your scope would turn clients away");
-    Some(Warning::new("others_unserved", Kind::from_noun(noun)?, name, message))
+    let kind = Kind::from_noun(noun)?;
+    let message = message!(
+        "scope.others_unserved",
+        "{resource}: virtual servers outside your scope would reject clients",
+        resource = Message::resource(kind, name)
+    );
+    Some(Warning::new("others_unserved", kind, name, message))
 }
 
 fn sees_subject(subject: &Subject, sees: &impl Fn(Kind, &str) -> bool) -> bool {

@@ -42,7 +42,7 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
             clients: Clients::All,
             answers_http: false,
             nodes,
-            cause: cause.clone().into(),
+            cause: state.issuance_diagnostic(cause.clone()),
         }))
     });
     problems.collect()

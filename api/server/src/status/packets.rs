@@ -6,15 +6,16 @@ use ballast_model::diagnostic::{PacketProblem, short};
 use ballast_model::status::{
     Health, KernelStatus, KernelVirtualServer, NodeReport, NodeStatus, ServedBy, SysctlState,
 };
-use ballast_model::{AdminState, Config, Diagnostic, SynCookies};
+use ballast_model::{AdminState, Config, Diagnostic, MessageKey, SynCookies};
 
 use super::members::observers;
 
 /// How full the memory for flows may be before that is a problem, in percent.
 const FLOWS_MAX_PERCENT: u64 = 90;
 
-/// Virtual servers with the same fault on the same nodes, by what is wrong.
-type Unforwarded<'a> = BTreeMap<(ServedByWorkers, String, Vec<&'a str>), Vec<String>>;
+/// Virtual servers with the same fault on the same nodes, by what is wrong, with the key of that error.
+type Unforwarded<'a> =
+    BTreeMap<(ServedByWorkers, String, Vec<&'a str>), (Option<&'a MessageKey>, Vec<String>)>;
 /// Whether workers serve instead of the kernel; otherwise nobody does.
 type ServedByWorkers = bool;
 
@@ -28,23 +29,24 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
         true => Vec::new(),
         false => nodes.iter().map(|node| (*node).to_owned()).collect(),
     };
-    let (mut grave, mut others) = (Vec::new(), Vec::new());
-    for ((by_workers, error, nodes), virtual_servers) in unforwarded(&kernels) {
+    let (mut grave, mut others) = (Vec::<Diagnostic>::new(), Vec::<Diagnostic>::new());
+    for ((by_workers, error, nodes), (key, virtual_servers)) in unforwarded(&kernels) {
         let nodes = where_seen(&nodes);
-        match by_workers {
-            true => others.push(PacketProblem::ServedByWorkers { virtual_servers, nodes, error }),
-            false => grave.push(PacketProblem::NotForwarded { virtual_servers, nodes, error }),
-        }
+        let (list, problem) = match by_workers {
+            true => (&mut others, PacketProblem::ServedByWorkers { virtual_servers, nodes, error }),
+            false => (&mut grave, PacketProblem::NotForwarded { virtual_servers, nodes, error }),
+        };
+        list.push(Diagnostic::from(problem).with_error_key(key));
     }
     for (name, nodes) in servers(&kernels, |server| server.out_of_ports) {
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
-        grave.push(PacketProblem::PortsUsedUp { virtual_server, nodes });
+        grave.push(PacketProblem::PortsUsedUp { virtual_server, nodes }.into());
     }
     for (name, nodes) in servers(&kernels, |server| server.at_connection_limit) {
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
-        grave.push(PacketProblem::AtConnectionLimit { virtual_server, nodes });
+        grave.push(PacketProblem::AtConnectionLimit { virtual_server, nodes }.into());
     }
-    grave.extend(failing_handshakes(config, nodes));
+    grave.extend(failing_handshakes(config, nodes).into_iter().map(Diagnostic::from));
     for (node, kernel) in &kernels {
         let node = || (*node).to_owned();
         for setting in &kernel.sysctls {
@@ -52,26 +54,28 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
             let mut all = kernels.iter().flat_map(|(_, kernel)| &kernel.sysctls);
             match setting.state {
                 SysctlState::SwitchedOff => {
-                    grave.push(PacketProblem::ForwardingOff { node: node(), sysctl, error });
+                    grave.push(PacketProblem::ForwardingOff { node: node(), sysctl, error }.into());
                 }
                 SysctlState::Off
                     if all.any(|it| it.name == sysctl && it.state == SysctlState::On) =>
                 {
-                    others.push(PacketProblem::ForwardingDiffers { node: node(), sysctl });
+                    others.push(PacketProblem::ForwardingDiffers { node: node(), sysctl }.into());
                 }
                 _ => {}
             }
         }
-        let errors = kernel.device_errors.iter().map(|error| short(error));
-        others
-            .extend(errors.map(|error| PacketProblem::DeviceLosesPackets { node: node(), error }));
+        others.extend(device_errors(&node(), kernel));
     }
     for ((pool, member), nodes) in off_link(&kernels) {
         let (pool, member, nodes) = (pool.to_owned(), member.to_owned(), where_seen(&nodes));
-        others.push(PacketProblem::MemberOffLink { pool, member, nodes });
+        others.push(PacketProblem::MemberOffLink { pool, member, nodes }.into());
     }
-    others.extend(kernels.iter().flat_map(|(node, kernel)| own_members(node, kernel)));
-    others.extend(kernels.iter().flat_map(|(node, kernel)| of_flows(node, kernel)));
+    others.extend(
+        kernels.iter().flat_map(|(node, kernel)| own_members(node, kernel)).map(Diagnostic::from),
+    );
+    others.extend(
+        kernels.iter().flat_map(|(node, kernel)| of_flows(node, kernel)).map(Diagnostic::from),
+    );
     for (name, nodes) in servers(&kernels, |server| server.cookies) {
         let declared = config.virtual_servers.get(name);
         if declared.is_some_and(|it| it.spec.packet_settings().syn_cookies == SynCookies::Always) {
@@ -79,9 +83,19 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
             continue;
         }
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
-        others.push(PacketProblem::CookiesOn { virtual_server, nodes });
+        others.push(PacketProblem::CookiesOn { virtual_server, nodes }.into());
     }
-    [grave, others].map(|problems| problems.into_iter().map(Diagnostic::from).collect())
+    [grave, others]
+}
+
+fn device_errors(node: &str, kernel: &KernelStatus) -> Vec<Diagnostic> {
+    let problems = kernel.device_errors.iter().enumerate().map(|(index, error)| {
+        let problem =
+            PacketProblem::DeviceLosesPackets { node: node.to_owned(), error: short(error) };
+        let key = kernel.device_error_keys.get(index).and_then(Option::as_ref);
+        Diagnostic::from(problem).with_error_key(key)
+    });
+    problems.collect()
 }
 
 /// Members that complete no handshakes: one problem for each virtual server and pool.
@@ -138,20 +152,24 @@ fn has_other_member(status: &NodeStatus, pool: &str, failing: &BTreeSet<&str>) -
 }
 
 /// Virtual servers that the kernel does not serve.
-fn unforwarded<'a>(kernels: &[(&'a str, &KernelStatus)]) -> Unforwarded<'a> {
-    let mut seen = BTreeMap::<(&str, ServedByWorkers, String), Vec<&str>>::new();
+fn unforwarded<'a>(kernels: &[(&'a str, &'a KernelStatus)]) -> Unforwarded<'a> {
+    let mut seen =
+        BTreeMap::<(&str, ServedByWorkers, String), (Option<&MessageKey>, Vec<&str>)>::new();
     for (node, kernel) in kernels {
         let others = kernel.virtual_servers.iter().filter(|it| it.served_by != ServedBy::Kernel);
         for server in others {
             let why = server.reason.as_ref().or(kernel.problem.as_ref());
-            let why = short(why.map_or("no reason known", String::as_str));
+            let why = short(why.map_or("unknown reason", String::as_str));
             let key = (server.name.as_str(), server.served_by == ServedBy::Workers, why);
-            seen.entry(key).or_default().push(*node);
+            let (error_key, nodes) = seen.entry(key).or_default();
+            *error_key = error_key.or(server.reason_key.as_deref());
+            nodes.push(*node);
         }
     }
     let mut alike = Unforwarded::new();
-    for ((name, by_workers, why), nodes) in seen {
-        alike.entry((by_workers, why, nodes)).or_default().push(name.to_owned());
+    for ((name, by_workers, why), (error_key, nodes)) in seen {
+        let (_, names) = alike.entry((by_workers, why, nodes)).or_insert((error_key, Vec::new()));
+        names.push(name.to_owned());
     }
     alike
 }

@@ -39,12 +39,24 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         pool_outages: Vec::new(),
         virtual_servers: Vec::new(),
     };
-    NodeReport { name: name.to_owned(), role: NodeRole::Traffic, status: Some(status), error: None }
+    NodeReport {
+        name: name.to_owned(),
+        role: NodeRole::Traffic,
+        status: Some(status),
+        error: None,
+        error_key: None,
+    }
 }
 
 fn silent(name: &str) -> NodeReport {
     let error = Some("connection refused".to_owned());
-    NodeReport { name: name.to_owned(), role: NodeRole::Traffic, status: None, error }
+    NodeReport {
+        name: name.to_owned(),
+        role: NodeRole::Traffic,
+        status: None,
+        error,
+        error_key: None,
+    }
 }
 
 pub(super) fn down(reason: &str) -> MemberStatus {
@@ -81,10 +93,10 @@ fn lost_quorum_says_who_is_missing() {
     let problems = said(&raft(false), &[report("a", 1), silent("b"), silent("c")]);
     assert_eq!(
         problems[0],
-        "the configuration is read-only, traffic flows on: 1 of 3 voting nodes answer, 2 are \
-         needed; missing: number 2, number 3"
+        "no quorum, so the configuration is read-only (traffic is not affected): 1 of 3 voting nodes are responding, 2 \
+         required; missing: ID 2, ID 3"
     );
-    assert_eq!(problems[1], "node b does not answer: connection refused");
+    assert_eq!(problems[1], "node b is not responding: connection refused");
 }
 
 #[test]
@@ -107,7 +119,7 @@ fn voter_that_lags_is_named_though_it_answers() {
     leader.raft.lagging = vec![2, 3];
     let problems = said(&raft(true), &nodes);
     assert_eq!(problems.len(), 2, "who is silent is named as such: {problems:?}");
-    assert!(problems.iter().any(|it| it.starts_with("number 2 has lacked")), "{problems:?}");
+    assert!(problems.iter().any(|it| it.starts_with("node ID 2 has been missing")), "{problems:?}");
 }
 
 #[test]
@@ -144,9 +156,9 @@ fn planes_and_listeners_say_what_they_could_not_do() {
         error: Some("address in use".to_owned()),
     }];
     let expected = [
-        "virtual server shop: node a does not listen on 0.0.0.0:80: address in use",
-        "node a, proxy plane: a certificate can't be opened",
-        "node a: the health plane carries out index 8, the newest is 10",
+        "virtual server shop: node a is not listening on 0.0.0.0:80: address in use",
+        "node a: the proxy plane cannot apply the configuration: a certificate can't be opened",
+        "node a: the health plane has applied index 8, but the latest is 10",
     ];
     assert_eq!(said(&raft(true), &[node]), expected);
 }
@@ -186,13 +198,13 @@ fn a_member_that_fails_whatever_it_is_sent_is_told_of() {
     set(&mut one, failing(Health::Unmonitored, 4));
     assert_eq!(said(&raft(true), &[one.clone()]), [""; 0], "that may be chance");
     set(&mut one, failing(Health::Unmonitored, 20));
-    let expected = "pool web: member m1 has failed each of the last 20 requests and connections sent to it; look \
-                    at it, and give the pool a monitor";
+    let expected = "pool web: member m1 has failed each of the last 20 requests and connections sent to it; \
+                    check the member, and add a monitor to the pool";
     assert_eq!(said(&raft(true), &[one.clone()]), [expected]);
     set(&mut one, failing(Health::Up, 20));
     set(&mut other, failing(Health::Up, 0));
     let expected = "pool web: member m1 has failed each of the last 20 requests and connections sent to it by a; \
-                    look at it, and at what its monitors ask for";
+                    check the member, and what its monitors test";
     assert_eq!(said(&raft(true), &[one, other]), [expected]);
 }
 

@@ -59,6 +59,6 @@ fn read(path: &str) -> String {
     let file = File::open(path);
     match file.and_then(|file| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes)) {
         Ok(_) => String::from_utf8_lossy(&bytes).into_owned(),
-        Err(error) => format!("can't be read: {error}\n"),
+        Err(error) => format!("cannot read {path}: {error}\n"),
     }
 }

@@ -97,7 +97,7 @@ fn hide(
 ) {
     match value {
         Value::String(text) if PUBLIC.contains(&field) && !is_free => {
-            *text = format!("(left out, {} bytes)", text.len());
+            *text = format!("(omitted, {} bytes)", text.len());
         }
         Value::String(text) => {
             let is_harmless = names.contains(text.as_str()) || is_address(text) || text.is_empty();

@@ -82,7 +82,7 @@ async fn the_2fa_requirement_comes_back_with_the_accounts_and_is_never_weakened(
         };
         let present = async || new.get(&token, "/api/v1/account-rules").await.json();
         assert!(
-            restore("", &backup).await.expect(200).text.contains("with_accounts restores that")
+            restore("", &backup).await.expect(200).text.contains("set with_accounts to restore")
         );
         let mut broken = backup.clone();
         let pool =
@@ -110,7 +110,7 @@ async fn the_2fa_requirement_comes_back_with_the_accounts_and_is_never_weakened(
                 .await
                 .expect(200)
                 .text
-                .contains("stays required")
+                .contains("remains required")
         );
         assert_eq!(present().await, rules);
     }

@@ -102,8 +102,8 @@ async fn addresses_that_are_one_on_the_node_are_warned_of() {
     let dup = json!({ "virtual_servers": [{ "name": "dup", "spec": {
         "protocol": "http", "addresses": ["0.0.0.0"], "ports": [8080], "pool": "web",
     } }] });
-    let expected = "virtual server dup won't listen on 127.0.0.1:8080: there virtual server shop does, \
-                    which was made first";
+    let expected = "virtual server dup will not listen on 127.0.0.1:8080, because virtual server shop \
+                    was created first and uses that address";
     let plan = node.post(&admin, "/api/v1/plan", dup.clone()).await.expect(200).json();
     assert_eq!(plan["warnings"], json!([expected]));
     for path in ["/api/v1/apply?dry_run=true", "/api/v1/apply"] {
@@ -148,10 +148,10 @@ async fn certificates_that_clients_will_not_accept_are_warned_of() {
     named.subject_alt_names.clear();
     named.distinguished_name = DistinguishedName::new();
     let told = warnings(declared(named.clone())).await;
-    assert!(told.contains("certificate shop names no host"), "{told}");
+    assert!(told.contains("certificate shop contains no host names"), "{told}");
     named.distinguished_name.push(DnType::CommonName, "shop.test");
     let told = warnings(declared(named)).await;
-    assert!(told.contains("in the common name alone"), "{told}");
+    assert!(told.contains("no subject alternative name"), "{told}");
 
     node.post(&admin, "/api/v1/apply", declared(good)).await.expect(200);
     let list = node.get(&admin, "/api/v1/certificates?status=true").await.expect(200).json();
@@ -203,7 +203,7 @@ async fn a_declaration_chooses_how_many_faults_it_has_but_not_how_many_are_told(
     };
     let errors = told(json!({ "pools": vec![0; 5_000] })).await;
     assert_eq!(errors.len(), FAULT_MAX_COUNT + 1);
-    assert_eq!(errors[FAULT_MAX_COUNT]["message"], "4000 more faults are not listed");
+    assert_eq!(errors[FAULT_MAX_COUNT]["message"], "4000 more errors are not listed");
     let too_many = json!({ "pools": vec![0; EDIT_MAX_COUNT], "monitors": [0] });
     let errors = told(too_many).await;
     assert_eq!((errors.len(), &errors[0]["code"]), (1, &json!("out_of_range")));
@@ -269,8 +269,8 @@ async fn more_deletions_than_the_caller_allows_are_refused() {
     };
     let refused = apply("delete_max_percent=50", &["a", "b"]).await;
     let problem = refused.expect_problem(409, "too_many_deletions");
-    let detail =
-        "3 of 5 resources would be deleted, more than 50 percent: pools/c, pools/d, pools/e";
+    let detail = "3 of 5 resources would be deleted, which exceeds delete_max_percent (50%): \
+                  pool c, pool d, pool e";
     assert_eq!(problem["detail"], detail);
     let tried = apply("delete_max_percent=50&dry_run=true", &["a", "b"]).await.expect(200).json();
     assert_eq!(tried["plan"]["warnings"], json!([detail]));
@@ -308,7 +308,7 @@ async fn apply_with_the_index_of_a_plan_does_what_was_planned_or_nothing() {
     let refused = node.post(&admin, &path, pools(&["a", "b"])).await;
     let problem = refused.expect_problem(412, "configuration_changed");
     let expected = format!(
-        "since index {index}: pools/a deleted by admin (index {}), pools/b changed by admin (index {})",
+        "since index {index}: pool a deleted by admin (index {}), pool b changed by admin (index {})",
         index + 1,
         index + 2
     );
@@ -358,12 +358,12 @@ async fn an_export_says_nothing_of_who_is_drained_and_a_plan_that_does_warns() {
     let draining = node.get(&admin, full).await.expect(200).json();
     assert_eq!(draining["pools"][0]["spec"]["members"][0]["admin_state"], "draining");
     let report = node.post(&admin, "/api/v1/apply", enabled).await.expect(200).json();
-    let warning = "pool web: gets requests again: 10.0.0.1:80 (draining); members keep their state where \
-                   admin_state is left out";
+    let warning = "pool web: this change re-enables 10.0.0.1:80 (draining); omit admin_state to keep the \
+                   current state of a member";
     assert_eq!(report["plan"]["warnings"], json!([warning]));
     let warnings = node.post(&admin, "/api/v1/plan", draining).await.expect(200).json()["warnings"]
         .to_string();
-    assert!(warnings.contains("drain_until_ms is over"), "{warnings}");
+    assert!(warnings.contains("drain_until_ms is in the past"), "{warnings}");
 }
 
 #[tokio::test]

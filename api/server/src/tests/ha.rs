@@ -43,7 +43,7 @@ async fn overview_names_the_owner_and_status_tells_when_there_is_none() {
     say(&node, "blue", GroupState::Initialize);
     let seen = node.get(&admin, "/api/v1/status").await.expect(200).json();
     let problem = seen["problems"][0].as_str().unwrap();
-    assert!(problem.starts_with("nobody owns traffic group blue"), "{problem}");
+    assert!(problem.starts_with("traffic group blue has no owner"), "{problem}");
 }
 
 #[tokio::test]
@@ -114,7 +114,10 @@ async fn standby_lists_each_group_with_why_it_stays() {
         (&seen["moves"][0]["group"], &seen["moves"][0]["from"]),
         (&json!("blue"), &json!("a"))
     );
-    assert!(seen["moves"][0]["error"].as_str().unwrap().contains("nobody else"), "{seen}");
+    assert!(
+        seen["moves"][0]["error"].as_str().unwrap().contains("no other node can own"),
+        "{seen}"
+    );
     say(&node, "blue", GroupState::Backup);
     let seen = node.send(&admin, Method::POST, path, &[], None).await.expect(200).json();
     assert_eq!(seen["moves"], json!([]));

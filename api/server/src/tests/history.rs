@@ -54,7 +54,7 @@ async fn a_deleted_certificate_comes_back_with_its_key_and_what_was_previewed_is
     let before = sealed.unwrap();
     assert_eq!((&back.spec, &back.uid), (&before.spec, &before.uid));
     assert!(config.pools.get("other").is_none(), "it was not there then");
-    assert_eq!(newest(&node, &admin).await["note"], format!("back to index {then}"));
+    assert_eq!(newest(&node, &admin).await["note"], format!("rolled back to index {then}"));
     let again = node.post(&admin, "/api/v1/rollback", ask).await.expect(200).json();
     assert_eq!(again["applied"], false);
 }

@@ -7,7 +7,7 @@ use flate2::read::GzDecoder;
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 
-use super::harness::{As, Node, pool};
+use super::harness::{As, Node, certificate, pool};
 use crate::openapi;
 
 fn names(index: &Value) -> Vec<String> {
@@ -45,6 +45,50 @@ async fn the_index_has_everything_with_what_it_names_and_for_a_team_what_that_se
     let seen = node.get(&web, "/api/v1/resources").await.expect(200).json();
     assert_eq!(names(&seen), ["pool/web", "virtual-server/shop"]);
     assert_eq!(seen["items"][1].get("uses"), None, "a pool of others is named by nobody: {seen}");
+}
+
+#[tokio::test]
+async fn the_index_lists_the_host_names_of_visible_resources() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let put = async |path: &str, team: &str, spec: Value| {
+        let body = json!({ "labels": { "team": team }, "spec": spec });
+        node.put(&admin, &format!("/api/v1/{path}"), body).await.expect(201);
+    };
+    let rule = |name: &str, when: Value| json!({ "name": name, "when": when, "action": { "pool": "web" } });
+    put("pools/web", "web", json!({})).await;
+    let (chain, key) = certificate("shop.test");
+    put("certificates/shop", "web", json!({ "chain_pem": chain, "private_key_pem": key })).await;
+    let nested =
+        json!({ "all": [{ "host": ["b.test", "*.a.test"] }, { "not": { "host": ["x.a.test"] } }] });
+    let rules = [rule("one", nested), rule("two", json!({ "host": ["b.test"] }))];
+    put("policies/sites", "web", json!({ "rules": rules })).await;
+    let many = (0..30).map(|i| {
+        let hosts: Vec<_> = (0..50).map(|j| format!("h{i}-{j}.hidden.test")).collect();
+        rule(&format!("r{i}"), json!({ "host": hosts }))
+    });
+    put("policies/many", "db", json!({ "rules": many.collect::<Vec<_>>() })).await;
+    let routes = json!({ "routes": [{ "server_names": ["sni.test"], "pool": "web" }] });
+    let spec = json!({ "protocol": "tls_passthrough", "addresses": ["127.0.0.1"], "ports": [8443],
+        "pool": "web", "tls_passthrough": routes });
+    put("virtual-servers/edge", "web", spec).await;
+
+    let host_names = |index: &Value, name: &str| {
+        let mut items = index["items"].as_array().unwrap().iter();
+        items.find(|it| it["name"] == name).unwrap()["host_names"].clone()
+    };
+    let index = node.get(&admin, "/api/v1/resources").await.expect(200).json();
+    assert_eq!(host_names(&index, "many").as_array().unwrap().len(), 1_000);
+
+    let spec = json!({ "role": "viewer", "scope": ["team=web"] });
+    let made = node.post(&admin, "/api/v1/tokens", json!({ "name": "web", "spec": spec })).await;
+    let web = As::Bearer(made.expect(201).json()["secret"].as_str().unwrap().to_owned());
+    let seen = node.get(&web, "/api/v1/resources").await.expect(200).json();
+    assert_eq!(host_names(&seen, "shop"), json!(["shop.test"]));
+    assert_eq!(host_names(&seen, "sites"), json!(["*.a.test", "b.test"]));
+    assert_eq!(host_names(&seen, "edge"), json!(["sni.test"]));
+    assert_eq!(host_names(&seen, "web"), Value::Null);
+    assert!(!seen.to_string().contains("hidden.test"), "{seen}");
 }
 
 #[tokio::test]

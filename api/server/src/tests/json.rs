@@ -25,7 +25,7 @@ async fn a_key_that_stands_twice_is_refused_everywhere() {
         (Method::PATCH, "/api/v1/pools/p", in_spec),
     ] {
         let problem = send(method, path, body).await.expect_problem(400, "malformed_json");
-        assert!(problem["detail"].as_str().unwrap().contains("stands twice"), "{problem}");
+        assert!(problem["detail"].as_str().unwrap().contains("duplicate key"), "{problem}");
     }
     assert_eq!(node.snapshot().index, index);
 }

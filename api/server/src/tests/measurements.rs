@@ -39,7 +39,7 @@ fn measure(node: &Node, at_s: u64, requests: u64) {
         let (node, pool, member) = ("a".to_owned(), pool.to_owned(), "10.0.0.1:80".to_owned());
         let reason = "connection refused".to_owned();
         let body = MarkBody::Health { node, pool, member, health: Health::Down, reason };
-        Mark { at_ms: at_s * 1_000, body }
+        Mark { at_ms: at_s * 1_000, diagnostic: None, body }
     };
     let marks = vec![mark("web"), mark("other")];
     let measured = Measured { columns: Columns { grid, values }, marks, lost_bytes: 0 };
@@ -90,12 +90,12 @@ async fn what_can_not_be_answered_is_refused_with_the_reason() {
     let since = |ago_ms: u64| now_ms() - ago_ms;
     for (query, why) in [
         ("member=a".to_owned(), "the pool"),
-        ("pool=web&virtual_server=shop".to_owned(), "beside"),
-        ("node=zoe".to_owned(), "no traffic node"),
+        ("pool=web&virtual_server=shop".to_owned(), "cannot be combined"),
+        ("node=zoe".to_owned(), "must name a traffic node"),
         ("step_ms=15000".to_owned(), "multiple of 10000"),
         (format!("since_ms={}", since(0) + day_ms), "in the past"),
-        (format!("since_ms={}&step_ms=10000", since(day_ms)), "take 60000"),
-        (format!("since_ms={}&step_ms=60000", since(2 * day_ms)), "more than a day ago"),
+        (format!("since_ms={}&step_ms=10000", since(day_ms)), "use 60000"),
+        (format!("since_ms={}&step_ms=60000", since(2 * day_ms)), "older than a day"),
     ] {
         let refused = node.get(&admin, &format!("{PATH}?{query}")).await;
         let problem = refused.expect_problem(400, "invalid_parameter");

@@ -40,7 +40,7 @@ async fn a_packet_is_explained_with_what_it_leaves_out() {
         "transport": "tcp", "source": "203.0.113.9:49152", "destination": "192.0.2.1:443",
     });
     assert_eq!((&report["packet"], &report["node"]), (&packet, &json!("a")));
-    assert_eq!(report["why"], "member m1 of pool web gets it");
+    assert_eq!(report["why"], "forwarded to member m1 of pool web");
     let ipv6 = json!({ "source": "2001:db8::9", "source_port": 7, "port": 8009 });
     let report = ask(ipv6).await.expect(200).json();
     assert_eq!(report["packet"]["destination"], "[2001:db8::1]:8009");

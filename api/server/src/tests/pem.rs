@@ -128,3 +128,19 @@ async fn a_key_in_the_wrong_place_is_not_repeated() {
         }
     }
 }
+
+#[tokio::test]
+async fn message_keys_do_not_repeat_a_private_key() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let (_, key) = certificate("a.test");
+    let line = key.lines().nth(1).unwrap();
+    for reply in [
+        node.put(&admin, "/api/v1/pools/web", json!({ "name": key, "spec": {} })).await,
+        node.post(&admin, "/api/v1/plan", json!({ "pools": [key] })).await,
+        node.post(&admin, "/api/v1/explain", json!({ "virtual_server": key, "path": "/" })).await,
+    ] {
+        reply.expect_problem(422, "invalid");
+        assert!(reply.text.contains("PRIVATE KEY") && !reply.text.contains(line), "{}", reply.text);
+    }
+}

@@ -29,6 +29,38 @@ fn declaration() -> Value {
 }
 
 #[tokio::test]
+async fn errors_with_message_keys_fit_the_schemas_of_released_clients() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let body = json!({ "name": "other", "spec": {} });
+    let current =
+        node.put(&admin, "/api/v1/pools/web", body.clone()).await.expect_problem(422, "invalid");
+    assert_eq!(current["errors"][0]["message_key"]["id"], "api.name_mismatch");
+    assert!(
+        crate::openapi::document()["components"]["schemas"]["MessageKey"]["properties"]["id"]
+            .is_object()
+    );
+
+    for (version, text) in [
+        ("0.1.0", include_str!("../../released/0.1.0.json")),
+        ("0.2.0", include_str!("../../released/0.2.0.json")),
+    ] {
+        let reply =
+            send(&node, &admin, version, Method::PUT, "pools/web", Some(body.clone())).await;
+        let problem = reply.expect_problem(422, "invalid");
+        assert_eq!(problem["detail"], current["detail"]);
+        let released: Value = serde_json::from_str(text).unwrap();
+        for (name, value) in [("Problem", &problem), ("FieldError", &problem["errors"][0])] {
+            let schema = &released["schemas"][name];
+            assert_ne!(schema["additionalProperties"], false, "{version} {name}");
+            for field in schema["required"].as_array().unwrap() {
+                assert!(value.get(field.as_str().unwrap()).is_some(), "{version} {name} {field}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_released_client_reads_a_view_and_loses_no_setting_by_writing_it_back() {
     let node = Node::start().await;
     let admin = node.admin().await;

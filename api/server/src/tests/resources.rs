@@ -115,7 +115,7 @@ async fn invalid_input_is_answered_in_full_and_stays_out_of_the_log() {
     let body = json!({ "spec": { "rules": [{ "name": "r", "when": when }] } });
     let problem = node.put(&admin, "/api/v1/policies/p", body).await.expect_problem(422, "invalid");
     let message = problem["errors"][0]["message"].as_str().unwrap();
-    assert!(message.ends_with("; several conditions are one as {\"all\": [...]}"), "{message}");
+    assert!(message.ends_with("; combine several conditions with {\"all\": [...]}"), "{message}");
     assert_eq!(node.snapshot().index, index);
 }
 
@@ -373,7 +373,7 @@ async fn certificates_that_cannot_be_used_say_what_to_do() {
     // No key that is understood, as those that are too short; how long it is, its certificate says.
     let short = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
     let message = told(include_str!("rsa1024.pem"), short, "/spec/private_key_pem").await;
-    assert!(message.contains("RSA of 2048") && message.ends_with("of 1024 bits"), "{message}");
+    assert!(message.contains("RSA (2048") && message.ends_with("1024-bit RSA key"), "{message}");
 }
 
 #[tokio::test]
@@ -385,13 +385,17 @@ async fn values_of_the_wrong_kind_say_what_would_be_right() {
     let server = json!({ "protocol": "https", "addresses": [], "ports": [443], "pool": "p" });
     for (declared, pointer, text) in [
         (of_pool(member("app1.internal", 80)), "/pools/0/spec/members/0/address", "dns_members"),
-        (of_pool(member("::1", 99_999)), "/pools/0/spec/members/0/port", "is 99999; the range is"),
-        (of_pool(json!({ "members": 7 })), "/pools/0/spec/members", "expected a list"),
-        (json!({ "certificates": ["db"] }), "/certificates/0", "{\"name\": \"db\", \"spec\": {…}}"),
+        (of_pool(member("::1", 99_999)), "/pools/0/spec/members/0/port", "and 65535 (got 99999)"),
+        (of_pool(json!({ "members": 7 })), "/pools/0/spec/members", "must be a list"),
+        (
+            json!({ "certificates": ["db"] }),
+            "/certificates/0",
+            "with a name and a spec, not just the name \"db\"",
+        ),
         (
             json!({ "virtual_servers": [{ "name": "v", "spec": server }] }),
             "/virtual_servers/0/spec/certificates",
-            "protocol https needs the name of a certificate",
+            "must list at least one certificate for protocol https",
         ),
     ] {
         let problem = node.post(&admin, "/api/v1/plan", declared).await;

@@ -215,7 +215,7 @@ async fn what_is_the_clusters_is_refused_with_the_reason() {
         let expected = match route.limited {
             _ if needed > ballast_model::Role::Editor => "forbidden",
             Some(Limited::Decided) => "invalid_parameter",
-            Some(Limited::Refused(_)) | None => "outside_scope",
+            Some(Limited::Refused) | None => "outside_scope",
         };
         assert_eq!(reply.json()["code"], expected, "{route:?}");
     }

@@ -174,6 +174,6 @@ async fn a_dead_node_is_named_and_the_others_tell_all_they_know() {
     drop(add_older_node(&node).await);
     let files = bundle(&node, &admin).await;
     let (_, about) = files.iter().find(|(name, _)| name.ends_with("about.json")).unwrap();
-    assert!(about.contains("node older did not tell"), "{about}");
+    assert!(about.contains("cannot collect data from node older"), "{about}");
     assert!(files.iter().any(|(name, _)| name.ends_with("nodes/a/metrics.txt")));
 }

@@ -41,7 +41,7 @@ async fn change_that_waits_is_listed_told_and_confirmed_or_undone_by_an_editor()
     let onto = json!({ "pools": [{ "name": "web", "spec": pool(&["10.0.0.1:82"])["spec"] }] });
     let plan = node.post(&viewer, "/api/v1/plan", onto).await.expect(200).json();
     let expected = format!(
-        "change {change} waits to be confirmed; where it is undone, this is undone with it: pools/web"
+        "change {change} is awaiting confirmation; rolling it back also reverts your changes to pool web"
     );
     assert_eq!(plan["warnings"], json!([expected]));
 

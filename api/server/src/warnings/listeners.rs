@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use ballast_model::plan::Warning;
-use ballast_model::{Config, Kind};
+use ballast_model::{Config, Kind, Message, message};
 
 /// Most warnings of this kind in one plan.
 const WARNING_MAX_COUNT: usize = 100;
@@ -48,9 +48,13 @@ pub(crate) fn shadowed(
         }
     }
     let warning = |((loser, winner), address): ((&str, &str), SocketAddr)| {
-        let message = format!(
-            "virtual server {loser} loses the clients of {address} to virtual server {winner}: a specific address \
-             takes precedence over a wildcard"
+        let message = message!(
+            "warning.listener_shadowed",
+            "{loser} loses the clients of {address} to {winner}: a specific address takes \
+             precedence over a wildcard",
+            loser = Message::resource(Kind::VirtualServer, loser),
+            address,
+            winner = Message::resource(Kind::VirtualServer, winner)
         );
         Warning::new("listener_shadowed", Kind::VirtualServer, loser, message)
             .naming(Kind::VirtualServer, winner)

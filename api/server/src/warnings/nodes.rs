@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use ballast_model::diagnostic::HaProblem;
 use ballast_model::plan::{Plan, Warning};
-use ballast_model::{Config, Diagnostic, Kind, NodeRole, Transport};
+use ballast_model::{Config, Diagnostic, Kind, NodeRole, Transport, message};
 
 /// Traffic groups whose changed list of nodes leaves them without a standby, although another node could be one.
 pub(super) fn without_standby(config: &Config, plan: &Plan) -> Vec<Warning> {
@@ -42,12 +42,19 @@ pub(super) fn taken_ports(config: &Config, servers: &BTreeSet<&str>) -> Vec<Warn
             let is_wildcard = wanted.ip().is_unspecified();
             own.iter().find(|(own, _)| {
                 *own == wanted
-                    || (is_wildcard && own.port() == wanted.port() && own.is_ipv4() == wanted.is_ipv4())
+                    || (is_wildcard
+                        && own.port() == wanted.port()
+                        && own.is_ipv4() == wanted.is_ipv4())
             })
         })?;
         let (name, port) = (&server.name, address.port());
-        let message = format!(
-            "virtual server {name} can't listen on port {port}: node {node} uses it for its API or the cluster"
+        let message = message!(
+            "warning.node_port_taken",
+            "virtual server {name} cannot listen on port {port}: node {node} uses it for its API \
+             or for cluster traffic",
+            name,
+            port,
+            node
         );
         Some(Warning::new("listener_taken", Kind::VirtualServer, name, message))
     });

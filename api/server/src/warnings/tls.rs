@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ballast_model::plan::Warning;
-use ballast_model::{Config, Kind, VirtualServerSpec};
+use ballast_model::{Config, Kind, VirtualServerSpec, message};
 use ballast_tls::revocation::{self, CrlMismatch};
 
 /// Warnings about the virtual servers in `changed`.
@@ -15,21 +15,37 @@ pub(super) fn of_servers(config: &Config, changed: &BTreeSet<&str>) -> Vec<Warni
             |code, message| warnings.push(Warning::new(code, Kind::VirtualServer, name, message));
         // A new virtual server has no clients to lose.
         if server.created_at_ms != server.updated_at_ms && has_only_unissued(config, &server.spec) {
-            let message = format!(
-                "virtual server {name} has no issued certificate yet: a node presents the previous one only until it restarts, so keep that one in the list until the new one is issued"
+            let message = message!(
+                "warning.certificate_not_issued",
+                "virtual server {name} has no issued certificate yet; nodes serve the previous \
+                 certificate only until they restart, so keep it in the list until the new one is \
+                 issued",
+                name
             );
             warn("certificate_not_issued", message);
         }
         for mismatch in crl_mismatches(&server.spec) {
             let message = match mismatch {
-                CrlMismatch::WrongKey(ca) => format!(
-                    "virtual server {name}: the CRL of CA {ca} is signed with another key, so all clients of that CA are refused"
+                CrlMismatch::WrongKey(ca) => message!(
+                    "warning.crl_wrong_key",
+                    "virtual server {name}: the CRL of CA {ca} is signed with another key, so all \
+                     clients of that CA are refused",
+                    name,
+                    ca
                 ),
-                CrlMismatch::Missing(ca) => format!(
-                    "virtual server {name}: crl_pem has no CRL of CA {ca}, so the certificates that it issued are not checked for revocation"
+                CrlMismatch::Missing(ca) => message!(
+                    "warning.crl_missing",
+                    "virtual server {name}: crl_pem has no CRL of CA {ca}, so the certificates \
+                     that it issued are not checked for revocation",
+                    name,
+                    ca
                 ),
-                CrlMismatch::Revoked(ca) => format!(
-                    "virtual server {name}: CA {ca} is revoked, so all clients of that CA are refused"
+                CrlMismatch::Revoked(ca) => message!(
+                    "warning.ca_revoked",
+                    "virtual server {name}: CA {ca} is revoked, so all clients of that CA are \
+                     refused",
+                    name,
+                    ca
                 ),
             };
             warn("crl_mismatch", message);

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use ballast_model::ha::{GroupState, GroupStatus};
 use ballast_model::status::{NodeReport, NodeStatus};
-use ballast_model::{Config, Kind, Resource, ResourceRef, TrafficGroupSpec};
+use ballast_model::{Config, Kind, Resource, ResourceRef, TrafficGroupSpec, message};
 
 use crate::failure::{Answer, Failure};
 
@@ -21,10 +21,14 @@ pub(super) fn check_serves(config: &Config, pool: &str, own: &NodeStatus) -> Ans
     if owners.is_empty() || groups.iter().any(|group| owns(own, group)) {
         return Ok(());
     }
-    let (owners, node) = (Vec::from_iter(owners).join(" and "), &own.name);
-    let detail = format!(
-        "pool {pool} is served by {owners}, and without a quorum a change on {node} would not get there. Nothing was \
-         changed: send the change to {owners}"
+    let (owners, node) = (Vec::from_iter(owners).join(", "), &own.name);
+    let detail = message!(
+        "api.owner_elsewhere",
+        "pool {pool} is served by {owners}, and without a quorum a change on {node} cannot be \
+         replicated. Nothing was changed; send the change to {owners}",
+        pool,
+        owners,
+        node
     );
     Err(Failure::new(409, "owner_elsewhere", "Another node serves this pool", detail))
 }
@@ -49,15 +53,18 @@ pub(super) fn check_updated(
     if lacking.is_empty() {
         return Ok(());
     }
-    let owners = Vec::from_iter(lacking).join(" and ");
-    let detail = format!(
-        "the change is stored, but pool {pool} is served by {owners}, which it does not reach: send the change to \
-         {owners} too"
+    let owners = Vec::from_iter(lacking).join(", ");
+    let detail = message!(
+        "api.owner_not_updated",
+        "the change is stored but has not reached {owners}, where pool {pool} is served; send the \
+         change to {owners} too",
+        owners,
+        pool
     );
     Err(Failure::new(
         424,
         "owner_not_updated",
-        "A node that serves this pool lacks the change",
+        "The change did not reach a node that serves this pool",
         detail,
     ))
 }

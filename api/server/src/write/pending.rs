@@ -56,7 +56,12 @@ pub(super) async fn edit(call: &Call, edits: &[Edit]) -> Answer<Option<Done>> {
     }
     match rehearsal {
         Rehearsal::Refused(rejection) => {
-            return Err(scope::without_others(scope, config, refused(rejection, Vec::new())));
+            return Err(scope::without_others(
+                scope,
+                config,
+                edits,
+                refused(rejection, Vec::new()),
+            ));
         }
         Rehearsal::Replayed(index) => {
             return Ok(Some(Done {
@@ -139,5 +144,10 @@ async fn in_effect(app: &App, pool: &str, member: &str, state: MemberState) {
 }
 
 fn not_stored(error: &PendingError) -> Failure {
-    Failure::new(503, "no_quorum", "The configuration is read-only", status::chain(error))
+    Failure::new(
+        503,
+        "no_quorum",
+        "The configuration is read-only",
+        crate::failure::with_causes(error.to_message(), error),
+    )
 }

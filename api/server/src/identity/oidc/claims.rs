@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ballast_model::{IdentityProviderSpec, OidcSettings, Resource};
+use ballast_model::{IdentityProviderSpec, Message, OidcSettings, Resource, message};
 use ballast_policy::jwt::Claims;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -38,10 +38,15 @@ impl SignedIn {
             let (provider, claim, received) =
                 (&provider.name, &settings.groups_claim, names.join(", "));
             tracing::warn!(provider, claim, received, "the identity provider sent no groups claim");
-            refusal.problem.detail = format!(
-                "the claim {claim} is missing from the ID token and userinfo of {provider}, which sent: {received}; \
-                 an administrator has to check groups_claim, scopes and the provider's claim mapping"
-            );
+            refusal.problem.set_message(message!(
+                "sso.groups_claim_missing",
+                "the claim {claim} is missing from the ID token and userinfo of {provider}, which \
+                 sent: {received}; ask an administrator to check groups_claim, scopes and the \
+                 provider's claim mapping",
+                claim,
+                provider,
+                received
+            ));
         }
         refusal
     }
@@ -55,9 +60,11 @@ pub(super) async fn person(
     found: &Discovered,
     tokens: &Tokens,
     claims: &Claims,
-) -> Result<SignedIn, String> {
+) -> Result<SignedIn, Message> {
     let subject = claims.subject().filter(|subject| !subject.is_empty());
-    let subject = subject.ok_or("the token names nobody")?.to_owned();
+    let subject = subject
+        .ok_or_else(|| message!("sso.no_subject", "the ID token has no sub claim"))?
+        .to_owned();
     let claim = |name: &str| claims.claim(name).cloned();
     let mut groups = at_path(&settings.groups_claim, claim);
     let mut name = name_in(settings, claim);
@@ -69,9 +76,16 @@ pub(super) async fn person(
             Ok(received) => info = received,
             Err(why) if groups.is_none() && !provider.spec.group_roles.is_empty() => {
                 let claim = &settings.groups_claim;
-                return Err(format!("the claim {claim} is missing from the ID token, and {why}"));
+                return Err(message!(
+                    "sso.groups_claim_unavailable",
+                    "the claim {claim} is missing from the ID token, and {why}",
+                    claim,
+                    why
+                ));
             }
-            Err(why) => tracing::warn!(provider = provider.name, why, "userinfo request failed"),
+            Err(why) => {
+                tracing::warn!(provider = provider.name, why = why.text, "userinfo request failed");
+            }
         }
         let claim = |name: &str| match name.starts_with('/') {
             true => info.pointer(name).cloned(),
@@ -83,11 +97,12 @@ pub(super) async fn person(
     // Entra ID names a place to ask instead where there are more than 200.
     let is_elsewhere = claims.claim("_claim_names").and_then(|it| it.get(&settings.groups_claim));
     if groups.is_none() && is_elsewhere.is_some() {
-        return Err(
-            "the user is in more groups than the provider puts into a token: have it send only those that are \
-             assigned to Ballast, or use its app roles (groups_claim \"roles\")"
-                .to_owned(),
-        );
+        return Err(message!(
+            "sso.too_many_groups",
+            "the user is in more groups than the provider includes in a token; configure the \
+             provider to send only the groups assigned to Ballast, or use app roles (groups_claim \
+             \"roles\")"
+        ));
     }
     let received_instead = groups.is_none().then(|| claim_names(&tokens.id_token, &info));
     let groups = match groups {
@@ -132,7 +147,7 @@ async fn userinfo(
     url: &str,
     token: &str,
     subject: &str,
-) -> Result<Value, String> {
+) -> Result<Value, Message> {
     let request = WebRequest {
         url: url.to_owned(),
         ca_pem: settings.ca_pem.clone(),
@@ -142,16 +157,25 @@ async fn userinfo(
     let answer = call.app.node.ask(request).await.map_err(|error| {
         // The error names internal addresses.
         tracing::warn!(url, error, "userinfo request failed");
-        "the provider's userinfo is unreachable; the node's log says why"
+        message!(
+            "sso.userinfo_unreachable",
+            "the userinfo endpoint is unreachable; see the node's log for the cause"
+        )
     })?;
     let info: Value = match answer.status {
         200 => serde_json::from_slice(&answer.body).unwrap_or_default(),
-        status => return Err(format!("the provider's userinfo answers with status {status}")),
+        status => {
+            return Err(message!(
+                "sso.userinfo_status",
+                "the userinfo endpoint returned status {status}",
+                status
+            ));
+        }
     };
     let is_same = info.get("sub").and_then(Value::as_str) == Some(subject);
     if is_same {
         Ok(info)
     } else {
-        Err("the provider's userinfo is about somebody else".to_owned())
+        Err(message!("sso.userinfo_mismatch", "the userinfo endpoint returned a different subject"))
     }
 }

@@ -83,9 +83,9 @@ pub(super) async fn discover_again(
     let issuer = settings.issuer.as_str();
     let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
     let metadata: Metadata = serde_json::from_slice(&read(call, settings, &url).await?)
-        .map_err(|error| format!("{url} can't be read: {error}"))?;
+        .map_err(|error| format!("cannot parse {url}: {error}"))?;
     if metadata.issuer != issuer {
-        return Err(format!("{url} is of the issuer {:?}, not {issuer:?}", metadata.issuer));
+        return Err(format!("{url} has issuer {:?}; expected {issuer:?}", metadata.issuer));
     }
     let endpoints = [
         Some(&metadata.authorization_endpoint),
@@ -95,7 +95,7 @@ pub(super) async fn discover_again(
     ];
     let are_secure = endpoints.into_iter().flatten().all(|url| url.starts_with("https://"));
     if issuer.starts_with("https://") && !are_secure {
-        return Err(format!("{url} names addresses without https"));
+        return Err(format!("{url} lists endpoints that do not use HTTPS"));
     }
     let keys = KeySet::from_jwks(&read(call, settings, &metadata.jwks_uri).await?)
         .map_err(|error| format!("{}: {error}", metadata.jwks_uri))?;
@@ -118,6 +118,6 @@ async fn read(call: &Call, settings: &OidcSettings, url: &str) -> Result<Bytes, 
     let answer = call.app.node.ask(request).await.map_err(|error| format!("{url}: {error}"))?;
     match answer.status {
         200 => Ok(answer.body),
-        status => Err(format!("{url} answers with status {status}")),
+        status => Err(format!("{url} returned status {status}")),
     }
 }

@@ -24,11 +24,11 @@ pub(in crate::identity) async fn test(
             return false;
         }
     };
-    steps.done("discovery", format!("{} describes itself", settings.issuer));
-    steps.done("keys", format!("{} can be used", found.keys.len()));
+    steps.done("discovery", format!("fetched the discovery document of {}", settings.issuer));
+    steps.done("keys", format!("usable signing keys: {}", found.keys.len()));
     let is_accepted = test_client(call, provider, settings, &found, steps).await;
     let callback = callback_url(settings, &provider.name);
-    steps.skipped("callback", format!("the provider must allow the address {callback}"));
+    steps.skipped("callback", format!("the provider must allow the redirect URI {callback}"));
     let claim = &settings.groups_claim;
     let is_scope = found.metadata.scopes_supported.iter().flatten().any(|scope| scope == claim);
     let hint = match is_scope && !settings.scopes.contains(claim) {
@@ -64,10 +64,10 @@ async fn test_client(
     if error == "invalid_grant" {
         steps.done(
             "client",
-            "the token endpoint rejected a test code, and did not object to the client",
+            "the token endpoint accepted the client and, as expected, rejected the test code",
         );
     } else if status == 401 || matches!(error.as_str(), "invalid_client" | "unauthorized_client") {
-        steps.failed("client", format!("the provider rejects client_id or secret: {response}"));
+        steps.failed("client", format!("the provider rejected client_id or secret: {response}"));
         return false;
     } else {
         steps.skipped("client", format!("the response to a test code is inconclusive: {response}"));

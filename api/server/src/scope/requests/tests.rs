@@ -53,7 +53,7 @@ fn explain_shows_no_hidden_rules_or_members() {
     let rules: Vec<_> = passed.steps.iter().map(|step| step.rule.as_str()).collect();
     assert_eq!(rules, ["mine", HIDDEN]);
     let routed = explained("central/secret-route", true, "secret-pool");
-    assert_eq!(routed.verdict, "a policy outside your scope decides");
+    assert_eq!(routed.verdict, "decided by a policy outside your scope");
     assert!(routed.members.is_empty());
 }
 

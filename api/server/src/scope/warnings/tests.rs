@@ -29,7 +29,9 @@ fn limited(warning: impl Into<Warning>) -> Plan {
 #[test]
 fn outages_are_filtered_name_by_name() {
     let shared = limited(Diagnostic::from(outage(&["secret", "web1", "web2"], "web")));
-    assert!(shared.warnings[0].starts_with("afterwards virtual servers web1, web2 answer 503"));
+    assert!(
+        shared.warnings[0].starts_with("after this change, virtual servers web1, web2 return 503")
+    );
     let hidden_cause = limit_outage(outage(&["web1", "web2"], "secret"), &sees).unwrap();
     assert!(!serde_json::to_string(&hidden_cause).unwrap().contains("secret"));
     assert_eq!(hidden_cause.resource.unwrap().name, "web1");

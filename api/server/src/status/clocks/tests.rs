@@ -9,9 +9,9 @@ fn problem(clocks: &[(&str, i64)]) -> Option<String> {
 #[test]
 fn clocks_that_are_more_than_a_second_apart_are_told_of_whoever_is_asked() {
     let told = problem(&[("n1", 0), ("n2", 600_000), ("n3", 4)]).unwrap();
-    assert!(told.starts_with("the clock of node n2 is 10 min ahead of that of node n1"), "{told}");
+    assert!(told.starts_with("the clock of node n2 is 10 min ahead of node n1"), "{told}");
     let told = problem(&[("n1", -3_600_000), ("n2", 0)]).unwrap();
-    assert!(told.starts_with("the clock of node n2 is 60 min ahead of that of node n1"), "{told}");
+    assert!(told.starts_with("the clock of node n2 is 60 min ahead of node n1"), "{told}");
     assert!(problem(&[("n1", 0), ("n2", 1_001)]).is_some());
     for fine in [&[("n1", 0), ("n2", 1_000)][..], &[("n1", 0)], &[]] {
         assert_eq!(problem(fine), None);

@@ -36,8 +36,8 @@ fn virtual_servers_with_one_fault_are_told_in_one_sentence() {
         ..KernelStatus::default()
     };
     let (grave, other) = (
-        "virtual servers dns, ntp can't be reached through lb1: no CAP_BPF",
-        "virtual server shop: workers serve clients instead of the kernel on lb1, which takes more CPU time: no CAP_BPF",
+        "virtual servers dns, ntp cannot be reached through lb1: no CAP_BPF",
+        "virtual server shop: served in user space instead of the kernel on lb1, which uses more CPU: no CAP_BPF",
     );
     let nodes = [node("lb1", without("no CAP_BPF")), node("lb2", able)];
     assert_eq!(messages(&nodes), [[grave], [other]]);
@@ -68,7 +68,7 @@ fn what_flows_lack_is_told_of_each_node() {
     let [_, calm] = messages(&[node("lb1", kernel(899))]);
     assert!(calm.len() == 1 && calm[0].contains("lb2"), "{calm:?}");
     let [_, full] = messages(&[node("lb1", kernel(900))]);
-    assert!(full.len() == 2 && full[0].contains("900 flows of 1000"), "{full:?}");
+    assert!(full.len() == 2 && full[0].contains("(900 of 1000)"), "{full:?}");
 }
 
 #[test]
@@ -123,4 +123,23 @@ fn forwarding_that_was_never_on_is_a_problem_only_beside_a_node_that_routes() {
     assert_eq!(codes([SysctlState::Off, SysctlState::Off]), [""; 0]);
     assert_eq!(codes([SysctlState::On, SysctlState::Off]), ["forwarding_differs"]);
     assert_eq!(codes([SysctlState::On, SysctlState::SwitchedOff]), ["forwarding_switched_off"]);
+}
+
+#[test]
+fn kernel_errors_keep_their_keys() {
+    let why = ballast_model::message!("test.queued", "waiting for another node");
+    let kernel = KernelStatus {
+        virtual_servers: vec![KernelVirtualServer {
+            reason: Some(why.text.clone()),
+            reason_key: why.key.clone(),
+            ..server("shop", ServedBy::Nobody)
+        }],
+        device_errors: vec!["from the driver".to_owned(), why.text.clone()],
+        device_error_keys: vec![None, why.key.as_deref().cloned()],
+        ..KernelStatus::default()
+    };
+    let found = problems(&Config::default(), &[node("lb1", kernel)]).concat();
+    let keys: Vec<_> = found.iter().map(|it| it.error_key().map(|key| key.id)).collect();
+    let queued = || Some("test.queued".to_owned());
+    assert_eq!(keys, [queued(), None, queued()]);
 }

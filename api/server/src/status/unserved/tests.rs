@@ -44,7 +44,8 @@ fn a_pool_without_members_is_the_fault_of_each_server_that_needs_it() {
     let config =
         config([server("a", 1, "web"), server("b", 2, "web"), server("c", 3, "api")], vec![]);
     let nodes = [seeing("n1", "web", OutageCause::NoMembers)];
-    let expected = "virtual servers a, b answer 503 to everybody: pool web has no members; add one";
+    let expected =
+        "virtual servers a, b return 503 to all clients: pool web has no members; add one";
     assert_eq!(told_of(&config, &nodes), [expected]);
 }
 
@@ -72,10 +73,12 @@ fn disabled_members_are_told_with_their_states_and_spare_sessions() {
         let (member, health) = (name.to_owned(), Health::Up);
         members.push(MemberStatus { member, admin_state, health, ..down("") });
     }
-    let why = "all members of pool web are disabled or of weight 0; enable one";
+    let why = "all members of pool web are disabled or set to weight 0; enable one";
     let expected = [
-        format!("virtual server plain answers 503 to everybody: {why}"),
-        format!("virtual server keeps answers 503 to everybody who has no session yet: {why}"),
+        format!("virtual server plain returns 503 to all clients: {why}"),
+        format!(
+            "virtual server keeps returns 503 to all clients without a persistent session: {why}"
+        ),
     ];
     assert_eq!(told_of(&config, std::slice::from_ref(&node)), expected);
     for member in &mut node.status.as_mut().unwrap().members {
@@ -83,7 +86,7 @@ fn disabled_members_are_told_with_their_states_and_spare_sessions() {
     }
     let told = told_of(&config, &[node]);
     assert!(
-        told[0].starts_with("virtual servers keeps, plain answer 503 to everybody: "),
+        told[0].starts_with("virtual servers keeps, plain return 503 to all clients: "),
         "{told:?}"
     );
 }
@@ -96,12 +99,15 @@ fn where_only_some_requests_or_nodes_are_hit_that_is_said() {
     let rule = PolicyRule::new("reads", when).then(Action::Pool("api".to_owned()));
     let config = config([shop], vec![rule]);
     let nodes = [seeing("n1", "api", OutageCause::AllDown), report("n2", 2)];
-    let expected = "virtual server shop answers 503 to requests that policy routes decides on n1: no \
-                    enabled member of pool api is up; see below for each";
+    let expected = "virtual server shop returns 503 to requests handled by policy routes on n1: no \
+                    enabled member of pool api is up";
     assert_eq!(told_of(&config, &nodes), [expected]);
     let nodes = [seeing("n1", "web", OutageCause::NoMembers)];
     let told = told_of(&config, &nodes);
-    assert!(told[0].contains("answers 503 to whoever nothing else is declared for:"), "{told:?}");
+    assert!(
+        told[0].contains("returns 503 to all traffic that matches no rule or route:"),
+        "{told:?}"
+    );
 }
 
 #[test]
@@ -119,8 +125,8 @@ fn a_provider_without_keys_turns_away_whoever_needs_a_token() {
     };
     node.status.as_mut().unwrap().jwt_providers.push(provider);
     let told = told_of(&config, &[node.clone()]);
-    let expected = "virtual server shop answers 503 to everybody: JWT provider idp has no keys to check \
-                    tokens with; see below";
+    let expected = "virtual server shop returns 503 to all clients: JWT provider idp has no keys to verify \
+                    tokens with";
     assert_eq!(told, [expected]);
     node.status.as_mut().unwrap().jwt_providers[0].key_count = 1;
     assert_eq!(told_of(&config, &[node]), [""; 0], "the last keys stay");
@@ -135,7 +141,7 @@ fn members_for_want_of_which_clients_are_turned_away_come_before_others() {
     node.status.as_mut().unwrap().members = members.into();
     let raft = RaftStatus { has_quorum: true, leader_id: Some(1), ..RaftStatus::default() };
     let told = sentences(&crate::status::problems(&config, &raft, &[node]));
-    let expected = ["virtual server a answers 503", "pool web: member", "pool api: member"];
+    let expected = ["virtual server a returns 503", "pool web: member", "pool api: member"];
     assert_eq!(told.len(), expected.len(), "{told:?}");
     assert!(
         told.iter().zip(expected).all(|(told, expected)| told.starts_with(expected)),
@@ -156,10 +162,7 @@ fn a_region_whose_pool_is_down_is_named() {
         [AnyDraft::Region(asia), AnyDraft::VirtualServer(dns)].map(|it| Edit::put(it, "uid"));
     let config = config([], vec![]).edited(&edits, 2, 2).unwrap();
     let told = told_of(&config, &[seeing("n1", "api", OutageCause::AllDown)]);
-    assert!(
-        told[0].starts_with("virtual server dns turns away clients of region asia: "),
-        "{told:?}"
-    );
+    assert!(told[0].starts_with("virtual server dns rejects clients in region asia: "), "{told:?}");
     let told = told_of(&config, &[seeing("n1", "web", OutageCause::AllDown)]);
-    assert!(told.len() == 1 && !told[0].contains("everybody"), "{told:?}");
+    assert!(told.len() == 1 && !told[0].contains("all clients"), "{told:?}");
 }

@@ -138,3 +138,46 @@ async fn a_team_does_not_forward_the_ssh_port_of_a_node() {
     assert_eq!(refused.expect_problem(422, "invalid")["errors"][0]["code"], "address_conflict");
     node.put(&web, &dry_run, listening("web", "192.0.2.80", 22, &nat)).await.expect(200);
 }
+
+#[tokio::test]
+async fn message_keys_do_not_reveal_hidden_resources() {
+    let (node, admin, web) = teams().await;
+    let mut hidden = listening("db", "192.0.2.1", 8_000, &json!({ "pool": "web" }));
+    hidden["name"] = "classified".into();
+    node.put(&admin, "/api/v1/virtual-servers/classified", hidden).await.expect(201);
+
+    let wanted = listening("web", "192.0.2.1", 8_000, &json!({}));
+    let all = json!({ "virtual_servers": [wanted] });
+    for (who, sees_it) in [(&admin, true), (&web, false)] {
+        for reply in [
+            node.put(who, WEB, wanted.clone()).await,
+            node.post(who, "/api/v1/plan", all.clone()).await,
+            node.post(who, "/api/v1/apply", all.clone()).await,
+            node.delete(who, "/api/v1/pools/web").await,
+        ] {
+            assert!(reply.json()["message_key"]["id"].is_string(), "{}", reply.text);
+            assert_eq!(reply.text.contains("classified"), sees_it, "{}", reply.text);
+        }
+    }
+}
+
+#[tokio::test]
+async fn hidden_and_missing_resources_give_the_same_errors() {
+    let (node, admin, web) = teams().await;
+    let errors = async || {
+        let replies = [
+            node.put(&web, WEB, listening("web", "192.0.2.1", 80, &json!({ "pool": "db" }))).await,
+            node.get(&web, "/api/v1/pools/db").await,
+            node.delete(&web, "/api/v1/pools/db").await,
+        ];
+        replies.map(|reply| {
+            assert!(reply.status.is_client_error(), "{}", reply.text);
+            let mut problem = reply.json();
+            problem["request_id"].take();
+            problem
+        })
+    };
+    let hidden = errors().await;
+    node.delete(&admin, "/api/v1/pools/db").await.expect(204);
+    assert_eq!(hidden, errors().await);
+}

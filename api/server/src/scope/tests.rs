@@ -1,0 +1,60 @@
+use ballast_model::{AnyDraft, Problem};
+use serde_json::{Value, json};
+
+use super::listeners::ErrorFilter;
+use super::*;
+
+fn put(kind: Kind, name: &str, team: &str, spec: &Value) -> Edit {
+    let draft = json!({ "name": name, "labels": { "team": team }, "spec": spec });
+    Edit::put(AnyDraft::from_value(kind, draft).unwrap(), name)
+}
+
+fn server(name: &str, team: &str, address: &str, port: u16, pool: &str) -> Edit {
+    let spec = json!({ "protocol": "tcp", "addresses": [address], "ports": [port], "pool": pool });
+    put(Kind::VirtualServer, name, team, &spec)
+}
+
+fn teams() -> (Scope, Config) {
+    let edits = [
+        put(Kind::Pool, "web", "web", &json!({})),
+        put(Kind::Pool, "db", "db", &json!({})),
+        server("secret", "db", "0.0.0.0", 80, "db"),
+        server("overlaps", "web", "127.0.0.1", 80, "web"),
+        server("borrows", "web", "127.0.0.1", 81, "db"),
+        server("plain", "web", "127.0.0.1", 82, "web"),
+    ];
+    let scope = serde_json::from_value(json!(["team=web"])).unwrap();
+    (scope, Config::default().edited(&edits, 1, 1).unwrap())
+}
+
+#[test]
+fn a_conflict_is_shown_only_if_every_resource_in_it_is_known_to_be_visible() {
+    let (scope, config) = teams();
+    let edits = [server("created", "web", "127.0.0.1", 83, "web")];
+    let named = |name| Message::resource(Kind::VirtualServer, name);
+    for (message, name, is_shown) in [
+        (named("plain"), "plain", true),
+        (named("created"), "created", true),
+        (named("secret"), "secret", false),
+        (Message::list([named("plain"), named("secret")]), "secret", false),
+        // From a leader that is ahead of this node.
+        (named("newer"), "newer", false),
+        // From an older leader.
+        (Message::verbatim("virtual server secret listens there"), "secret", false),
+    ] {
+        let error = FieldError::new("/spec/addresses", "listener_conflict", message);
+        let failure = without_others(&scope, &config, &edits, Problem::invalid(vec![error]).into());
+        let response = serde_json::to_string(&failure.problem).unwrap();
+        assert_eq!(response.contains(name), is_shown, "{response}");
+    }
+}
+
+#[test]
+fn listener_errors_are_replaced_if_they_could_name_a_hidden_resource() {
+    let (scope, config) = teams();
+    let filter = ErrorFilter::new(&scope, &config);
+    assert!(filter.replacement("overlaps").unwrap().contains("in use"));
+    assert!(filter.replacement("borrows").is_some());
+    assert!(filter.replacement("deleted").is_some());
+    assert_eq!(filter.replacement("plain"), None);
+}

@@ -236,8 +236,8 @@ fn silence_that_a_session_is_not_granted_is_warned_of() {
     }
     let told = warnings(r#"{"idle_timeout_ms": 90000}"#);
     let expected = "virtual server v: udp.idle_timeout_ms (90000 ms) applies only after a member has responded; \
-        until then, a session \
-                    ends after 5000 ms of inactivity unless udp.first_answer_timeout_ms is set";
+                    until then, a session ends after 5000 ms of inactivity unless \
+                    udp.first_answer_timeout_ms is set";
     assert_eq!(told, [expected]);
 }
 

@@ -1,7 +1,7 @@
 //! `dist`: what users install, as a Debian package and as an archive for other distributions.
 //!
-//! Both hold the same tree: programs, systemd's units, man pages, completions, the example of a node's file, alerts and
-//! a dashboard.
+//! Both hold the same tree: programs, systemd units, man pages, completions, the manual, an example `node.toml`,
+//! alerts and a dashboard.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -81,6 +81,12 @@ pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, packing: Packing) -> 
         (packaging.join("monitoring/dashboard.json"), "usr/share/ballast/dashboard.json".into()),
     ] {
         copy(&from, &tree.join(to), 0o644)?;
+    }
+    // The unit and the alerts link to the manual.
+    let root = workspace::root();
+    let manual = workspace::files(&root.join("docs"), &[]);
+    for file in manual.iter().chain([&root.join("README.md")]) {
+        copy(file, &tree.join(document).join(file.strip_prefix(&root)?), 0o644)?;
     }
     open_to_all(&archive)?;
     let (package_level, archive_level) = if packing == Packing::Small { (9, 9) } else { (0, 1) };
@@ -170,8 +176,7 @@ fn debian(tree: &Path, folder: &Path, version: &str, level: u8) -> Result<PathBu
         .replace("@VERSION@", version)
         .replace("@ARCHITECTURE@", &architecture)
         .replace("@LIBRARIES@", &libraries(tree)?)
-        .replace("@SIZE_KIB@", &size.to_string())
-        .replace("@HOMEPAGE@", env!("CARGO_PKG_REPOSITORY"));
+        .replace("@SIZE_KIB@", &size.to_string());
     fs::create_dir_all(staged.join("DEBIAN"))?;
     fs::write(staged.join("DEBIAN/control"), control)?;
     for script in SCRIPTS {

@@ -73,6 +73,8 @@ test("the rules that a test request passes", async ({ page }) => {
   await trial.getByLabel("URL").first().fill("/api");
   await trial.getByRole("button", { name: "测试" }).click();
   await expect(trial.locator(".trial-steps").first()).toContainText("转发到 web");
+  await expect(trial.locator(".notice")).toContainText(/由 \w+ 算法选中/);
+  await expect(trial).not.toContainText("详细说明（英文）");
   await expectNoEnglish(trial);
   await shot(page, "zh-trial");
 });

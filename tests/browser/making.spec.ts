@@ -52,7 +52,7 @@ test("a site is made on one page, and answers", async ({ page }) => {
     await text(page, "Port").fill(String(shopPort));
     await text(page, "Servers").fill("127.0.0.1\n127.0.0.1:1 backup");
     await expect(page.getByText("Line 1: the port is missing")).toBeVisible();
-    await expect(page.getByText("Line 2: a backup server")).toBeVisible();
+    await expect(page.getByText("Line 2: this is a backup server")).toBeVisible();
     await text(page, "Servers").fill(servers());
     await expect(page.getByText("2 found: web-1, web-2")).toBeVisible();
     await text(page, "Health check path").fill("/health");

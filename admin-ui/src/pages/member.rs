@@ -6,13 +6,13 @@
 mod actions;
 
 use ballast_client::MemberAction;
-use ballast_model::status::Health;
+use ballast_model::status::{Health, MemberStatus};
 use ballast_model::{AdminState, Diagnostic};
 use leptos::prelude::*;
 
-use crate::components::{Button, Dialog, Foreign, HealthBadge, Said};
+use crate::components::{Button, Dialog, EnglishDetail, Foreign, HealthBadge, Said};
 use crate::format;
-use crate::i18n::{self, say, texts};
+use crate::i18n::{self, Language, say, texts};
 use crate::live::Live;
 use crate::summary::{Condition, MemberRow, Seen};
 
@@ -154,12 +154,20 @@ fn seen_by(seen: &Seen, now_ms: u64) -> AnyView {
     let facts: Vec<_> = std::iter::once(since).chain(probe).collect();
     let reason = (!status.reason.is_empty()).then(|| {
         let class = if status.health == Health::Down { "reason" } else { "quiet small" };
+        if let Some(summary) = translated_health(status) {
+            return view! {
+                <p class=class>{summary}</p>
+                <EnglishDetail text=status.reason.clone() />
+            }
+            .into_any();
+        }
         let diagnostic = reason_of(seen);
         view! {
             <p class=class>
                 <Said diagnostic />
             </p>
         }
+        .into_any()
     });
     let agent = status.agent.clone().map(|text| view! { <p class="small"><Foreign text /></p> });
     let traffic = status.last_error.as_ref().map(|error| {
@@ -183,6 +191,20 @@ fn seen_by(seen: &Seen, now_ms: u64) -> AnyView {
         </li>
     }
     .into_any()
+}
+
+/// A member with no failure has no diagnostic, so other languages get a summary of its health state.
+fn translated_health(status: &MemberStatus) -> Option<&'static str> {
+    if i18n::language() == Language::English || status.diagnostic.is_some() {
+        return None;
+    }
+    match status.health {
+        Health::Up if status.last_probe_us.is_some() => Some("健康检查判定该成员正常"),
+        Health::Up => Some("成员可用"),
+        Health::Checking => Some("正在等待健康检查结果"),
+        Health::Unmonitored => Some("服务器池未配置健康检查"),
+        Health::Down => None,
+    }
 }
 
 fn doing_text(action: MemberAction) -> &'static str {

@@ -79,6 +79,7 @@ fn an_address_finds_what_is_there_and_says_why() {
 #[test]
 fn what_is_wrong_is_offered_first_then_what_was_seen_last() {
     let diagnostic = Diagnostic {
+        message_key: None,
         code: "new".to_owned(),
         severity: Severity::Critical,
         resource: Some(Subject {

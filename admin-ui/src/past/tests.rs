@@ -219,3 +219,15 @@ fn a_search_covers_resources_that_only_the_details_list() {
     assert!(!line.holds_with("ada last", None));
     assert!(line.holds_with("ada last", Some(&digest)));
 }
+
+#[test]
+fn an_automatic_rollback_is_explained_by_the_console() {
+    let note = |actor: &str| {
+        let mut entry = HistoryEntry { action: "undo".to_owned(), ..HistoryEntry::default() };
+        actor.clone_into(&mut entry.origin.actor);
+        entry.note = Some("as stored".to_owned());
+        Line::of_change(&entry).note
+    };
+    assert_eq!(note("node/lb1"), "Not confirmed in time");
+    assert_eq!(note("user/ada"), "as stored");
+}

@@ -256,6 +256,7 @@ fn server_seen(
         declared: declared.to_owned(),
         address: address.to_owned(),
         listening: error.is_none(),
+        error_key: None,
         error: error.map(str::to_owned),
     }];
     let listeners = Reports::new(Some(&status)).listeners(&server);

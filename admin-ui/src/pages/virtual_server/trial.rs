@@ -15,7 +15,7 @@ use crate::components::{
     focus_first_fault, fresh_id,
 };
 use crate::forms::rules::{self, Span};
-use crate::i18n::{Language, either, language, say, texts, words};
+use crate::i18n::{Language, either, language, say, texts, translated, words};
 use crate::kind;
 use crate::pages::test_request::Answer;
 use crate::session::{Session, explain};
@@ -242,6 +242,10 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
     let (class, symbol) =
         if is_bad { ("notice bad", Symbol::Down) } else { ("notice good", Symbol::Up) };
     let title = outcome(&report);
+    let why = match translated(report.why_key.as_deref()) {
+        Some(text) => view! { <p class="small">{text}</p> }.into_any(),
+        None => view! { <EnglishDetail text=report.why.clone() /> }.into_any(),
+    };
     let reason = report.reason.clone().map(|code| {
         let reason = site.reasons.with(|reasons| reasons.find(&code));
         let (text, advice) = (reason.text.chosen().to_owned(), reason.advice.chosen().to_owned());
@@ -261,7 +265,7 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
             <div>
                 <strong>{title}</strong>
                 {reason}
-                <EnglishDetail text=report.why />
+                {why}
             </div>
         </div>
         {is_alone.then(|| view! { <p class="quiet">{Words::chosen().no_rules}</p> })}
@@ -284,6 +288,10 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
 fn translated_rule(site: Site, policy: &str, rule: &str, matched: bool) -> Option<String> {
     if language() == Language::English {
         return None;
+    }
+    // The API's placeholder for the rules of a policy that a scoped account may not see.
+    if rule == "(hidden)" {
+        return Some("应用了您范围之外的策略".to_owned());
     }
     let spans = site.policies.with_untracked(|policies| {
         let policy = policies.iter().find(|it| it["name"] == policy)?;

@@ -90,7 +90,9 @@ fn listeners(site: Site) -> AnyView {
         };
         let fault = |(node, why): &(String, String)| {
             let text = format!("{node}: {why}");
-            view! { <p class="reason" lang="en">{text}</p> }
+            // Errors without a translation stay in English.
+            let lang = why.is_ascii().then_some("en");
+            view! { <p class="reason" lang=lang>{text}</p> }
         };
         view! {
             <li class=class>

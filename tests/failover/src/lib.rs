@@ -167,6 +167,25 @@ impl World {
         waited.with_context(|| format!("{address} is held by nodes {last:?}"))
     }
 
+    /// Waits until the first two nodes are fit, one of them holds `address`, and the other one hears it; returns the owner.
+    /// Before that, the first holder of a new group may still yield. The cluster must have one group only.
+    ///
+    /// # Errors
+    /// When the election does not end in time.
+    pub async fn wait_for_settled_owner(&self, address: impl Into<IpAddr>) -> Result<usize> {
+        let address = address.into();
+        for index in [0, 1] {
+            self.wait_until_fit(index).await?;
+        }
+        wait_for_some("an owner that the standby hears", RETURN_LIMIT, async || {
+            let holders = self.holders(address).ok()?;
+            let [owner] = holders[..] else { return None };
+            let standby = self.cluster.client_of(1 - owner).node_status().await.ok()?;
+            standby.ha?.groups.first()?.heard.is_some().then_some(owner)
+        })
+        .await
+    }
+
     /// Waits until the node at `index`, and no other, holds `address`.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use ballast_client::WriteOptions;
 use ballast_model::status::{Health, KernelDriver, KernelStatus, KernelVirtualServer, ServedBy};
 use ballast_model::{
@@ -23,9 +23,10 @@ use ballast_model::{
     TrafficGroupSpec, VirtualServerSpec,
 };
 use ballast_test_support::exchange::ExchangeReport;
+use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{
-    ExchangeMember, ExchangeOptions, Host, Lab, Load, LoadOptions, LoadReport, NodeOptions,
-    exchange, process, wait_for,
+    Cluster, ExchangeMember, ExchangeOptions, Host, Lab, Load, LoadOptions, LoadReport,
+    NodeOptions, exchange, process, wait_for,
 };
 
 use crate::{LIMIT, RETURN_LIMIT, VRID, World};
@@ -224,7 +225,7 @@ impl PacketWorld {
         let wait = WriteOptions::new().wait_applied();
         let (draft, client) = (Draft::new(name, spec), self.world.cluster.client());
         let write = async || Ok(client.put(&draft, &wait).await?.not_applied);
-        write_until_applied(write).await.context(name.to_owned())?;
+        write_until_applied(&self.world.cluster, write).await.context(name.to_owned())?;
         self.wait_until_served_by(name, ServedBy::Kernel).await.map(drop)
     }
 
@@ -238,7 +239,9 @@ impl PacketWorld {
         by: ServedBy,
     ) -> Result<KernelVirtualServer> {
         let mut last = Vec::new();
-        let waited = wait_for("the right ones to serve", LIMIT, async || {
+        // The XDP program may still be loading.
+        let limit = if by == ServedBy::Kernel { LOAD_LIMIT } else { LIMIT };
+        let waited = wait_for("the right ones to serve", limit, async || {
             last.clear();
             for (index, node) in self.world.cluster.nodes.iter().enumerate() {
                 if node.role() == NodeRole::Traffic && node.is_started() {
@@ -301,20 +304,32 @@ impl PacketWorld {
     }
 }
 
-/// Repeats an idempotent write, which returns the nodes that have not applied it, while it times out. The first virtual
-/// server in the kernel loads the XDP program, which on a busy machine takes longer than a write waits.
+/// Repeats an idempotent write, which returns the nodes that have not applied it, until all have. The first virtual server
+/// in the kernel loads the XDP program, which on a busy machine takes longer than a write waits. A node also reports an error
+/// while its VRRP thread or its lease renewal is late, whatever was written. A refusal is reported again on every repetition.
 ///
 /// # Errors
-/// When a node refuses it, or does not apply it in time.
-pub async fn write_until_applied(write: impl AsyncFn() -> Result<Vec<String>>) -> Result<()> {
-    let until = Instant::now() + LOAD_LIMIT;
-    loop {
-        let not_applied = write().await?;
-        if !not_applied.iter().any(|node| node.ends_with("=timeout")) || Instant::now() > until {
-            ensure!(not_applied.is_empty(), "not applied: {not_applied:?}");
-            return Ok(());
+/// When the write fails, or a node does not apply it in time.
+pub async fn write_until_applied(
+    cluster: &Cluster,
+    write: impl AsyncFn() -> Result<Vec<String>>,
+) -> Result<()> {
+    let (started, mut loading_at) = (Instant::now(), Instant::now());
+    let outcome = wait_for_some("every node to apply the write", LOAD_LIMIT + LIMIT, async || {
+        let written = write().await;
+        let Ok(not_applied) = &written else { return Some(written) };
+        if not_applied.iter().any(|node| node.ends_with("=timeout")) {
+            loading_at = Instant::now();
         }
+        let is_late = loading_at.elapsed() > LIMIT || started.elapsed() > LOAD_LIMIT;
+        (not_applied.is_empty() || is_late).then_some(written)
+    });
+    let not_applied = outcome.await??;
+    if !not_applied.is_empty() {
+        let why = cluster.why_not_applied(&not_applied).await;
+        bail!(why);
     }
+    Ok(())
 }
 
 /// Has so many clients go on for a while: fails unless every one of them is answered, over the connection that it has

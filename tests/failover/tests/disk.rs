@@ -93,10 +93,17 @@ async fn world_with_a_disk() -> Result<(World, Disk, Probe)> {
     Ok((world, disk, probe))
 }
 
+/// A change of a kilobyte that differs for each `number`.
+fn filler(number: u32) -> Draft<PoolSpec> {
+    let mut filler = Draft::new("filler", PoolSpec::default());
+    filler.description = format!("{number:01000}");
+    filler
+}
+
 /// Whether a node says that it learns of no change.
 fn tells_of_no_change(node: &NodeStatus) -> bool {
     let mut errors = node.planes.iter().filter_map(|plane| plane.error.as_deref());
-    errors.any(|error| error.contains("no change"))
+    errors.any(|error| error.contains("cannot store configuration changes"))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,9 +117,7 @@ async fn a_full_disk_stops_no_traffic_and_moves_the_address_to_a_node_whose_disk
     let mut count = 0;
     wait_for("the address to move", LIMIT, async || {
         count += 1;
-        let mut filler = Draft::new("filler", PoolSpec::default());
-        filler.description = format!("{count:01000}");
-        drop(witness.put(&filler, &WriteOptions::new()).await);
+        drop(witness.put(&filler(count), &WriteOptions::new()).await);
         world.holders(vip).is_ok_and(|holders| holders == [1])
     })
     .await?;
@@ -129,9 +134,17 @@ async fn a_full_disk_stops_no_traffic_and_moves_the_address_to_a_node_whose_disk
     world.cluster.nodes[0].upgrade(LIMIT).await?;
     probe.wait_for_answers(200, LIMIT).await?;
     let client = world.cluster.client_of(0);
-    let problems = client.status().await?.problems;
-    ensure!(problems.iter().any(|it| it.contains("the disk of node-1 is full")), "{problems:?}");
-    ensure!(problems.iter().any(|it| it.contains("node-1 can't vote because")), "{problems:?}");
+    // The store may have opened in the last free blocks, and then fails only at a later write.
+    let mut problems = Vec::new();
+    let waited = wait_for("the status to name the full disk", RETURN_LIMIT, async || {
+        count += 1;
+        drop(client.put(&filler(count), &WriteOptions::new()).await);
+        problems = client.status().await.map(|status| status.problems).unwrap_or_default();
+        let texts = ["the disk of node-1 is full", "node-1 cannot vote because"];
+        texts.into_iter().all(|text| problems.iter().any(|it| it.contains(text)))
+    })
+    .await;
+    waited.with_context(|| format!("{problems:?}"))?;
     ensure!(client.metrics().await?.contains("\nballast_state_dir_full 1"));
     let other = Draft::new("other", PoolSpec::default());
     for (index, cause) in [(0, "the disk of node-1 is full"), (2, "because its disk is full")] {

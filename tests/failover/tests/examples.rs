@@ -125,6 +125,11 @@ async fn the_payment_gateway_admits_merchants_only_and_limits_each() -> Result<(
     folder.apply(world.cluster.ctl(), "payments.yaml", &replaced).await?;
     world.wait_for_one_holder(vip).await?;
     world.cluster.wait_for_health(&["pay-1", "pay-2"], Health::Up, LIMIT).await?;
+    // The workers follow the members' health a moment later.
+    wait_for("the first response", LIMIT, async || {
+        folder.get(&world.client, vip, "/", &["--cert", "bob", "--fail"]).await.is_ok()
+    })
+    .await?;
 
     let forged = ["--cert", "ann", "--header", "X-Client-Subject: CN=bob"];
     let seen = folder.get(&world.client, vip, "/headers", &forged).await?;

@@ -40,7 +40,7 @@ async fn a_node_that_starts_adopts_what_others_know_of_members_until_its_own_pro
     let mut last = None;
     let adopted = wait_for("the other's verdict", RETURN_LIMIT, async || {
         last = member(&world, 1).await.ok();
-        last.as_ref().is_some_and(|member| member.reason.ends_with("as node node-1 sees it"))
+        last.as_ref().is_some_and(|member| member.reason.ends_with("(reported by node node-1)"))
     })
     .await;
     adopted.with_context(|| format!("{last:?}"))?;

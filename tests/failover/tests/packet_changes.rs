@@ -59,7 +59,7 @@ async fn modes(world: &PacketWorld, shop: SocketAddr) -> Result<()> {
             let write = async || {
                 Ok(client.patch::<VirtualServerSpec>(name, &patch, &wait).await?.not_applied)
             };
-            write_until_applied(write).await.context(name)?;
+            write_until_applied(&world.world.cluster, write).await.context(name)?;
         }
         let node = world.world.cluster.nodes[0].host().ip();
         let expected = if mode == Mode::Nat { world.world.client.ip() } else { node };

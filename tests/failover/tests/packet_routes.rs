@@ -68,7 +68,7 @@ async fn limits(world: &PacketWorld) -> Result<()> {
         ensure!(verdict.to_string().contains("has reached its connection_limit"), "{verdict}");
         let late = background(client, "late", &format!("exec cat </dev/tcp/{vip}/{ECHO_PORT}"))?;
         let problem = world.world.wait_for_problem("connection_limit_reached", true).await?;
-        ensure!(problem.contains("limited drops new connections on node-1"), "{problem}");
+        ensure!(problem.contains("limited is dropping new connections on node-1"), "{problem}");
         drop(late);
         world.declare("limited", spec.clone()).await?;
         put_pool(world, "echo", ECHO_PORT, None).await?;

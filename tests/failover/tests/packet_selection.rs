@@ -110,6 +110,12 @@ async fn least_connections_counts_the_connections_from_before_a_failover() -> Re
     for load in &mut loads {
         go_on(load, BURST_COUNT).await?;
     }
+    // Copies are listed as soon as they are synced, but counted only by the next round of ageing.
+    wait_for("the new owner to count all connections", LIMIT, async || {
+        let servers = world.kernel_status(1).await.unwrap_or_default().virtual_servers;
+        servers.iter().filter(|it| it.open_flows == u64::from(BURST_COUNT)).count() == MODES.len()
+    })
+    .await?;
     for mode in MODES {
         loads.push(world.stay(mode, target(&world, mode), BURST_COUNT).await?);
         expect_connections(&world, mode, [10, 20, 30]).await?;

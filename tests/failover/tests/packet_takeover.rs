@@ -11,6 +11,7 @@ use ballast_model::{
     Draft, Failback, MemberSpec, Mode, NodeRole, PacketSettings, PoolSpec, TrafficGroupSpec,
     VirtualServerSpec,
 };
+use ballast_test_support::wait::wait_for_some;
 use ballast_test_support::{Decapsulator, Load, Process, Segment, process, wait_for};
 use ballast_tests_failover::packets::{DIRECT, FREE, GATEWAY, GROUP, PacketWorld, SOURCE, go_on};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
@@ -145,7 +146,11 @@ async fn idle_connections_survive_member_changes_and_a_move_and_are_counted_once
     expect_established(&world, false, [0, IDLE_COUNT]).await?;
     let mut query = ConnectionQuery::default();
     query.member = Some("m3".to_owned());
-    expect_in_flight(&world, [0, api.connections(&query).await?.matched_count]).await?;
+    let at_member = wait_for_some("a list from every node", LIMIT, async || {
+        api.connections(&query).await.ok().filter(|list| list.errors.is_empty())
+    })
+    .await?;
+    expect_in_flight(&world, [0, at_member.matched_count]).await?;
 
     std::fs::write(speak, "")?;
     let status = client.wait(LIMIT).await?;

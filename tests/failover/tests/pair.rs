@@ -50,7 +50,7 @@ async fn expect_only_second_origin(world: &World, vip: Ipv4Addr) -> Result<()> {
 async fn a_pair_drains_continues_alone_rejoins_and_fails_over_again() -> Result<()> {
     let mut world = pair().await?;
     let vip = floating(&world).await?;
-    let first = world.wait_for_one_holder(vip).await?;
+    let first = world.wait_for_settled_owner(vip).await?;
     let (survivor, client) = (1 - first, world.cluster.client_of(1 - first).clone());
     let early = client.continue_alone("demo").await.err().context("it drops a node that is up")?;
     ensure!(early.problem().is_some_and(|it| it.code == "node_alive"), "{early}");
@@ -164,7 +164,7 @@ async fn a_partitioned_pair_sends_member_changes_to_the_owner_and_keeps_its_last
 -> Result<()> {
     let world = pair().await?;
     let vip = floating(&world).await?;
-    let owner = world.wait_for_one_holder(vip).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
     let (active, standby) = (&world.cluster.nodes[owner], &world.cluster.nodes[1 - owner]);
     let client = world.cluster.client_of(1 - owner);
     let (action, options) = (MemberAction::ForceOffline, WriteOptions::new());
@@ -194,7 +194,7 @@ async fn a_partitioned_pair_sends_member_changes_to_the_owner_and_keeps_its_last
     .await?;
     let count = |text| notes.iter().filter(|note| note.contains(text)).count();
     ensure!((count("superseded"), count("last healthy member")) == (2, 1), "{notes:?}");
-    world.wait_for_one_holder(vip).await?;
+    world.wait_for_settled_owner(vip).await?;
     let answer = fetch(&world.client, vip.into()).await?;
     ensure!(answer.starts_with("origin-"), "{answer}");
     Ok(())
@@ -208,10 +208,7 @@ async fn a_survivor_keeps_its_address_against_a_dropped_node_that_still_runs() -
     let mut group = TrafficGroupSpec::new(VRID, [vip.into()]);
     group.failback = Failback { enabled: true, delay_s: 300 };
     world.put_group("floating", group).await?;
-    for index in [0, 1] {
-        world.wait_until_fit(index).await?;
-    }
-    let survivor = world.wait_for_one_holder(vip).await?;
+    let survivor = world.wait_for_settled_owner(vip).await?;
     let (dropped, client) = (&world.cluster.nodes[1 - survivor], world.cluster.client_of(survivor));
     client.fail_over("floating", Some(dropped.name())).await?;
     world.wait_for_holder(vip, 1 - survivor).await?;
@@ -234,12 +231,12 @@ async fn a_survivor_keeps_its_address_against_a_dropped_node_that_still_runs() -
 async fn a_wait_with_a_quorum_fails_while_the_owner_is_cut_off() -> Result<()> {
     let world = World::start(2).await?;
     let vip = floating(&world).await?;
-    let owner = world.wait_for_one_holder(vip).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
     let (cut_off, client) = (&world.cluster.nodes[owner], world.cluster.client_of(1 - owner));
     cut_off.host().link_down(Segment::Cluster)?;
     wait_for("a quorum without the owner", RETURN_LIMIT, async || {
         let status = client.status().await;
-        status.is_ok_and(|it| it.writable && it.leader.as_deref() != Some(cut_off.name()))
+        status.is_ok_and(|it| it.writable && it.leader.is_some_and(|name| name != cut_off.name()))
     })
     .await?;
     let (action, options) = (MemberAction::ForceOffline, WriteOptions::new().wait_applied());

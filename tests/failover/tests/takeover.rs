@@ -119,7 +119,8 @@ async fn one_silent_network_makes_no_second_owner_where_the_other_path_knows_bet
     // And it is told, by the problems and by the timeline.
     let client = world.cluster.client_of(1 - owner);
     wait_for("the veto to be told", LIMIT, async || {
-        let is_told = |problem: &String| problem.contains("is not heard on the segment");
+        let is_told =
+            |problem: &String| problem.contains("no VRRP advertisements arrive from node");
         client.ha().await.is_ok_and(|overview| overview.problems.iter().any(is_told))
     })
     .await?;
@@ -241,7 +242,7 @@ async fn a_planned_move_loses_no_request() -> Result<()> {
     wait_for("two moves with connections sent back", LIMIT, async || {
         let Ok(events) = client.ha_events(&HaEventsQuery::default()).await else { return false };
         let steps = events.items.iter().flat_map(|event| &event.steps);
-        let sent_back = steps.filter(|step| step.step.starts_with("connections sent back"));
+        let sent_back = steps.filter(|step| step.step.starts_with("existing connections relayed"));
         sent_back.filter(|step| step.error.is_none()).count() == 2
     })
     .await

@@ -111,10 +111,7 @@ async fn the_former_owner_closes_its_connections_in_every_process() -> Result<()
     });
     world.cluster.apply(&declaration).await?;
     world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
-    for index in [0, 1] {
-        world.wait_for_standby(index).await?;
-    }
-    let first = world.wait_for_one_holder(vip).await?;
+    let first = world.wait_for_settled_owner(vip).await?;
     let second = 1 - first;
     let url = format!("tcp://{vip}:7000/");
     let options = LoadOptions { connections: 2, rate: Some(20.0), ..LoadOptions::new(url) };
@@ -146,10 +143,7 @@ async fn upgrades_during_writes_move_no_address_and_report_no_outage() -> Result
     let mut world = World::start(1).await?;
     let vip = world.address(100);
     world.put_group("floating", TrafficGroupSpec::new(VRID, [vip.into()])).await?;
-    for index in [0, 1] {
-        world.wait_for_standby(index).await?;
-    }
-    let owner = world.wait_for_one_holder(vip).await?;
+    let owner = world.wait_for_settled_owner(vip).await?;
     let before = transitions(&world, 1 - owner).await?.len();
     let peer = world.cluster.client_of(1 - owner).clone();
     let writing = async {

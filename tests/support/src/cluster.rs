@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use ballast_client::{Client, Trust, WriteOptions};
 use ballast_model::api::ApplyReport;
 use ballast_model::status::{ClusterStatus, Health, MemberStatus};
@@ -152,8 +152,17 @@ impl Cluster {
     pub async fn apply(&self, declaration: &impl Serialize) -> Result<ApplyReport> {
         let options = WriteOptions::new().wait_applied();
         let written = self.client().apply(declaration, &PlanOptions::default(), &options).await?;
-        ensure!(written.not_applied.is_empty(), "not applied: {}", written.not_applied.join(", "));
+        if !written.not_applied.is_empty() {
+            let why = self.why_not_applied(&written.not_applied).await;
+            bail!(why);
+        }
         Ok(written.value)
+    }
+
+    /// Describes a write that some nodes have not applied. The response has no cause, so this adds the status's problems.
+    pub async fn why_not_applied(&self, not_applied: &[String]) -> String {
+        let problems = self.status().await.map(|status| status.problems);
+        format!("not applied: {}; problems: {problems:?}", not_applied.join(", "))
     }
 
     /// The cluster's status as seen by the first node that is started.

@@ -19,6 +19,10 @@ use crate::process::{self, Heir, Process};
 use crate::programs;
 use crate::wait::wait_for;
 
+/// The log line at the start of an upgrade, in this version and in released ones.
+const UPGRADE_STARTED: [&str; 2] = ["starting upgrade", "an upgrade begins"];
+/// The log line after the handover, in this version and in released ones.
+const UPGRADE_SERVING: [&str; 2] = ["the new process is serving", "the new process serves"];
 /// Longest time for `init` and `join`.
 const SETUP_LIMIT: Duration = Duration::from_secs(60);
 
@@ -354,26 +358,26 @@ impl Node {
     /// # Errors
     /// When that does not happen; the end of the log is quoted.
     pub async fn upgrade(&mut self, limit: Duration) -> Result<u32> {
-        let begun = self.upgrades("an upgrade begins").len();
-        let served = self.upgrades("the new process serves").len();
+        let begun = self.upgrades(UPGRADE_STARTED).len();
+        let served = self.upgrades(UPGRADE_SERVING).len();
         self.sigusr2()?;
         let waited = wait_for("an upgrade to begin", limit, async || {
-            self.upgrades("an upgrade begins").len() > begun
+            self.upgrades(UPGRADE_STARTED).len() > begun
         });
         waited.await.with_context(|| self.log_tail(25))?;
-        let pid = self.upgrades("an upgrade begins").last().copied().context("it has begun")?;
+        let pid = self.upgrades(UPGRADE_STARTED).last().copied().context("it has begun")?;
         self.heirs.push(Heir::of(pid)?);
         let waited = wait_for("the new process to serve", limit, async || {
-            self.upgrades("the new process serves").len() > served
+            self.upgrades(UPGRADE_SERVING).len() > served
         });
         waited.await.with_context(|| self.log_tail(25))?;
         Ok(pid)
     }
 
-    /// The processes of which its log says this.
-    fn upgrades(&self, what: &str) -> Vec<u32> {
+    /// The process IDs in the log lines that contain one of these texts.
+    fn upgrades(&self, what: [&str; 2]) -> Vec<u32> {
         let text = fs::read_to_string(&self.log).unwrap_or_default();
-        let lines = text.lines().filter(|line| line.contains(what));
+        let lines = text.lines().filter(|line| what.iter().any(|it| line.contains(it)));
         let number = |line: &str| {
             let (_, after) = line.split_once("pid=")?;
             after.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
@@ -383,7 +387,7 @@ impl Node {
 
     /// Has the processes end with this node that it has started by itself, as it does to take up new keys.
     pub fn adopt_heirs(&mut self) {
-        let begun = self.upgrades("an upgrade begins").into_iter().skip(self.heirs.len());
+        let begun = self.upgrades(UPGRADE_STARTED).into_iter().skip(self.heirs.len());
         // An error means that it has ended already.
         self.heirs.extend(begun.filter_map(|pid| Heir::of(pid).ok()));
     }

@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use crate::declared::{PoolView, ServerView};
 use crate::ha;
+use crate::i18n::translated;
 use crate::packets;
 
 /// Width of the picture of a pool, in units of its own.
@@ -128,8 +129,9 @@ impl<'a> Reports<'a> {
                 for (node, told) in of_it.iter().filter(|(_, told)| !told.listening) {
                     // Of a range the first fault of each node says enough.
                     if faults.iter().all(|(known, _)| known != node) {
-                        let why =
-                            told.error.clone().unwrap_or_else(|| "is not listening".to_owned());
+                        let why = translated(told.error_key.as_deref())
+                            .or_else(|| told.error.clone())
+                            .unwrap_or_else(|| "is not listening".to_owned());
                         faults.push(((*node).to_owned(), why));
                     }
                 }
@@ -301,7 +303,10 @@ pub(crate) fn host_names(
             host: declared.host.clone(),
             addresses: of_it.clone().flat_map(|(_, dns)| dns.addresses.clone()).collect(),
             faults: of_it
-                .filter_map(|(node, dns)| Some(((*node).to_owned(), dns.error.clone()?)))
+                .filter_map(|(node, dns)| {
+                    let why = translated(dns.error_key.as_deref()).or_else(|| dns.error.clone());
+                    Some(((*node).to_owned(), why?))
+                })
                 .collect(),
         }
     });

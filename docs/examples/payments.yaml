@@ -19,7 +19,7 @@ pools:
     spec:
       algorithm: least_connections
       monitors: [health]
-      # Retry only if the member can't have seen the request.
+      # Retry only if the request never reached the member.
       retry: {causes: [connect_failure]}
       members:
         - {name: pay-1, address: 10.0.0.21, port: 8080}

@@ -6,7 +6,7 @@ traffic_groups:
 
 monitors:
   - name: health
-    # The members terminate TLS, and report their health in plain HTTP on another port.
+    # The members terminate TLS, so health checks use plain HTTP on another port.
     spec: {type: http, port: 8080, interval_ms: 1000, timeout_ms: 1000, http: {path: /health}}
 
 pools:

@@ -14,7 +14,7 @@ use ballast_api::NodeView;
 use ballast_clock::now_ms;
 use ballast_model::ha::GroupState;
 use ballast_model::{
-    AnyDraft, Availability, Command, CommandBody, Edit, Kind, NodeRole, Origin, Outcome,
+    AnyDraft, Availability, Command, CommandBody, Edit, Kind, Message, NodeRole, Origin, Outcome,
     Precondition, ResourceRef,
 };
 use ballast_raft_store::Store;
@@ -68,7 +68,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
     }
     let referrers = config.referrers(&ResourceRef { kind: Kind::Node, name: node.name.clone() });
     if !referrers.is_empty() {
-        let names: Vec<_> = referrers.iter().map(ToString::to_string).collect();
+        let names: Vec<_> = referrers.iter().map(|it| Message::from(it).to_string()).collect();
         return Err(format!(
             "it is still listed in `nodes` of {}; remove it there first",
             names.join(", ")

@@ -38,6 +38,7 @@ pub(crate) mod old_processes;
 mod readiness;
 mod records;
 mod report;
+mod rule_hits;
 
 pub(crate) use follow::{follow, observe, settle};
 pub(crate) use measure::field_names;

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ballast_api::{
-    Applied, AuditExport, NodeView, ServerTest, TailFeed, TokenUses, WebAnswer, WebRequest,
+    Applied, AuditExport, NodeRuleHits, NodeView, RuleHitsQuery, ServerTest, TailFeed, TokenUses,
+    WebAnswer, WebRequest,
 };
 use ballast_clock::now_ms;
 use ballast_ha::Ha;
@@ -355,6 +356,10 @@ impl NodeView for View {
 
     fn ask(&self, request: WebRequest) -> BoxFuture<'static, Result<WebAnswer, String>> {
         Box::pin(web::ask(request))
+    }
+
+    fn rule_hits(&self, query: &RuleHitsQuery) -> NodeRuleHits {
+        self.traffic.as_ref().map(|traffic| traffic.rule_hits(query)).unwrap_or_default()
     }
 
     fn token_uses(&self) -> Option<&TokenUses> {

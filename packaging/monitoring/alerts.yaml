@@ -21,7 +21,7 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape any traffic node"
           description: "Clients are probably not being served. Check that ballastd is running on the nodes (`systemctl status ballast`). If it is, check the network and the scrape job's token and CA certificate."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastnotrafficnode"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastnotrafficnode"
       # Six rejected clients a minute is more than an isolated failure. Failures caused by the client or intended by a rule are not counted.
       - alert: BallastClientsTurnedAway
         expr: |-
@@ -36,7 +36,7 @@ groups:
         annotations:
           summary: "Virtual server {{ $labels.virtual_server }} is rejecting clients: {{ $labels.reason }}"
           description: "Look up the reason in reasons.md, or in packets.md for the kernel modes. `ballastctl status` shows the members, limits or nodes responsible."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastclientsturnedaway"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastclientsturnedaway"
       # Members are checked within seconds of startup. Pools whose members are all disabled are excluded, because that is intentional.
       - alert: BallastPoolDown
         expr: |-
@@ -48,7 +48,7 @@ groups:
         annotations:
           summary: "Pool {{ $labels.pool }} has no available members"
           description: "Virtual servers that depend on this pool are rejecting clients. `ballastctl status` shows each member's last health check result."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastpooldown"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastpooldown"
       # This allows time for addresses that come up late during boot.
       - alert: BallastNotListening
         expr: |-
@@ -59,7 +59,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} is not listening on some virtual server addresses"
           description: "Connections to these addresses are refused. `ballastctl status` shows the address and the cause, which is often another process using the port."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastnotlistening"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastnotlistening"
       # One completed handshake clears a member, so a single client with a broken route does not trigger the alert.
       - alert: BallastHandshakesFailing
         expr: |-
@@ -70,8 +70,8 @@ groups:
         annotations:
           summary: "Members of virtual server {{ $labels.virtual_server }} are not completing TCP handshakes"
           description: "Clients sent to these members time out, even if health checks pass. `ballastctl status` shows the members and the likely cause: a wrong gateway, a missing address on `lo`, or `rp_filter`."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballasthandshakesfailing"
-      # The node restores what it can within a second. Anything that remains needs an operator.
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballasthandshakesfailing"
+      # The node restores the sysctls on `lo` within a second. Any other needs an operator.
       - alert: BallastForwardingOff
         expr: |-
           ballast_packet_sysctl{state="switched_off"} == 1
@@ -81,7 +81,7 @@ groups:
         annotations:
           summary: "{{ $labels.sysctl }} is off on node {{ $labels.instance }}"
           description: "The node cannot forward packets, and hands over its traffic groups if another node is healthy. Set the sysctl to 1, and check /etc/sysctl.d for the setting that turned it off."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastforwardingoff"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastforwardingoff"
       # This allows time to configure the nodes one at a time.
       - alert: BallastForwardingDiffers
         expr: |-
@@ -93,7 +93,7 @@ groups:
         annotations:
           summary: "{{ $labels.sysctl }} is off on node {{ $labels.instance }} but enabled on other nodes"
           description: "While this node is their gateway, members in mode `nat` cannot reach other networks. Set the sysctl to 1, and persist it in /etc/sysctl.d."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastforwardingdiffers"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastforwardingdiffers"
       # A node that can fix this by switching to generic XDP does so within a minute.
       - alert: BallastDeviceLosesPackets
         expr: |-
@@ -104,7 +104,7 @@ groups:
         annotations:
           summary: "A network interface on node {{ $labels.instance }} is losing packets handled by the XDP program"
           description: "`ballastctl status` shows the interface and the setting to change."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastdevicelosespackets"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastdevicelosespackets"
       # Nodes are scraped at different times, so during a failover a group can appear to have no owner for one interval.
       - alert: BallastAddressUnowned
         expr: |-
@@ -115,7 +115,7 @@ groups:
         annotations:
           summary: "No node owns the floating addresses of traffic group {{ $labels.group }}"
           description: "The addresses are unreachable, unless their owner is a node that Prometheus cannot scrape. `ballastctl ha status` shows why each node cannot own the group."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastaddressunowned"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastaddressunowned"
       # Nodes are scraped at different times, so during a failover a group can appear to have two owners for one interval.
       - alert: BallastAddressOwnedTwice
         expr: |-
@@ -126,7 +126,7 @@ groups:
         annotations:
           summary: "Multiple nodes own the floating addresses of traffic group {{ $labels.group }}"
           description: "Connections fail at random (split brain). The owners are not receiving each other's advertisements. Check the network between them, and look for switches that drop multicast."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastaddressownedtwice"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastaddressownedtwice"
       # The node has retried several times by then.
       - alert: BallastFailoverHookFailing
         expr: |-
@@ -137,7 +137,7 @@ groups:
         annotations:
           summary: "The failover hook of traffic group {{ $labels.group }} is failing on its owner {{ $labels.instance }}"
           description: "In a cloud, traffic still goes to the previous owner. `ballastctl ha status` shows the hook's error."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastfailoverhookfailing"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastfailoverhookfailing"
       # A leader election takes 2 s at most.
       - alert: BallastNoQuorum
         expr: |-
@@ -148,7 +148,7 @@ groups:
         annotations:
           summary: "The cluster has lost quorum: the configuration is read-only"
           description: "Traffic continues to flow. `ballastctl status` lists the missing nodes. Start them, or check the network between the nodes."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastnoquorum"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastnoquorum"
       # A temporary file fills a disk only briefly.
       - alert: BallastDiskFull
         expr: |-
@@ -159,7 +159,7 @@ groups:
         annotations:
           summary: "The disk that holds the state directory of node {{ $labels.instance }} is full"
           description: "The node keeps serving its last configuration but cannot store changes, which leaves a two-node cluster without a quorum. Free at least 16 MiB, and the node recovers automatically."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastdiskfull"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastdiskfull"
       # A CA normally issues the first certificate within a few minutes, DNS propagation included.
       - alert: BallastCertificateMissing
         expr: |-
@@ -170,7 +170,7 @@ groups:
         annotations:
           summary: "Virtual server {{ $labels.virtual_server }} has no certificate: every TLS handshake fails"
           description: "The CA has not issued any of its certificates yet. `ballastctl certificate status` shows the CA's error. Fix the cause, then run `ballastctl certificate renew`."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastcertificatemissing"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastcertificatemissing"
       # This leaves a day to act. The short delay avoids an alert just after a renewal. Certificates that are valid for a day or less are excluded until their renewal is overdue.
       - alert: BallastCertificateEnds
         expr: |-
@@ -183,8 +183,8 @@ groups:
         annotations:
           summary: "Certificate {{ $labels.certificate }} expires within a day or has expired"
           description: "Clients reject an expired certificate. Renew it and upload the new one under the same name; existing connections stay open. For an ACME certificate, `ballastctl certificate status` shows why it has not been renewed."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastcertificateends"
-      # The alert starts `expiry_warning_days` before expiry, which is set per certificate (default 30). An ACME certificate counts once its renewal is overdue.
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastcertificateends"
+      # The alert starts `expiry_warning_days` before expiry, which is set per certificate (default 30). For an ACME certificate, the period starts when renewal is overdue.
       - alert: BallastCertificateExpiring
         expr: |-
           max by (job, cluster, certificate) (ballast_certificate_expiring) == 1
@@ -194,7 +194,7 @@ groups:
         annotations:
           summary: "Certificate {{ $labels.certificate }} needs to be renewed"
           description: "Renew it and upload the new one under the same name. For certificates that are valid for only a few days, lower `expiry_warning_days`. For an ACME certificate, `ballastctl certificate status` shows why it has not been renewed."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastcertificateexpiring"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastcertificateexpiring"
       # The first retry comes after a minute, so a single transient error does not trigger the alert.
       - alert: BallastCertificateOrderFailed
         expr: |-
@@ -205,7 +205,7 @@ groups:
         annotations:
           summary: "The ACME order for certificate {{ $labels.certificate }} has failed"
           description: "The current certificate, if any, stays in use, but does not cover names added since it was issued. `ballastctl certificate status` shows the CA's error and the time of the next attempt."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastcertificateorderfailed"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastcertificateorderfailed"
       # This matches the threshold of the status problem `virtual_server_failing`: 90% of responses, and ten errors a minute.
       - alert: BallastVirtualServerFailing
         expr: |-
@@ -220,7 +220,7 @@ groups:
         annotations:
           summary: "Nearly all responses from virtual server {{ $labels.virtual_server }} are 5xx errors"
           description: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members, even if their health checks pass. In that case, roll back the last release."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastvirtualserverfailing"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastvirtualserverfailing"
       # A 5% error rate is more than a deployment normally causes. Below six errors a minute, the percentage is not meaningful.
       - alert: BallastErrors
         expr: |-
@@ -235,7 +235,7 @@ groups:
         annotations:
           summary: "More than 5% of responses from virtual server {{ $labels.virtual_server }} are 5xx errors"
           description: "Run `ballastctl tail --status 5xx`. Errors without a reason come from the members. For the others, look up the reason."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballasterrors"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballasterrors"
       # Normal latency varies by application, so each virtual server is compared with its own previous day. A factor of four is two histogram buckets.
       - alert: BallastSlow
         expr: |-
@@ -250,7 +250,7 @@ groups:
         annotations:
           summary: "Virtual server {{ $labels.virtual_server }} is responding four times slower than on the previous day"
           description: "The slowest 10% of requests wait more than half a second. The phase timings show whether members are slow, saturated or hard to reach."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastslow"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastslow"
       # This allows time for a restart or deployment. Disabled and drained members are excluded, because they are under maintenance.
       - alert: BallastMemberDown
         expr: |-
@@ -262,8 +262,8 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of pool {{ $labels.pool }} is down"
           description: "The remaining members take its traffic. `ballastctl status` shows its last health check result and which nodes see it as down."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastmemberdown"
-      # This allows time for a restart or upgrade. A target counts as a node for a week after its last successful scrape, regardless of the job name.
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmemberdown"
+      # This allows time for a restart or upgrade. Any target that exposed Ballast metrics in the past week is treated as a node, whatever its job name.
       - alert: BallastNodeDown
         expr: |-
           up == 0 and on (job, instance) last_over_time(ballast_build_info[7d])
@@ -273,7 +273,7 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape node {{ $labels.instance }}"
           description: "The remaining nodes cover for it, but another failure may cause an outage. If `ballastctl status` can reach the node, check the scrape job's token and CA certificate, and any firewall."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastnodedown"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastnodedown"
       # This allows time for planned maintenance. A cluster with one traffic node has no standby by design.
       - alert: BallastNoStandby
         expr: |-
@@ -286,7 +286,7 @@ groups:
         annotations:
           summary: "Traffic group {{ $labels.group }} has no standby"
           description: "If the owner fails, the group's addresses become unreachable. `ballastctl ha status` shows why the other nodes cannot take over. Often a node was left in maintenance."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastnostandby"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastnostandby"
       # This allows time for a link to renegotiate.
       - alert: BallastGroupInterfaceDown
         expr: |-
@@ -297,7 +297,7 @@ groups:
         annotations:
           summary: "An interface of traffic group {{ $labels.group }} is down or missing on {{ $labels.instance }}"
           description: "The node cannot serve all of the group's networks. `ballastctl ha status` shows the interface."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastgroupinterfacedown"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastgroupinterfacedown"
       # A node that has just started or joined has caught up by then.
       - alert: BallastNodeWithoutQuorum
         expr: |-
@@ -309,7 +309,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} is not receiving changes, although the cluster has a quorum"
           description: "The node keeps serving its last configuration. Its disk is full or failing, or it cannot reach the other nodes. Its log shows which."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastnodewithoutquorum"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastnodewithoutquorum"
       # A node that has just started or joined has caught up by then.
       - alert: BallastNodeStale
         expr: |-
@@ -320,7 +320,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} is serving a stale configuration"
           description: "The node hands its traffic groups over to an up-to-date node. Check its disk and its link to the leader."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastnodestale"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastnodestale"
       # This allows time for a peer to reboot.
       - alert: BallastMemberChangesPending
         expr: |-
@@ -331,7 +331,7 @@ groups:
         annotations:
           summary: "Member changes on node {{ $labels.instance }} are waiting for a quorum"
           description: "The changes are in effect on that node only. Bring the other nodes back, or run `ballastctl cluster continue-alone`."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastmemberchangespending"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmemberchangespending"
       # The node is compared with what other nodes had applied a minute earlier, so a steady stream of changes does not count as lag.
       - alert: BallastNodeBehind
         expr: |-
@@ -344,7 +344,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} has not applied the latest configuration"
           description: "Its clients are served with an earlier configuration. `ballastctl status` shows what is blocking the node."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastnodebehind"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastnodebehind"
       # This allows time for transient errors to clear, such as an interface that comes up late.
       - alert: BallastPlaneFailed
         expr: |-
@@ -355,7 +355,7 @@ groups:
         annotations:
           summary: "A component of node {{ $labels.instance }} is failing: {{ $labels.plane }}"
           description: "The rest of the node is working. `ballastctl status` shows what is failing and why."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastplanefailed"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastplanefailed"
       # The node retries every minute.
       - alert: BallastBackupFailed
         expr: |-
@@ -366,7 +366,7 @@ groups:
         annotations:
           summary: "A scheduled backup is failing on node {{ $labels.instance }}"
           description: "Earlier backups are kept. `ballastctl status` shows the cause. Often the directory is full or not writable by the service."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastbackupfailed"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastbackupfailed"
       # This allows time for a receiver restart or a leader change.
       - alert: BallastAuditExportBehind
         expr: |-
@@ -378,7 +378,7 @@ groups:
         annotations:
           summary: "The audit trail is not reaching syslog"
           description: "Pending entries are sent when the receiver is back, as long as they are among the last 1,000 changes. `ballastctl status` shows the error. Check that every node has `audit.syslog` set."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastauditexportbehind"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastauditexportbehind"
       # The entries are permanently lost, so waiting does not help.
       - alert: BallastAuditEntriesLost
         expr: |-
@@ -389,7 +389,7 @@ groups:
         annotations:
           summary: "Audit entries were removed before they reached syslog"
           description: "`ballastctl status` shows their indexes. Save the node logs for that period, which still list the requests. The alert clears after a day."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastauditentrieslost"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastauditentrieslost"
       # The Raft log, the history and a new snapshot alongside the old one can take about 200 MiB.
       - alert: BallastDiskNearlyFull
         expr: |-
@@ -400,7 +400,7 @@ groups:
         annotations:
           summary: "The disk that holds the state directory of node {{ $labels.instance }} is nearly full"
           description: "If the disk fills up, the node stops receiving changes and other nodes take over its addresses. Free some space, starting with old logs and backups."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastdisknearlyfull"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastdisknearlyfull"
       # The status warns at 1 s. This threshold is higher because the scrape duration adds to the measured skew.
       - alert: BallastClocksApart
         expr: |-
@@ -413,7 +413,7 @@ groups:
         annotations:
           summary: "Node clocks differ by more than 2 s"
           description: "Session and certificate validity depend on each node's clock, and skew makes logs hard to correlate. Sync all nodes with the same NTP servers."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastclocksapart"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastclocksapart"
       # Above 80%, the node rejects new connections, lowest priority first.
       - alert: BallastShortOfResources
         expr: |-
@@ -424,7 +424,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} is running low on {{ $labels.resource }}"
           description: "Add a node, or give this one more resources: raise `LimitNOFILE` for file descriptors, or add memory."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastshortofresources"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastshortofresources"
       # This should never happen.
       - alert: BallastPanicked
         expr: |-
@@ -433,6 +433,6 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Node {{ $labels.instance }} has lost connections to a bug in Ballast"
+          summary: "Node {{ $labels.instance }} dropped connections because of a bug in Ballast"
           description: "Please report the bug, and include the node's log."
-          runbook_url: "https://github.com/ballast-lb/ballast/blob/main/docs/monitoring.md#ballastpanicked"
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastpanicked"

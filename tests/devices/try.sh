@@ -173,7 +173,7 @@ expect_nat() {
 }
 
 expect_workers() {
-  expect "$1: the status says why workers serve" says "is behind $2" ballastctl status
+  expect "$1: the status says why workers serve" says "is reached through $2" ballastctl status
   expect "$1: the program is at ${3:-outside:native}" is_attached "${3:-outside:native}"
   expect "$1: nat by workers" exchanges 192.0.2.1 1
 }

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: continue_alone
-short_description: Continue with one node after the others have failed
+short_description: Continue with a single node after the others have failed
 description:
   - >-
     The node that receives the request drops all other nodes, so that it has a quorum on its own. Traffic is not

@@ -61,6 +61,10 @@ pub struct IndexedResource {
     /// The resources that this one refers to, without duplicates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub uses: Vec<ResourceRef>,
+    /// The host names that a policy matches, a certificate covers, or a virtual server selects by SNI. Lowercase, sorted,
+    /// and limited to the first 1,000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_names: Vec<String>,
 }
 
 /// The revision that an `ETag` of a resource stands for, as it was given out or as a proxy made it when it

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use serde::{Deserialize, Serialize};
 
+use crate::message::{Message, MessageKey};
 use crate::status::MemberStatus;
 
 /// A hypothetical request to evaluate.
@@ -69,6 +70,9 @@ pub struct ExplainReport {
     pub member: Option<String>,
     /// Why this member was selected, or why none was.
     pub why: String,
+    /// The ID and parameters of `why`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why_key: Option<Box<MessageKey>>,
     /// The current status of the pool's members on this node.
     pub members: Vec<MemberStatus>,
 }
@@ -94,6 +98,13 @@ pub struct ExplainStep {
     /// The rule's actions, if it matches.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub does: Vec<String>,
+}
+
+impl ExplainReport {
+    /// Replaces `why` and its key.
+    pub fn set_why(&mut self, why: Message) {
+        Message { text: self.why, key: self.why_key } = why;
+    }
 }
 
 impl ExplainRequest {

@@ -9,6 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::diagnostic::Diagnostic;
+use crate::message::MessageKey;
 use crate::spec::node::Availability;
 use crate::spec::traffic_group::Placement;
 
@@ -363,6 +364,9 @@ pub struct HaTransition {
     /// A human-readable description of the heartbeat status at the time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat: Option<String>,
+    /// The ID and parameters of `heartbeat`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heartbeat_key: Option<Box<MessageKey>>,
     /// The scheduling delay of the VRRP thread when it made the decision, in µs.
     pub late_us: u64,
     /// The actions taken, with their timing.
@@ -375,6 +379,9 @@ pub struct HaTransition {
 pub struct HaStep {
     /// The action, such as `addresses added`.
     pub step: String,
+    /// The ID and parameters of `step`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_key: Option<Box<MessageKey>>,
     /// Time from the decision to this action, in µs.
     pub after_us: u64,
     /// The error, if the action failed.
@@ -488,6 +495,9 @@ pub struct MoveReport {
     /// Why the failover failed. The previous owner still owns the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The ID and parameters of `error`, if the failover was refused before it started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_key: Option<Box<MessageKey>>,
 }
 
 #[cfg(test)]

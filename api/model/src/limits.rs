@@ -130,7 +130,7 @@ limits! {
         pub const POLICY_TEXT_MAX_BYTES: usize = 4_096;
         /// Maximum length of a regular expression, in bytes.
         pub const POLICY_REGEX_MAX_BYTES: usize = 1_024;
-        /// Maximum size of a regular expression with its repetitions expanded, in bytes and byte ranges.
+        /// Maximum size of a regular expression after expanding repetitions; each byte or byte range counts as 1.
         pub const POLICY_REGEX_MAX_COST: usize = 10_000;
         /// Maximum expanded size of all regular expressions in a policy combined, in bytes and byte ranges.
         pub const POLICY_REGEX_TOTAL_MAX_COST: usize = 100_000;
@@ -245,8 +245,7 @@ limits! {
         pub const NOTE_MAX_BYTES: usize = 1_024;
         /// Maximum changes retained; the oldest are removed first.
         pub const HISTORY_MAX_COUNT: usize = 1_000;
-        /// Maximum total compressed size of past resource versions, in bytes; those of the oldest changes are removed
-        /// first.
+        /// Maximum total compressed size of past resource versions, in bytes; the oldest versions are removed first.
         pub const HISTORY_MAX_BYTES: usize = 64 * 1024 * 1024;
         /// Maximum audit entries retained for denied attempts, each with up to 100 attempts.
         pub const REFUSALS_KEPT_MAX_COUNT: usize = 500;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::diagnostic::Diagnostic;
 use crate::ha::HaTransition;
 use crate::resource::ResourceRef;
 use crate::status::Health;
@@ -152,6 +153,9 @@ pub struct Mark {
     /// The event type and details.
     #[serde(flatten)]
     pub body: MarkBody,
+    /// The event's `reason` as a code with parameters. Absent for configuration changes and for marks of older nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diagnostic: Option<Box<Diagnostic>>,
 }
 
 /// The event that a chart annotation represents.
@@ -200,7 +204,8 @@ impl Mark {
     pub fn of_transition(transition: &HaTransition) -> Self {
         let HaTransition { at_ms, node, group, message, .. } = transition;
         let (node, group, reason) = (node.clone(), group.clone(), message.clone());
-        Self { at_ms: *at_ms, body: MarkBody::Ha { node, group, reason } }
+        let diagnostic = transition.diagnostic.clone();
+        Self { at_ms: *at_ms, body: MarkBody::Ha { node, group, reason }, diagnostic }
     }
 
     /// Leaves out why the configuration was changed.

@@ -274,6 +274,9 @@ pub struct DnsStatus {
     pub next_at_ms: u64,
     /// Why the last lookup failed. The last successful result remains in use.
     pub error: Option<String>,
+    /// The ID and parameters of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_key: Option<Box<MessageKey>>,
     /// Successful lookups since the node started.
     pub answers_total: u64,
     /// Failed lookups since the node started.
@@ -355,6 +358,9 @@ pub struct ListenerStatus {
     pub listening: bool,
     /// Why the node is not listening.
     pub error: Option<String>,
+    /// The ID and parameters of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_key: Option<Box<MessageKey>>,
 }
 
 /// The status of a member, as seen by one node.
@@ -393,7 +399,7 @@ pub struct MemberStatus {
     /// TLS handshake error or a protocol violation in the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<MemberError>,
-    /// A description of any change made by the member's agent, such as `the agent says 50 % of the weight`.
+    /// A description of any change made by the member's agent, such as `agent reports weight 50%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<String>,
 }

@@ -5,7 +5,7 @@
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use ballast_model::Kind;
+use ballast_model::{Kind, message};
 
 use crate::failure::Failure;
 
@@ -33,7 +33,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self' 'wa
 const NOT_BUILT: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
     <title>Ballast</title><h1>The console is not part of this build</h1>\
     <p>The REST API is at <code>/api/v1</code>. <code>cargo xtask build</code> \
-    makes a <code>ballastd</code> with the console.</p>\
+    builds a <code>ballastd</code> with the console.</p>\
     </html>";
 
 /// Answers what no route of the API does.
@@ -41,12 +41,15 @@ pub(crate) async fn serve_or_not_found(request: Request) -> Response {
     let path = request.uri().path().trim_start_matches('/');
     let is_console = !matches!(path.split('/').next(), Some("api" | "peer"));
     if !is_console {
-        return Failure::not_found(format!("path {}", request.uri().path())).into_response();
+        return not_found(request.uri().path());
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
-        let detail = format!("{} is not among the methods in Allow", request.method());
-        let failure =
-            Failure::new(405, "method_not_allowed", "The path has no such method", detail);
+        let detail = message!(
+            "api.method_not_allowed",
+            "{method} is not supported for this path; see the Allow header",
+            method = request.method()
+        );
+        let failure = Failure::new(405, "method_not_allowed", "Method not allowed", detail);
         return ([(header::ALLOW, "GET, HEAD")], failure).into_response();
     }
     with_page_headers(answer(path, request.headers()))
@@ -61,7 +64,7 @@ fn answer(path: &str, headers: &HeaderMap) -> Response {
     let (first, last) = path.split_once('/').unwrap_or(("", path));
     let is_resource = Kind::ALL.iter().any(|kind| kind.plural() == first);
     if last.contains('.') && !is_resource && find("index.html").is_some() {
-        return Failure::not_found(format!("file /{path}")).into_response();
+        return not_found(&format!("/{path}"));
     }
     match find("index.html") {
         Some(page) => serve(page, headers),
@@ -137,4 +140,9 @@ fn with_page_headers(mut response: Response) -> Response {
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
     response
+}
+
+fn not_found(path: &str) -> Response {
+    let detail = message!("api.unknown_path", "path {path} does not exist", path);
+    Failure::new(404, "not_found", "Not found", detail).into_response()
 }

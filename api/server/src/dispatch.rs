@@ -192,7 +192,7 @@ async fn admit(app: Arc<App>, route: Arc<Route>, mut request: Request) -> Answer
                 source = source.as_deref().unwrap_or(""),
                 request_id = request_id.as_deref().unwrap_or(""),
                 code = failure.code(),
-                "request refused"
+                "refused"
             );
         }
         // A browser that is not signed in, or whose cookie has expired, reads all the time.

@@ -100,7 +100,8 @@ fn not_ready(why: Message) -> Failure {
 
 pub(crate) async fn gather(app: &App) -> ClusterStatus {
     let snapshot = app.snapshot();
-    let raft = app.store.status();
+    // Read together, so that `leader` and `writable` agree: an election may begin while a silent node is awaited.
+    let (raft, leader) = (app.store.status(), leader_name(app));
     let reports = reports_with_clocks(app, &snapshot.state.config);
     let ((nodes, clocks), audit) = tokio::join!(reports, audit::problems(app, &snapshot.state));
     let mut diagnostics = problems(&snapshot.state.config, &raft, &nodes);
@@ -115,7 +116,7 @@ pub(crate) async fn gather(app: &App) -> ClusterStatus {
     ClusterStatus {
         cluster_name: snapshot.state.cluster.name.clone(),
         index: snapshot.index,
-        leader: leader_name(app),
+        leader,
         writable: raft.has_quorum && raft.leader_id.is_some(),
         problems: sentences(&diagnostics),
         diagnostics,
@@ -317,7 +318,7 @@ fn listener_problems(nodes: &[NodeReport]) -> impl Iterator<Item = Diagnostic> {
             address: listener.address.clone(),
             error: known(listener.error.as_deref()),
         };
-        problem.into()
+        Diagnostic::from(problem).with_error_key(listener.error_key.as_deref())
     })
 }
 
@@ -400,7 +401,7 @@ fn dns_problems(nodes: &[NodeReport]) -> Vec<Diagnostic> {
                     address_count: dns.addresses.len(),
                     error: short(error),
                 };
-                problems.push(problem.into());
+                problems.push(Diagnostic::from(problem).with_error_key(dns.error_key.as_deref()));
             }
             if dns.left_out_count > 0 {
                 let (pool, node, host) = (pool(), node(), host());

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 
-use ballast_model::AdminState;
 use ballast_model::diagnostic::MemberProblem;
 use ballast_model::status::{Health, MemberStatus};
+use ballast_model::{AdminState, Message};
 
 use crate::drain::DrainDeadline;
 use crate::padded::Padded;
@@ -229,7 +229,7 @@ impl MemberState {
     }
 
     /// Leaves it out for `base_ms` longer than the last time, at most `max_ms`; the whole reason.
-    pub(crate) fn eject(&self, now_ms: u64, base_ms: u64, max_ms: u64, why: &str) -> String {
+    pub(crate) fn eject(&self, now_ms: u64, base_ms: u64, max_ms: u64, why: &Message) -> String {
         let begun = self.ejection.begin(now_ms, base_ms, max_ms, why);
         // It comes back little by little, if the pool says so.
         self.ramp_from(begun.until_ms);

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ballast_model::limits::MEMBER_WEIGHT_MAX;
-use ballast_model::{AddressFamily, DnsMember, DnsRecord};
+use ballast_model::{AddressFamily, DnsMember, DnsRecord, Message, message};
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{
     ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
@@ -41,7 +41,7 @@ const SRV_TARGET_MAX_COUNT: usize = 64;
 const TEXT_MAX_CHARS: usize = 300;
 
 /// A lookup under way.
-pub type LookupFuture = Pin<Box<dyn Future<Output = Result<Answer, String>> + Send>>;
+pub type LookupFuture = Pin<Box<dyn Future<Output = Result<Answer, Message>> + Send>>;
 /// Carries out lookups.
 pub type LookupFn = Arc<dyn Fn(DnsMember) -> LookupFuture + Send + Sync>;
 
@@ -51,22 +51,23 @@ pub fn by_name_server() -> LookupFn {
         Box::pin(async move {
             match tokio::time::timeout(LOOKUP_TIMEOUT, look_up(&spec)).await {
                 Ok(answer) => answer,
-                Err(_elapsed) => Err(format!(
-                    "DNS lookup did not complete within {} s",
-                    LOOKUP_TIMEOUT.as_secs()
+                Err(_elapsed) => Err(message!(
+                    "dns.lookup_timed_out",
+                    "DNS lookup did not complete within {limit_s} s",
+                    limit_s = LOOKUP_TIMEOUT.as_secs()
                 )),
             }
         })
     })
 }
 
-async fn look_up(spec: &DnsMember) -> Result<Answer, String> {
+async fn look_up(spec: &DnsMember) -> Result<Answer, Message> {
     // Made anew each time: the system's settings may have changed, and nothing is kept between two
     // questions that are seconds apart at least.
     let servers = Arc::new(NameServers::new(&spec.resolvers)?);
     let mut answer = match spec.record {
         DnsRecord::Address => {
-            let Some(port) = spec.port else { return Err("no port is configured".to_owned()) };
+            let Some(port) = spec.port else { return Err("no port is configured".into()) };
             let shape = Shape { weight: spec.weight, priority: spec.priority, target: None };
             addresses(&servers, &spec.host, spec.family, port, shape).await.known()?
         }
@@ -82,7 +83,7 @@ struct NameServers(Vec<TokioResolver>);
 
 impl NameServers {
     /// Those, or those of the system.
-    fn new(servers: &[SocketAddr]) -> Result<Self, String> {
+    fn new(servers: &[SocketAddr]) -> Result<Self, Message> {
         let is_declared = !servers.is_empty();
         let (servers, mut options) = if is_declared {
             let declared = servers.iter().map(|server| {
@@ -134,7 +135,7 @@ struct Known {
     /// Perhaps without any address.
     answer: Answer,
     /// Why it has none of a family, where that was the answer.
-    nothing: Option<String>,
+    nothing: Option<Message>,
 }
 
 impl Known {
@@ -142,15 +143,16 @@ impl Known {
     ///
     /// # Errors
     /// There is none; why.
-    fn known(self) -> Result<Answer, String> {
+    fn known(self) -> Result<Answer, Message> {
         let Self { mut answer, nothing } = self;
         if answer.found.is_empty() {
             let unanswered = answer.unanswered.into_iter().next().map(|question| question.why);
-            return Err(unanswered.or(nothing).unwrap_or_else(|| "no addresses found".to_owned()));
+            let why = unanswered.or(nothing);
+            return Err(why.unwrap_or_else(|| message!("dns.no_addresses", "no addresses found")));
         }
         for Unanswered { is_ipv6, why, .. } in &mut answer.unanswered {
             let of = if *is_ipv6 { "AAAA" } else { "A" };
-            *why = format!("{of} query: {why}");
+            *why = message!("dns.query_failed", "{record} query: {why}", record = of, why = *why);
         }
         Ok(answer)
     }
@@ -201,9 +203,9 @@ struct Records {
 /// Why there is none.
 enum NoRecords {
     /// That is the answer.
-    Answered(String),
+    Answered(Message),
     /// Nobody has said so.
-    Unanswered(String),
+    Unanswered(Message),
 }
 
 async fn of_type(
@@ -224,7 +226,8 @@ async fn of_type(
         Ok(Err(error)) => return Err(NoRecords::Unanswered(told(&error))),
         Err(_elapsed) => {
             let limit_s = FAMILY_TIMEOUT.as_secs();
-            return Err(NoRecords::Unanswered(format!("no DNS response within {limit_s} s")));
+            let why = message!("dns.no_response", "no DNS response within {limit_s} s", limit_s);
+            return Err(NoRecords::Unanswered(why));
         }
     };
     for record in lookup.answers() {
@@ -241,7 +244,7 @@ async fn of_type(
 
 /// The hosts of an SRV answer, with their addresses (RFC 2782). A host that has none is passed over, and one
 /// of which nothing can be had now keeps those that it had.
-async fn services(servers: &Arc<NameServers>, spec: &DnsMember) -> Result<Answer, String> {
+async fn services(servers: &Arc<NameServers>, spec: &DnsMember) -> Result<Answer, Message> {
     let name = format!("{}.", spec.host.trim_end_matches('.'));
     let lookup = servers.ask(&name, RecordType::SRV).await;
     let lookup = lookup.map_err(|error| told(&error))?;
@@ -255,7 +258,10 @@ async fn services(servers: &Arc<NameServers>, spec: &DnsMember) -> Result<Answer
         }
     }
     if targets.iter().all(|(.., target)| target == ".") {
-        return Err("the service is marked as unavailable (SRV target \".\")".to_owned());
+        return Err(message!(
+            "dns.service_unavailable",
+            "the service is marked as unavailable (SRV target \".\")"
+        ));
     }
     targets.sort_unstable();
     targets.truncate(SRV_TARGET_MAX_COUNT);
@@ -280,7 +286,8 @@ async fn services(servers: &Arc<NameServers>, spec: &DnsMember) -> Result<Answer
     // Where two hosts have the same address, the better record counts, whichever answer came first.
     asked.sort_unstable_by_key(|(place, ..)| *place);
     for (_, target, known) in asked {
-        let of_target = |why: String| format!("SRV target {target}: {why}");
+        let of_target =
+            |why: Message| message!("dns.srv_target", "SRV target {target}: {why}", target, why);
         let Known { answer: of, nothing: why } = known;
         answer.ttl_s = answer.ttl_s.min(of.ttl_s);
         let unanswered = of.unanswered.into_iter();
@@ -314,15 +321,16 @@ fn is_usable(address: &SocketAddr) -> bool {
     !address.ip().is_unspecified() && !address.ip().is_multicast() && address.port() != 0
 }
 
-fn told(error: &NetError) -> String {
-    let text = if error.is_nx_domain() {
-        "name does not exist (NXDOMAIN)".to_owned()
-    } else if error.is_no_records_found() {
-        "no records of the requested type".to_owned()
-    } else {
-        format!("DNS lookup failed: {error}")
-    };
-    text.chars().filter(|c| !c.is_control()).take(TEXT_MAX_CHARS).collect()
+fn told(error: &NetError) -> Message {
+    if error.is_nx_domain() {
+        return message!("dns.no_such_name", "name does not exist (NXDOMAIN)");
+    }
+    if error.is_no_records_found() {
+        return message!("dns.no_records", "no records of the requested type");
+    }
+    let text = error.to_string();
+    let error: String = text.chars().filter(|c| !c.is_control()).take(TEXT_MAX_CHARS).collect();
+    message!("dns.lookup_failed", "DNS lookup failed: {error}", error)
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use ballast_balance::{PoolMap, PoolResolved, ResolvedMap};
 use ballast_clock::now_ms;
+use ballast_model::Message;
 use ballast_model::status::DnsStatus;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -45,7 +46,7 @@ struct Named {
 struct Keeper {
     lookup: LookupFn,
     sources: BTreeMap<Key, Named>,
-    lookups: JoinSet<(Key, Result<Answer, String>)>,
+    lookups: JoinSet<(Key, Result<Answer, Message>)>,
     resolved: watch::Sender<ResolvedMap>,
     statuses: Arc<Mutex<Vec<DnsStatus>>>,
     first_round_done: watch::Sender<bool>,
@@ -237,11 +238,11 @@ impl Keeper {
         let is_it = |named: &Named| named.lookup.as_ref().is_some_and(|it| it.id() == error.id());
         let found = self.sources.iter().find(|(_, named)| is_it(named));
         if let Some(key) = found.map(|(key, _)| key.clone()) {
-            self.finish(&key, error.id(), Err(error.to_string()));
+            self.finish(&key, error.id(), Err(Message::verbatim(error)));
         }
     }
 
-    fn finish(&mut self, key: &Key, id: Id, answer: Result<Answer, String>) {
+    fn finish(&mut self, key: &Key, id: Id, answer: Result<Answer, Message>) {
         let now_ms = self.now_ms();
         let Some(named) = self.sources.get_mut(key) else { return };
         if named.lookup.take_if(|lookup| lookup.id() == id).is_none() {
@@ -255,7 +256,7 @@ impl Keeper {
                 tracing::warn!(
                     pool,
                     host,
-                    error,
+                    error = error.text,
                     "DNS resolution failed; keeping the previous addresses"
                 );
             }

@@ -17,8 +17,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ballast_balance::ResolvedMember;
-use ballast_model::DnsMember;
 use ballast_model::status::DnsStatus;
+use ballast_model::{DnsMember, Message, message};
 
 /// First wait after a failure; doubled with each up to [`RETRY_MAX_MS`].
 pub const RETRY_MIN_MS: u64 = 1_000;
@@ -51,7 +51,7 @@ pub struct Unanswered {
     /// Whether IPv6 addresses were asked for (AAAA), rather than IPv4 ones (A).
     pub is_ipv6: bool,
     /// Why.
-    pub why: String,
+    pub why: Message,
 }
 
 impl Unanswered {
@@ -98,7 +98,7 @@ pub struct Source {
     ttl_s: u32,
     resolved_at_ms: Option<u64>,
     ask_at_ms: u64,
-    error: Option<String>,
+    error: Option<Message>,
     failed_in_row: u32,
     /// Answers in a row that look like parts of a rotation.
     rotated_in_row: u32,
@@ -167,11 +167,11 @@ impl Source {
     }
 
     /// Takes in what came of asking; whether members change.
-    pub fn answered(&mut self, answer: Result<Answer, String>, now_ms: u64) -> bool {
+    pub fn answered(&mut self, answer: Result<Answer, Message>, now_ms: u64) -> bool {
         match answer {
             Ok(answer) if !answer.found.is_empty() => self.take(answer, now_ms),
             Ok(_) => {
-                self.fail("no addresses found".to_owned(), now_ms);
+                self.fail(message!("dns.no_addresses", "no addresses found"), now_ms);
                 false
             }
             Err(error) => {
@@ -181,7 +181,7 @@ impl Source {
         }
     }
 
-    fn fail(&mut self, error: String, now_ms: u64) {
+    fn fail(&mut self, error: Message, now_ms: u64) {
         self.failures_total += 1;
         let wait_ms = RETRY_MIN_MS << self.failed_in_row.min(16);
         self.failed_in_row = self.failed_in_row.saturating_add(1);
@@ -342,7 +342,8 @@ impl Source {
             ttl_s: self.ttl_s,
             resolved_at_ms: self.resolved_at_ms,
             next_at_ms: self.ask_at_ms,
-            error: self.error.clone(),
+            error: self.error.as_ref().map(|error| error.text.clone()),
+            error_key: self.error.as_ref().and_then(|error| error.key.clone()),
             answers_total: self.answers_total,
             failures_total: self.failures_total,
         }

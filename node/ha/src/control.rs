@@ -10,7 +10,7 @@ use ballast_clock::{now_ms, since_epoch};
 use ballast_model::diagnostic::{Coded, Subject, TransitionReason};
 use ballast_model::event::EventBody;
 use ballast_model::ha::{GroupState, HaStep, HaTransition};
-use ballast_model::{Config, Diagnostic, Kind, TrackedPool};
+use ballast_model::{Config, Diagnostic, Kind, TrackedPool, message};
 use ballast_vrrp::{Contact, Gateways, State, Transition};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval};
@@ -322,6 +322,9 @@ fn told(
         node.unwrap_or_else(|| heard.source.to_string())
     });
     let reason = reason::reason(transition, &|id| inner.named(id));
+    let heartbeat = facts.reported_by.and_then(|id| inner.node_called(id)).map(|node| {
+        message!("failover.by_heartbeat", "decided by the heartbeat from node {node}", node)
+    });
     HaTransition {
         at_ms: millis(at),
         node: inner.node_name.clone(),
@@ -335,15 +338,14 @@ fn told(
         heard,
         heard_priority: facts.heard.map(|heard| heard.priority),
         silence_us: facts.heard.map(|heard| heard.ago_us),
-        heartbeat: facts
-            .reported_by
-            .and_then(|id| inner.node_called(id))
-            .map(|node| format!("decided by the heartbeat from node {node}")),
+        heartbeat_key: heartbeat.as_ref().and_then(|it| it.key.clone()),
+        heartbeat: heartbeat.map(|it| it.text),
         late_us: facts.late_us,
         steps: steps
             .iter()
             .map(|step| HaStep {
-                step: step.what.to_owned(),
+                step: step.what.message().text,
+                step_key: step.what.message().key,
                 after_us: u64::try_from(step.after.as_micros()).unwrap_or(u64::MAX),
                 error: step.error.clone(),
             })

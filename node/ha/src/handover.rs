@@ -15,6 +15,7 @@ use axum::extract::State as Extract;
 use axum::routing::post;
 use axum::{Json, Router};
 use ballast_model::ha::MoveReport;
+use ballast_model::{Message, MessageKey, message};
 use ballast_vrrp::announce::MacAddress;
 use ballast_vrrp::{NodeId, State};
 use serde::{Deserialize, Serialize};
@@ -57,6 +58,8 @@ struct Owner {
 struct TookOver {
     /// Why not.
     error: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    error_key: Option<Box<MessageKey>>,
 }
 
 impl Ha {
@@ -81,8 +84,10 @@ impl Ha {
             ..MoveReport::default()
         };
         let Some(_moving) = Moving::begin(inner, group) else {
-            report.error =
-                Some("a planned failover of this traffic group is already in progress".to_owned());
+            (report.error, report.error_key) = error_parts(Err(message!(
+                "failover.in_progress",
+                "a planned failover of this traffic group is already in progress"
+            )));
             return report;
         };
         let moved = if to == inner.node_name {
@@ -93,9 +98,13 @@ impl Ha {
         } else if owns {
             inner.hand_over(group, to, &mut report).await
         } else {
-            Err(format!("node {} is not the owner of the traffic group", inner.node_name))
+            Err(message!(
+                "failover.not_owner",
+                "node {node} is not the owner of the traffic group",
+                node = inner.node_name
+            ))
         };
-        report.error = moved.err();
+        (report.error, report.error_key) = error_parts(moved);
         report
     }
 }
@@ -106,11 +115,15 @@ impl Inner {
         group: &str,
         to: &str,
         report: &mut MoveReport,
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         let snapshot = self.snapshot.load_full();
         let target = snapshot.state.config.nodes.get(to);
-        let target_id = target.ok_or_else(|| format!("node {to} does not exist"))?.spec.node_id;
-        let attached = self.attached.load_full().ok_or("this node is starting")?;
+        let unknown = || message!("failover.no_such_node", "node {to} does not exist", to);
+        let target_id = target.ok_or_else(unknown)?.spec.node_id;
+        let attached = self
+            .attached
+            .load_full()
+            .ok_or_else(|| message!("failover.node_starting", "this node is starting"))?;
         let store = &attached.store;
         let started = Instant::now();
         // Until all is done: who connects meanwhile is told to come again, too.
@@ -129,12 +142,18 @@ impl Inner {
         let asked = store.peers().call::<_, TookOver>(target_id, TAKE_OVER, &ask, TAKE_OVER_LIMIT);
         let answer = asked.await;
         let refused = match &answer {
-            Ok(TookOver { error: Some(error) }) => {
-                Some(format!("node {to} cannot take over: {error}"))
-            }
-            Err(error) if error.is_certainly_not_sent() => {
-                Some(format!("cannot reach node {to}: {error}"))
-            }
+            Ok(TookOver { error: Some(error), error_key }) => Some(message!(
+                "failover.refused",
+                "node {to} cannot take over: {error}",
+                to,
+                error = Message::from_parts(error, error_key.clone())
+            )),
+            Err(error) if error.is_certainly_not_sent() => Some(message!(
+                "failover.unreachable",
+                "cannot reach node {to}: {error}",
+                to,
+                error = error.to_message()
+            )),
             _ => None,
         };
         if let Some(refused) = refused {
@@ -149,7 +168,12 @@ impl Inner {
         match answer {
             _ if is_gone => Ok(()),
             // It may have got the question: then it is heard sooner or later, or nobody took over.
-            Err(error) => Err(format!("node {to} did not confirm the takeover: {error}")),
+            Err(error) => Err(message!(
+                "failover.unconfirmed",
+                "node {to} did not confirm the takeover: {error}",
+                to,
+                error = error.to_message()
+            )),
             Ok(_) => {
                 tracing::warn!(
                     group,
@@ -159,8 +183,10 @@ impl Inner {
                 self.command(Command::StepDown { group: group.to_owned() });
                 let is_gone = self.is_let_go(group).await;
                 is_gone.then_some(()).ok_or_else(|| {
-                    format!(
-                        "node {to} has taken over, but this node has not released the traffic group"
+                    message!(
+                        "failover.not_released",
+                        "node {to} has taken over, but this node has not released the traffic group",
+                        to
                     )
                 })
             }
@@ -176,17 +202,18 @@ impl Inner {
         published.groups.iter().any(|running| running.name == group && running.view.is_manual)
     }
 
-    async fn take_over(&self, group: &str, from: Option<Owner>) -> Result<(), String> {
+    async fn take_over(&self, group: &str, from: Option<Owner>) -> Result<(), Message> {
         let unable = {
             let judgements = self.judgements.load();
-            let judgement =
-                judgements.groups.get(group).ok_or("the node is not part of this traffic group")?;
+            let judgement = judgements.groups.get(group).ok_or_else(|| {
+                message!("failover.not_in_group", "the node is not part of this traffic group")
+            })?;
             judgement.unable.clone()
         };
         let published = self.published.load_full();
         let running = published.groups.iter().find(|running| running.name == group);
         if let Some(why) = unable.or_else(|| running?.layout.faults().next()) {
-            return Err(why.to_string());
+            return Err(why.to_string().into());
         }
         let from = from.map(|Owner { node_id, mac, interfaces }| {
             (node_id, Neighbour { mac, interfaces, linger_time: LINGER_MAX_TIME })
@@ -198,10 +225,15 @@ impl Inner {
         let published = self.published.load();
         let running = published.groups.iter().find(|running| running.name == group);
         Err(match running {
-            None => "the traffic group is not running on that node".to_owned(),
+            None => {
+                message!("failover.not_running", "the traffic group is not running on that node")
+            }
             Some(running) => {
-                let why = running.missing.clone();
-                why.unwrap_or_else(|| format!("the node remains in state {}", running.view.state))
+                let why = running.missing.as_deref().map(Message::from);
+                why.unwrap_or_else(|| {
+                    let state = &running.view.state;
+                    message!("failover.state_unchanged", "the node remains in state {state}", state)
+                })
             }
         })
     }
@@ -259,7 +291,16 @@ async fn take_over(
     Extract(inner): Extract<Arc<Inner>>,
     Json(ask): Json<TakeOver>,
 ) -> Json<TookOver> {
-    Json(TookOver { error: inner.take_over(&ask.group, ask.from).await.err() })
+    let (error, error_key) = error_parts(inner.take_over(&ask.group, ask.from).await);
+    Json(TookOver { error, error_key })
+}
+
+/// The `error` and `error_key` fields of a result.
+fn error_parts(result: Result<(), Message>) -> (Option<String>, Option<Box<MessageKey>>) {
+    match result {
+        Ok(()) => (None, None),
+        Err(error) => (Some(error.text), error.key),
+    }
 }
 
 fn millis(since: Instant) -> u64 {

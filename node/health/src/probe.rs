@@ -10,8 +10,8 @@ use std::time::Duration;
 use ballast_balance::Probe;
 use ballast_model::diagnostic::{Awaited, CheckFailure, Received};
 use ballast_model::{
-    Diagnostic, GrpcProbe, HttpProbe, MemberProtocol, MonitorKind, MonitorSpec,
-    ProxyProtocolVersion,
+    Diagnostic, GrpcProbe, HttpProbe, MemberProtocol, Message, MonitorKind, MonitorSpec,
+    ProxyProtocolVersion, message,
 };
 use ballast_telemetry::is_shortage;
 use ballast_tls::{Alpn, MemberTls, Security, TlsFault, fault};
@@ -128,12 +128,18 @@ pub async fn probe(address: SocketAddr, link: &Link, monitor: &MonitorSpec) -> O
         Ok(Good::Facts(facts)) => found(begin, Ok(facts)),
         Ok(Good::Word(word)) => Outcome::Said { word, took_us: took_us(begin) },
         Err(Fault::Answer(failure)) => found(begin, Err(failure)),
-        Err(Fault::Tls(error)) => found(begin, Err(tls_failure(address, &error))),
+        Err(Fault::Tls(error)) => tls_failed(begin, address, &error),
+        // With TLS 1.3, a member rejects a client certificate only after the handshake.
+        Err(Fault::Exchange(error)) if TlsFault::of(&error).is_some() => {
+            tls_failed(begin, address, &error)
+        }
         Err(Fault::Exchange(error)) => found(begin, Err(exchange_failure(address, &error, begin))),
         Err(Fault::Connect(error)) if is_shortage(&error, address) => {
             Outcome::NotTried { why: format!("cannot run the health check for {address}: {error}") }
         }
-        Err(Fault::Connect(error)) => found(begin, Err(connect_failure(address, &error))),
+        Err(Fault::Connect(error)) => {
+            with_cause(found(begin, Err(connect_failure(address, &error))), &connect_cause(&error))
+        }
     }
 }
 
@@ -305,36 +311,46 @@ fn found(begin: Instant, facts: Result<String, CheckFailure>) -> Outcome {
     })
 }
 
+/// Adds the key of a failed check's `error`.
+fn with_cause(mut outcome: Outcome, cause: &Message) -> Outcome {
+    if let Outcome::Found(probe) = &mut outcome {
+        let failure = probe.failure.take();
+        probe.failure = failure.map(|it| Box::new(it.with_error_key(cause.key.as_deref())));
+    }
+    outcome
+}
+
+fn connect_cause(error: &io::Error) -> Message {
+    match error.kind() {
+        io::ErrorKind::TimedOut => message!("check.timed_out", "timed out"),
+        io::ErrorKind::HostUnreachable => message!("check.no_route", "no route to host"),
+        io::ErrorKind::NetworkUnreachable => {
+            message!("check.network_unreachable", "network is unreachable")
+        }
+        _ => Message::verbatim(error),
+    }
+}
+
 fn connect_failure(address: SocketAddr, error: &io::Error) -> CheckFailure {
-    let (address, text) = (address.to_string(), |text: &str| text.to_owned());
+    let address = address.to_string();
     match error.kind() {
         io::ErrorKind::ConnectionRefused => CheckFailure::ConnectionRefused { address },
         io::ErrorKind::ConnectionReset => CheckFailure::ConnectionReset { address, after_ms: None },
-        io::ErrorKind::TimedOut => {
-            CheckFailure::ConnectionFailed { address, error: text("timed out") }
+        io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
+            CheckFailure::Unreachable { address, error: connect_cause(error).text }
         }
-        io::ErrorKind::HostUnreachable => {
-            CheckFailure::Unreachable { address, error: text("no route to host") }
-        }
-        io::ErrorKind::NetworkUnreachable => {
-            CheckFailure::Unreachable { address, error: text("network is unreachable") }
-        }
-        _ => CheckFailure::ConnectionFailed { address, error: error.to_string() },
+        _ => CheckFailure::ConnectionFailed { address, error: connect_cause(error).text },
     }
 }
 
-fn tls_failure(address: SocketAddr, error: &io::Error) -> CheckFailure {
+fn tls_failed(begin: Instant, address: SocketAddr, error: &io::Error) -> Outcome {
     // A certificate may hold any number of names, and the text lists them.
-    let text = fault::describe(error);
-    let error = text.chars().take(TLS_TEXT_MAX_CHARS).collect();
-    CheckFailure::TlsFailed { address: address.to_string(), error }
+    let text = fault::describe(error).chars().take(TLS_TEXT_MAX_CHARS).collect();
+    let failure = CheckFailure::TlsFailed { address: address.to_string(), error: text };
+    with_cause(found(begin, Err(failure)), &fault::cause(error).unwrap_or_default())
 }
 
 fn exchange_failure(address: SocketAddr, error: &io::Error, begin: Instant) -> CheckFailure {
-    // Members that speak TLS 1.3 refuse a client's certificate only after the handshake.
-    if TlsFault::of(error).is_some() {
-        return tls_failure(address, error);
-    }
     let address = address.to_string();
     match error.kind() {
         io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe => {

@@ -9,8 +9,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ballast_balance::{CookieName, CookieTag, NoMember, PickInput, PickState, Pool, Priority};
-use ballast_model::Persistence;
 use ballast_model::explain::{ExplainReport, ExplainRequest, ExplainStep};
+use ballast_model::{Message, Persistence, message};
 use ballast_policy::limiter::Admission;
 use ballast_policy::{Decision, Explanation, Limit, Outcome, Verdict};
 use ballast_telemetry::FailureReason;
@@ -78,9 +78,9 @@ pub(crate) fn explain(
 ) -> ExplainReport {
     let mut report = ExplainReport {
         verdict: "default pool (the virtual server has no policies)".to_owned(),
-        why: "the request is not forwarded to a member".to_owned(),
         ..ExplainReport::default()
     };
+    report.set_why(message!("explain.not_forwarded", "the request is not forwarded to a member"));
     let (mut input, mut fields) = (Buffer::default(), Vec::new());
     let read = write_head(request, server, &mut input).and_then(|(mut length, field_count)| {
         let head = stages::read(&mut input, &mut length, field_count, &server.http, &mut fields)?;
@@ -269,27 +269,40 @@ impl<'a> Route<'a> {
             Err(why) => return self.find_none(&pool, why, report),
         };
         if let Security::Unusable(error) = Security::of(pool.attachment()) {
-            report.why = format!("the pool's TLS settings are unusable: {error}");
+            report.set_why(message!(
+                "explain.tls_unusable",
+                "the pool's TLS settings are unusable: {error}",
+                error
+            ));
             return Err(FailureReason::PoolTlsUnusable.into());
         }
         report.member = Some(picked.member.name.to_string());
-        report.why = match (picked.persistent, persistent) {
-            (true, _) => format!("selected by {}", remembered_by(self.persistence, tag)),
-            (false, None) => why_chosen(&pool, now_ms),
-            (false, Some(_)) => {
-                let by = match self.persistence {
-                    Persistence::Cookie { .. } => "named by the persistence cookie",
-                    _ => "in the persistence table",
-                };
-                format!("{}; the member {by} is unavailable", why_chosen(&pool, now_ms))
-            }
+        let mut why = match (picked.persistent, persistent, self.persistence) {
+            (true, ..) => remembered_by(self.persistence, tag),
+            (false, None, _) => why_chosen(&pool, now_ms),
+            (false, Some(_), Persistence::Cookie { .. }) => message!(
+                "explain.cookie_member_unavailable",
+                "{why}; the member named by the persistence cookie is unavailable",
+                why = why_chosen(&pool, now_ms)
+            ),
+            (false, Some(_), _) => message!(
+                "explain.table_member_unavailable",
+                "{why}; the member in the persistence table is unavailable",
+                why = why_chosen(&pool, now_ms)
+            ),
         };
         let state = &picked.member.state;
         if state.traffic.failures_in_row() > 0
             && let Some(error) = state.notes.last_error()
         {
-            report.why += &format!("; recent failure: {}", error.text);
+            why = message!(
+                "explain.recent_failure",
+                "{why}; recent failure: {error}",
+                why,
+                error = error.text
+            );
         }
+        report.set_why(why);
         Ok(())
     }
 
@@ -301,52 +314,77 @@ impl<'a> Route<'a> {
         report: &mut ExplainReport,
     ) -> Result<(), Failure> {
         let cause = match why {
-            NoMember::CircuitOpen => {
+            NoMember::CircuitOpen => message!(
+                "explain.circuit_open",
                 "the pool has reached its circuit breaker's limit on in-flight requests"
+            ),
+            NoMember::ConcurrencyLimit => message!(
+                "explain.concurrency_limit",
+                "the pool has reached its adaptive concurrency limit"
+            ),
+            NoMember::Unresolved => {
+                message!("explain.unresolved", "member host names are still being resolved")
             }
-            NoMember::ConcurrencyLimit => "the pool has reached its adaptive concurrency limit",
-            NoMember::Unresolved => "member host names are still being resolved",
-            NoMember::Rechecking => why.as_str(),
-            why if why.is_passing() => "all eligible members are at their connection limit",
-            _ => "no member is available",
+            NoMember::Rechecking => message!(
+                "explain.rechecking",
+                "re-enabled members are waiting for their health checks"
+            ),
+            why if why.is_passing() => message!(
+                "explain.connection_limit",
+                "all eligible members are at their connection limit"
+            ),
+            _ => message!("explain.no_member", "no member is available"),
         };
         if !why.is_passing() {
-            cause.clone_into(&mut report.why);
+            report.set_why(cause);
             return Err(why_none(why).into());
         }
         let line = pool.spec().queue.clone().unwrap_or_default();
         if !pool.queue().has_place(self.priority, line.max_count) {
-            report.why = format!("{cause}, and the queue is full");
+            report.set_why(message!("explain.queue_full", "{cause}, and the queue is full", cause));
             return Err(FailureReason::QueueFull.into());
         }
-        report.why = format!("{cause}; the request would be queued");
+        report.set_why(message!("explain.queued", "{cause}; the request would be queued", cause));
         Ok(())
     }
 }
 
-fn why_chosen(pool: &Pool, now_ms: u64) -> String {
+fn why_chosen(pool: &Pool, now_ms: u64) -> Message {
     let algorithm = pool.spec().algorithm;
-    let why = format!("selected by {}", algorithm.as_str());
     match pool.choice_count(now_ms) {
-        count if algorithm.spreads() && count > 1 => {
-            format!("{why} from {count} eligible members")
-        }
-        _ => why,
+        count if algorithm.spreads() && count > 1 => message!(
+            "explain.by_algorithm_among",
+            "selected by {algorithm} from {count} eligible members",
+            algorithm = algorithm.as_str(),
+            count
+        ),
+        _ => message!(
+            "explain.by_algorithm",
+            "selected by {algorithm}",
+            algorithm = algorithm.as_str()
+        ),
     }
 }
 
-/// What names the member that a client belongs to.
-fn remembered_by(persistence: &Persistence, tag: Option<CookieTag>) -> String {
+/// Says which persistence method selected the member.
+fn remembered_by(persistence: &Persistence, tag: Option<CookieTag>) -> Message {
     match persistence {
-        Persistence::None => String::new(),
+        Persistence::None => Message::default(),
         Persistence::Cookie { name, .. } => {
-            format!("persistence cookie {}", CookieName { name, tag })
+            let name = CookieName { name, tag };
+            message!("explain.by_cookie", "selected by persistence cookie {name}", name)
         }
-        Persistence::Source { .. } => "source address persistence".to_owned(),
-        Persistence::Header { name, .. } => format!("persistence on header {name}"),
-        Persistence::ApplicationCookie { name, .. } => {
-            format!("persistence on application cookie {name}")
+        Persistence::Source { .. } => {
+            message!("explain.by_source", "selected by source address persistence")
         }
+        Persistence::Header { name, .. } => {
+            message!("explain.by_header", "selected by persistence on header {name}", name)
+        }
+        Persistence::ApplicationCookie { name, .. } => message!(
+            "explain.by_application_cookie",
+            "selected by persistence on application cookie {name}",
+            name
+        ),
     }
 }
 

@@ -29,6 +29,7 @@ use crate::worker::HttpWorker;
 
 mod answer;
 mod changes;
+mod hits;
 pub(crate) mod mirror;
 mod secure;
 
@@ -108,7 +109,10 @@ pub(crate) fn decide<'a>(
             Ruling::ToHttps(force) => {
                 routing.answer = Some(secure::redirect(force, worker, inbound));
             }
-            Ruling::ByPolicies(ruling) => routing.obey(worker, &ruling, text),
+            Ruling::ByPolicies(ruling) => {
+                hits::count(inbound.server, worker.context.index, &ruling);
+                routing.obey(worker, &ruling, text);
+            }
         }
     });
     if let Some(answer) = stages::last_hop(inbound.head) {

@@ -58,6 +58,8 @@ pub struct Decision<'p, 'd, R> {
     policy: &'p CompiledPolicy,
     subject: Subject<'d, R>,
     matched: &'d [u32],
+    /// The position of the rule that denies the client's region.
+    denied_by: Option<u32>,
     verdict: Verdict<'p>,
 }
 
@@ -152,7 +154,7 @@ impl CompiledPolicy {
         let subject = Subject { request, host, path, claims: None };
         matched.clear();
         self.index.look_up(subject.host, subject.path, candidates);
-        let mut verdict = Verdict::Default;
+        let (mut verdict, mut denied_by) = (Verdict::Default, None);
         while let Some(at) = self.index.next(candidates) {
             let rule = &self.rules[at as usize];
             let holds = |when: &Condition| when.matches(&subject, decoded);
@@ -161,6 +163,7 @@ impl CompiledPolicy {
             }
             if let Some(region) = rule.extras.as_ref().and_then(|e| e.denied_region(&subject)) {
                 verdict = Verdict::Denied { rule: &rule.name, region };
+                denied_by = Some(at);
                 break;
             }
             matched.push(at);
@@ -173,7 +176,7 @@ impl CompiledPolicy {
             };
             break;
         }
-        Decision { policy: self, subject, matched, verdict }
+        Decision { policy: self, subject, matched, denied_by, verdict }
     }
 }
 
@@ -198,6 +201,13 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
     pub fn rules(&self) -> impl Iterator<Item = &'p str> {
         let policy = self.policy;
         self.matched.iter().map(move |at| &*policy.rules[*at as usize].name)
+    }
+
+    /// The position and name of every rule whose condition matched, in order, including one that denies by region.
+    pub fn matches(&self) -> impl Iterator<Item = (usize, &'p str)> {
+        let policy = self.policy;
+        let positions = self.matched.iter().copied().chain(self.denied_by);
+        positions.map(move |at| (at as usize, &*policy.rules[at as usize].name))
     }
 
     /// The pool that serves the request, if the verdict is a pool or a split. `random` is drawn

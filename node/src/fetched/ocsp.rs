@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ballast_clock::now_s;
+use ballast_model::{Message, message};
 use ballast_virtual_servers::{Certificate, CertificateMap};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
@@ -90,7 +91,7 @@ async fn keep(certificate: Arc<Certificate>, permits: Arc<Semaphore>) {
                         let name = certificate.name();
                         tracing::warn!(
                             certificate = name,
-                            error,
+                            error = error.text,
                             "cannot refresh the OCSP response"
                         );
                         certificate.note_failure(error);
@@ -120,18 +121,25 @@ fn until_refresh(certificate: &Certificate) -> Option<Duration> {
 
 async fn fetched(
     certificate: &Certificate,
-    request: Result<(&str, Vec<u8>), String>,
+    request: Result<(&str, Vec<u8>), Message>,
     permits: &Semaphore,
-) -> Result<(), String> {
+) -> Result<(), Message> {
     let (url, request) = request?;
+    let failed = |why: Message| message!("tls.ocsp_fetch_failed", "{url}: {why}", url, why);
     let Ok(_permit) = permits.acquire().await else {
-        return Err("the node is shutting down".to_owned());
+        return Err("the node is shutting down".into());
     };
     let response = match tokio::time::timeout(FETCH_TIMEOUT, fetch(url, request)).await {
-        Ok(fetched) => fetched.map_err(|error| format!("{url}: {error}"))?,
-        Err(_) => return Err(format!("{url}: no response within {} s", FETCH_TIMEOUT.as_secs())),
+        Ok(fetched) => fetched.map_err(|error| failed(Message::verbatim(error)))?,
+        Err(_) => {
+            return Err(failed(message!(
+                "tls.ocsp_timed_out",
+                "no response within {limit_s} s",
+                limit_s = FETCH_TIMEOUT.as_secs()
+            )));
+        }
     };
-    certificate.staple(&response, now_s()).map_err(|error| format!("{url}: {error}"))
+    certificate.staple(&response, now_s()).map_err(|error| failed(error.message()))
 }
 
 fn seconds(s: i64) -> Duration {

@@ -33,6 +33,7 @@ impl Traffic {
             &peers,
         );
         self.write_totals(metrics);
+        prometheus::write_rule_hits(metrics, self.records.counters.rule_hits());
         self.write_rate_limits(metrics);
         self.write_mirrors(metrics);
         buffering::expose(&self.records.buffering, metrics);

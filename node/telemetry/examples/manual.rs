@@ -85,7 +85,7 @@ fn metrics() -> Vec<Table> {
 fn access_log() -> Vec<Table> {
     let plain = Plain::NAMED.iter().map(|(name, field)| vec![code(name), field.about().to_owned()]);
     let phases = Phase::ALL.iter().map(|phase| {
-        vec![code(&format!("{}_us", phase.as_str())), format!("{} In µs.", phase.about())]
+        vec![code(&format!("{}_us", phase.as_str())), format!("{} The unit is µs.", phase.about())]
     });
     vec![Table {
         heading: None,

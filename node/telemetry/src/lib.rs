@@ -19,6 +19,7 @@ pub mod prometheus;
 pub mod reason;
 pub mod recent;
 pub mod registry;
+pub mod rule_hits;
 pub mod tail;
 pub mod trace;
 

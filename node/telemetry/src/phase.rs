@@ -35,8 +35,7 @@ phases! {
     Connect, "connect";
     /// Duration of the TLS handshake with the member. Absent on a reused connection.
     Tls, "tls";
-    /// Time from the end of the request headers to the first byte of the response. Includes `queue`, `connect` and
-    /// `tls`.
+    /// Time from the end of the request headers to the first byte of the response. Includes `queue_us`, `connect_us` and `tls_us`.
     FirstByte, "first_byte";
     /// Time from the first byte of the response to the last.
     Body, "body";

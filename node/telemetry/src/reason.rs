@@ -184,8 +184,7 @@ reasons! {
     /// The connection reached `tcp.lifetime_max_ms`.
     LifetimeEnd, Configuration, "lifetime_end", "closed",
         "No action needed. Clients reconnect.";
-    /// The member's drain deadline passed, the member was forced offline, or a UDP session left a member that is down
-    /// or deleted.
+    /// The member's drain deadline passed, the member was forced offline, or a UDP session was closed because its member is down or deleted.
     MemberOffline, Configuration, "member_offline", "503, closed",
         "No action needed if this was intended.";
     /// The pool has no available member: it is empty, or all members are disabled or down.

@@ -9,6 +9,7 @@ use ballast_model::status::VirtualServerStatus;
 
 use crate::counters::VirtualServerCounters;
 use crate::pool::PoolCounters;
+use crate::rule_hits::RuleHitRegistry;
 
 /// The counters of all virtual servers, by uid. Used while compiling and reporting, never on the
 /// request path.
@@ -18,12 +19,19 @@ pub struct CounterRegistry {
     by_uid: Mutex<BTreeMap<String, Arc<VirtualServerCounters>>>,
     /// By name: what was deleted and made anew goes on.
     pools: Mutex<BTreeMap<String, Arc<PoolCounters>>>,
+    rule_hits: RuleHitRegistry,
 }
 
 impl CounterRegistry {
     /// No counters yet; `worker_count` shards each.
     pub fn new(worker_count: usize) -> Self {
-        Self { worker_count, by_uid: Mutex::default(), pools: Mutex::default() }
+        let rule_hits = RuleHitRegistry::new(worker_count);
+        Self { worker_count, by_uid: Mutex::default(), pools: Mutex::default(), rule_hits }
+    }
+
+    /// The hit counters of policy rules.
+    pub fn rule_hits(&self) -> &RuleHitRegistry {
+        &self.rule_hits
     }
 
     /// The counters of the virtual server with that uid; new ones the first time.

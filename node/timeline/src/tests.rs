@@ -183,7 +183,7 @@ fn the_health_of_pools_is_told_with_a_virtual_server() {
     recorded.unwrap();
     let reason = String::new();
     let body = MarkBody::Ha { node: "lb1".to_owned(), group: "blue".to_owned(), reason };
-    let mark = |at_s: u64| Mark { at_ms: at_s * 1_000, body: body.clone() };
+    let mark = |at_s: u64| Mark { at_ms: at_s * 1_000, diagnostic: None, body: body.clone() };
     timeline.mark(mark(START_S + 5));
     timeline.mark(mark(START_S + 10));
     let ask = Ask {

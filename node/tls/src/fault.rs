@@ -2,6 +2,8 @@
 
 use std::io;
 
+use ballast_model::diagnostic::short;
+use ballast_model::{Message, message};
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
 /// What rustls says where no certificate was chosen for a client.
@@ -64,6 +66,48 @@ pub fn describe(error: &io::Error) -> String {
         }
         None => error.to_string(),
     }
+}
+
+/// The common causes among the errors of [`describe`], with keys for translation. Not for the request path.
+pub fn cause(error: &io::Error) -> Option<Message> {
+    use CertificateError as C;
+    let Some(error) = rustls_error(error) else {
+        return (error.kind() == io::ErrorKind::UnexpectedEof).then(|| {
+            message!("tls.member_closed", "the member closed the connection during the handshake")
+        });
+    };
+    Some(match error {
+        Error::AlertReceived(alert) => message!(
+            "tls.member_alert",
+            "the member rejected the handshake with alert {alert}",
+            alert = format!("{alert:?}")
+        ),
+        Error::InvalidCertificate(C::Expired | C::ExpiredContext { .. }) => {
+            message!("tls.member_expired", "the member's certificate has expired")
+        }
+        Error::InvalidCertificate(C::NotValidYet | C::NotValidYetContext { .. }) => {
+            message!("tls.member_not_yet_valid", "the member's certificate is not valid yet")
+        }
+        Error::InvalidCertificate(C::NotValidForNameContext { expected, presented }) => message!(
+            "tls.member_name_mismatch",
+            "the member's certificate is not valid for {name} (it has: {names})",
+            name = expected.to_str(),
+            names = short(&presented.join(", "))
+        ),
+        Error::InvalidCertificate(C::UnknownIssuer) => message!(
+            "tls.member_unknown_ca",
+            "the member's certificate was issued by an untrusted CA, or its chain is incomplete"
+        ),
+        Error::InvalidCertificate(certificate) if is_authority(certificate) => message!(
+            "tls.member_is_ca",
+            "the member presented a CA certificate (CA:TRUE), which is trusted only if ca_pem contains that exact \
+             certificate"
+        ),
+        Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
+            message!("tls.member_not_tls", "the member did not respond with TLS")
+        }
+        _ => return None,
+    })
 }
 
 /// Why a handshake that a client began has failed, in words.

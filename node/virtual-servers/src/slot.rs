@@ -13,6 +13,7 @@ use ballast_model::{
     AcceptProxyProtocol, ClientAuth, ForwardedFor, HttpSettings, Persistence, Priority, Protocol,
     ServerTls, SourceLimits, TcpSettings, UdpSettings,
 };
+use ballast_telemetry::rule_hits::RuleCounters;
 use ballast_telemetry::{PoolCounters, VirtualServerCounters};
 
 use crate::challenges::Challenges;
@@ -51,6 +52,8 @@ pub struct VirtualServer {
     pub accept_proxy_protocol: Option<AcceptProxyProtocol>,
     /// Its policies, if it has any.
     pub policies: Option<Arc<PolicySet>>,
+    /// The hit counters of those rules; none if they exceed the node's limit.
+    pub rule_hits: Option<RuleCounters>,
     /// The TLS settings, if the TLS of clients ends at the node.
     pub tls: Option<Arc<TlsProfiles>>,
     /// What authorities are answered that may ask here; none while no certificate is ordered.

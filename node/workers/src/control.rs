@@ -14,7 +14,7 @@ use ballast_balance::{Observed, PoolMap};
 use ballast_clock::now_ms;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
 use ballast_model::status::ListenerStatus;
-use ballast_model::{Kind, ResourceRef, Snapshot, Transport};
+use ballast_model::{Kind, Message, ResourceRef, Snapshot, Transport, message};
 use ballast_virtual_servers::compile::Compiler;
 use ballast_virtual_servers::{
     CertificateMap, GroupId, PressureLevel, ProviderMap, VirtualServerSlot,
@@ -64,7 +64,7 @@ pub(crate) struct Control {
     closing: BTreeMap<Listener, Arc<Binding>>,
     /// Replaced listeners of streams whose sockets stay open until pending handshakes have had their time.
     replaced: Vec<(Listener, Arc<Binding>)>,
-    failures: BTreeMap<Listener, String>,
+    failures: BTreeMap<Listener, Message>,
     is_draining: bool,
     /// Whether another process has taken the listeners over.
     has_successor: bool,
@@ -184,7 +184,7 @@ impl Control {
             if let Err(error) = self.open(address, owner, &ours).await {
                 if known.get(&address) != Some(&error) {
                     let (transport, address) = (address.0.as_str(), address.1);
-                    tracing::warn!(%address, transport, error, "cannot open a virtual server's listener");
+                    tracing::warn!(%address, transport, error = error.text, "cannot open a virtual server's listener");
                 }
                 self.failures.insert(address, error);
             }
@@ -274,9 +274,9 @@ impl Control {
         listener: Listener,
         owner: GroupId,
         ours: &ByPort,
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         let Some(slot) = self.slots.get(&owner) else {
-            return Err("the listener's virtual server is not compiled".to_owned());
+            return Err("the listener's virtual server is not compiled".into());
         };
         let open = self.open.remove(&listener).map(|open| open.binding);
         let binding = match open.or_else(|| self.closing.remove(&listener)) {
@@ -305,7 +305,7 @@ impl Control {
                 if is_ours {
                     self.open.insert(listener, Open { owner, binding });
                 }
-                return Err(error.to_string());
+                return Err(error.message());
             }
         };
         let mut answers = Vec::new();
@@ -320,7 +320,7 @@ impl Control {
         }
         self.open.insert(listener, Open { owner, binding });
         // Listeners of streams hardly ever fail at this point, and waiting for thousands of them would take long.
-        if listener.0 == Transport::Udp { served(listener, answers).await } else { Ok(()) }
+        if listener.0 == Transport::Udp { Ok(served(listener, answers).await?) } else { Ok(()) }
     }
 
     /// Reopens sockets that the workers still hold for an address; returns the workers that have none.
@@ -505,14 +505,15 @@ impl Control {
                     && !self.failures.contains_key(&listener);
                 let error = (!listening).then(|| self.why_not(listener, slot_id, fault));
                 if let (Some(error), None) = (&error, fault) {
-                    errors.push(refusal(error));
+                    errors.push(refusal(&error.text));
                 }
                 listeners.push(ListenerStatus {
                     virtual_server: server.name.clone(),
                     declared: declared.to_string(),
                     address: address.to_string(),
                     listening,
-                    error,
+                    error_key: error.as_ref().and_then(|error| error.key.clone()),
+                    error: error.map(|error| error.text),
                 });
             }
         }
@@ -529,9 +530,14 @@ impl Control {
         servers.find(|server| is_it(&server.uid)).map(|server| server.name.as_str())
     }
 
-    fn why_not(&self, listener: Listener, slot_id: Option<GroupId>, fault: Option<&str>) -> String {
+    fn why_not(
+        &self,
+        listener: Listener,
+        slot_id: Option<GroupId>,
+        fault: Option<&str>,
+    ) -> Message {
         if let (None, Some(fault)) = (slot_id, fault) {
-            return fault.to_owned();
+            return fault.into();
         }
         let address = listener.1;
         if let Some(failure) = self.failures.get(&listener) {
@@ -540,11 +546,12 @@ impl Control {
         match self.open.get(&listener) {
             Some(open) => {
                 let other = self.server_of(open.owner).unwrap_or("(unknown)");
-                format!("{address} is used by virtual server {other} on this node")
+                let by = Message::resource(Kind::VirtualServer, other);
+                message!("listener.taken", "{address} is used by {by} on this node", address, by)
             }
-            None if self.is_draining => "the node is draining".to_owned(),
-            None if !self.held.is_empty() => "the node is starting".to_owned(),
-            None => format!("{address} is not open yet"),
+            None if self.is_draining => message!("listener.draining", "the node is draining"),
+            None if !self.held.is_empty() => message!("listener.starting", "the node is starting"),
+            None => message!("listener.not_open", "{address} is not open yet", address),
         }
     }
 }

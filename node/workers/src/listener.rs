@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::num::NonZeroU32;
 use std::os::fd::AsFd;
 
-use ballast_model::Transport;
+use ballast_model::{Message, Transport, message};
 use rustix::net::{SocketFlags, acceptfrom_with};
 use socket2::{Domain, Protocol, SockAddr, SockRef, Socket, Type};
 
@@ -29,24 +29,19 @@ const UNSENT_MAX_BYTES: u32 = 128 * 1024;
 
 /// Why an address could not be listened on.
 #[derive(Debug, thiserror::Error)]
+#[error("{}", self.message())]
 pub enum ListenError {
     /// Another process has the port.
-    #[error("{address} is in use by another process")]
     InUse {
         /// The address.
         address: SocketAddr,
     },
     /// The process has no more descriptors for it.
-    #[error(
-        "cannot listen on {address}: too many open files; raise LimitNOFILE in the systemd unit, or use fewer \
-         ports or workers"
-    )]
     NoDescriptors {
         /// The address.
         address: SocketAddr,
     },
     /// Anything else.
-    #[error("cannot listen on {address}: {source}")]
     Io {
         /// The address.
         address: SocketAddr,
@@ -56,6 +51,31 @@ pub enum ListenError {
 }
 
 impl ListenError {
+    /// The error with its key.
+    pub fn message(&self) -> Message {
+        match self {
+            Self::InUse { address } => {
+                message!("listener.in_use", "{address} is in use by another process", address)
+            }
+            Self::NoDescriptors { address } => message!(
+                "listener.no_descriptors",
+                "cannot listen on {address}: too many open files; raise LimitNOFILE in the systemd unit, or use \
+                 fewer ports or workers",
+                address
+            ),
+            Self::Io { address, source } if source.kind() == io::ErrorKind::PermissionDenied => {
+                message!(
+                    "listener.permission_denied",
+                    "cannot listen on {address}: permission denied; ports below 1024 require CAP_NET_BIND_SERVICE",
+                    address
+                )
+            }
+            Self::Io { address, source } => {
+                message!("listener.failed", "cannot listen on {address}: {source}", address, source)
+            }
+        }
+    }
+
     fn new(address: SocketAddr, source: io::Error) -> Self {
         if source.kind() == io::ErrorKind::AddrInUse {
             Self::InUse { address }

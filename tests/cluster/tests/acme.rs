@@ -126,7 +126,7 @@ async fn told(cluster: &Cluster, certificate: &str, why: &str) -> Result<()> {
     };
     until(cluster.client(), certificate, why, is_told).await?;
     let is_it =
-        |problem: &String| problem.contains(certificate) && problem.contains("can't be had");
+        |problem: &String| problem.contains(certificate) && problem.contains("could not be issued");
     cluster
         .wait_for_status("the status to tell it", LIMIT, |status| status.problems.iter().any(is_it))
         .await?;

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use ballast_client::WriteOptions;
 use ballast_model::{Draft, Kind, NodeRole, TrafficGroupSpec};
 use ballast_test_support::wait::wait_for;
-use ballast_test_support::{Cluster, Lab, Node, process, programs};
+use ballast_test_support::{Cluster, Lab, Node, NodeOptions, process, programs};
 use ballast_tests_cluster::write_value;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -48,7 +48,7 @@ async fn a_node_changes_its_role_and_leaves_without_losing_the_cluster_anything(
     group.nodes = vec!["node-2".to_owned()];
     client.put(&Draft::new("blue", group), &WriteOptions::new()).await?;
     let why = format!("{:#}", leave(&cluster.nodes[1]).await.err().context("it leaves its group")?);
-    ensure!(why.contains("traffic-groups/blue"), "{why}");
+    ensure!(why.contains("traffic group blue"), "{why}");
     client.delete(Kind::TrafficGroup, "blue", &WriteOptions::new()).await?;
 
     let said = leave(&cluster.nodes[1]).await?;
@@ -58,5 +58,28 @@ async fn a_node_changes_its_role_and_leaves_without_losing_the_cluster_anything(
     let info = client.cluster().await?;
     let names: Vec<_> = info.nodes.iter().map(|node| node.name.as_str()).collect();
     ensure!(names == ["node-1", "witness"], "{names:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn join_exits_with_4_only_if_the_cluster_refuses() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let cluster = Cluster::three_nodes(&lab).await?;
+    let token = cluster.client_of(0).create_join_token(NodeRole::Traffic).await?.token;
+    // In a lab of its own, so that it does not share the real node-2's directory.
+    let other = Lab::loopback()?;
+    let node = Node::prepare(&other.host("node-2", 14)?, NodeOptions::new(NodeRole::Traffic))?;
+
+    // Released Ansible roles match both phrases.
+    let taken = node.join(&token, cluster.nodes[0].cluster_address()).await;
+    let taken = taken.err().context("a second node-2 joined")?.to_string();
+    for expected in ["exit status: 4", "refuses:", "node node-2 exists already"] {
+        ensure!(taken.contains(expected), "{taken}");
+    }
+
+    // This node is not running, so it is no usable peer.
+    let failed = node.join(&token, node.cluster_address()).await;
+    let failed = failed.err().context("it joined through itself")?.to_string();
+    ensure!(failed.contains("exit status: 1") && !failed.contains("refuses:"), "{failed}");
     Ok(())
 }

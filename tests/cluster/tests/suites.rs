@@ -24,6 +24,7 @@ mod provisional;
 mod quorum;
 mod recovery;
 mod released_clients;
+mod rule_hits;
 mod sharing;
 mod shortage;
 mod sign_in;

@@ -2,24 +2,24 @@
 //! and a program that does not come up changes nothing.
 
 use std::fs;
-use std::io;
-use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ballast_client::{Client, MemberAction, MemberGuard, Trust, WriteOptions, Written};
+use ballast_client::{MemberAction, MemberGuard, WriteOptions, Written};
 use ballast_model::member_wait::{MemberGoal, MemberWait};
 use ballast_model::status::Health;
-use ballast_model::{Draft, Kind, NodeRole, VirtualServerSpec};
+use ballast_model::{Kind, NodeRole};
 use ballast_test_support::{
     Cluster, Lab, Load, LoadOptions, Node, NodeOptions, Origin, TestCa, wait_for,
 };
 use ballast_tests_cluster::{sign_in, wait_writable, write_value};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UnixDatagram};
+use tokio::net::TcpStream;
+
+mod service_manager;
 
 /// Longest time for an upgrade on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -319,13 +319,13 @@ async fn upgrade_to(world: &mut World, script: &str, why: &str) -> Result<()> {
     fs::write(&path, script)?;
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
     world.node().link_program(&path)?;
-    let count = |log: &str| log.lines().filter(|line| line.contains("the upgrade failed")).count();
+    let count = |log: &str| log.lines().filter(|line| line.contains("upgrade failed")).count();
     let before = count(&world.node().log());
     world.node().sigusr2()?;
     let node = world.node();
     wait_for("the upgrade to fail", LIMIT, async || count(&node.log()) > before).await?;
     let log = world.node().log();
-    let told = log.lines().rfind(|line| line.contains("the upgrade failed")).unwrap_or_default();
+    let told = log.lines().rfind(|line| line.contains("upgrade failed")).unwrap_or_default();
     ensure!(told.contains(why), "the log says {told}");
     Ok(())
 }
@@ -353,16 +353,16 @@ async fn a_program_that_does_not_come_up_changes_nothing() -> Result<()> {
     let streams = world.streams().await?;
     let pid = world.node().pid();
     upgrade_to(&mut world, "#!/bin/sh\nexit 3\n", "exit status: 3").await?;
-    upgrade_to(&mut world, "not a program", "can't be started").await?;
+    upgrade_to(&mut world, "not a program", "cannot start the new process").await?;
     upgrade_to(&mut world, FAILS_WITH_THE_STORE, "not to its liking").await?;
     let other_node =
         FAILS_WITH_THE_STORE.replace("say(hello)", "hello['node_id'] = 99; say(hello)");
-    upgrade_to(&mut world, &other_node, "number 99").await?;
+    upgrade_to(&mut world, &other_node, "node ID 99").await?;
     let other_protocol = FAILS_WITH_THE_STORE.replace(
         "say(hello)",
         "hello['oldest_protocol'] = hello['newest_protocol'] = 9; say(hello)",
     );
-    upgrade_to(&mut world, &other_protocol, "speaks protocols").await?;
+    upgrade_to(&mut world, &other_protocol, "supports handover protocols").await?;
     // A program that is fine, with a file that is not.
     world.node().link_program(&ballast_test_support::programs::find("ballastd")?)?;
     let config = world.node().config().to_owned();
@@ -370,7 +370,7 @@ async fn a_program_that_does_not_come_up_changes_nothing() -> Result<()> {
     fs::write(&config, good.replace("workers = 2", "workers = 2000"))?;
     world.node().sigusr2()?;
     let node = world.node();
-    let why = "data_plane.workers: at most 256";
+    let why = "data_plane.workers: must be at most 256";
     wait_for("the fault to be logged", LIMIT, async || node.log().contains(why)).await?;
     fs::write(&config, good)?;
 
@@ -395,7 +395,7 @@ async fn a_store_that_was_lost_in_an_upgrade_comes_back_by_itself() -> Result<()
     world.node().sigusr2()?;
     let database = taken.await??;
     let node = world.node();
-    let why = "the store can't be opened again";
+    let why = "cannot reopen the store";
     wait_for("both processes to fail", LIMIT, async || node.log().contains(why)).await?;
     drop(database);
     wait_writable(&clients).await?;
@@ -422,7 +422,8 @@ async fn a_program_that_never_answers_is_given_up() -> Result<()> {
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
     node.link_program(&path)?;
     node.sigusr2()?;
-    wait_for("it to be given up", LIMIT, async || node.log().contains("takes too long")).await?;
+    let why = "timed out waiting for the new process";
+    wait_for("it to be given up", LIMIT, async || node.log().contains(why)).await?;
     wait_writable(&sign_in(&cluster).await?).await
 }
 
@@ -441,194 +442,5 @@ async fn a_cluster_that_is_upgraded_node_by_node_goes_on_writing() -> Result<()>
         })
         .await?;
     }
-    Ok(())
-}
-
-/// Opens the sockets that a service manager would, and becomes the program; a process beside it has them open, too,
-/// for as long as the tests run.
-const ACTIVATION: &str = r"
-import os, select, socket, sys
-for number, address in enumerate(os.environ['ACTIVATED'].split(',')):
-    ip, port = address.rsplit(':', 1)
-    one = socket.socket()
-    one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    one.bind((ip, int(port)))
-    one.listen(64)
-    os.dup2(one.detach(), 10 + number)
-count = number + 1
-for number in range(count):
-    os.dup2(10 + number, 3 + number)
-    os.close(10 + number)
-tests = os.getppid()
-if os.fork() == 0:
-    select.select([os.pidfd_open(tests)], [], [])
-    os._exit(0)
-os.environ.update(LISTEN_FDS=str(count), LISTEN_PID=str(os.getpid()))
-os.execv(sys.argv[1], sys.argv[1:])
-";
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sockets_of_the_service_manager_are_used_where_they_are_wanted() -> Result<()> {
-    let mut world = World::start().await?;
-    let host = world.node().host().clone();
-    let (api, port, unwanted) = (world.node().api(), world.ports[0], host.free_port()?);
-    let ip = host.ip();
-    world.node().sigkill()?;
-    let activated = format!("{api},{ip}:{port},{ip}:{unwanted}");
-    world.node().start_through(&["python3", "-c", ACTIVATION], &[("ACTIVATED", &activated)])?;
-    world.node().wait_ready(LIMIT).await?;
-    let mut loads = world.requests().await?;
-    for load in &mut loads {
-        load.wait_for_requests(150).await?;
-    }
-    let node = world.node();
-    wait_for("the unwanted socket to be closed", LIMIT, async || {
-        node.log().contains("no virtual server wants this socket")
-    })
-    .await?;
-    let log = world.node().log();
-    let closed = log.lines().filter(|line| line.contains("no virtual server wants this socket"));
-    let closed: Vec<_> = closed.collect();
-    let is_told = |line: &&str| line.contains(&unwanted.to_string());
-    ensure!(closed.len() == 1 && closed.iter().all(is_told), "{closed:?}");
-    nothing_failed(loads).await?;
-    let trust = Trust::CaFingerprint(world.cluster.identity.ca_fingerprint_sha256.clone());
-    let client: Client = world.node().client(trust)?;
-    client.ready().await?;
-
-    // What is not wanted for a while is not lost, and nobody waits there.
-    let (served, unwanted) = (SocketAddr::from((ip, port)), SocketAddr::from((ip, unwanted)));
-    let client = sign_in(&world.cluster).await?.remove(0);
-    let web = client.get::<VirtualServerSpec>("web").await?;
-    let enable = async |enabled: bool| {
-        let spec = VirtualServerSpec { enabled, ..web.spec.clone() };
-        client.put(&Draft::new("web", spec), &WriteOptions::new()).await.is_ok()
-    };
-    for upgrades in [false, true] {
-        wait_for("it to be disabled", LIMIT, async || enable(false).await).await?;
-        wait_for("clients to be refused", LIMIT, async || is_refused(served).await).await?;
-        if upgrades {
-            world.node().upgrade(LIMIT).await?;
-            wait_for("the new process to refuse", LIMIT, async || is_refused(served).await).await?;
-        }
-        wait_for("others to be refused", LIMIT, async || is_refused(unwanted).await).await?;
-        wait_for("it to be enabled", LIMIT, async || enable(true).await).await?;
-        wait_for("clients to be served", LIMIT, async || {
-            ask(served).await.is_some_and(|answer| answer.is_ok_and(|it| it.contains(" 200 ")))
-        })
-        .await?;
-    }
-    Ok(())
-}
-
-/// What a client is answered; none where it has to wait.
-async fn ask(address: SocketAddr) -> Option<io::Result<String>> {
-    let asked = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(b"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        Ok(answer)
-    };
-    tokio::time::timeout(Duration::from_secs(2), asked).await.ok()
-}
-
-async fn is_refused(address: SocketAddr) -> bool {
-    ask(address).await.is_some_and(|answer| answer.is_err())
-}
-
-/// What the service manager of a node hears (sd_notify(3)).
-struct Manager {
-    socket: UnixDatagram,
-}
-
-impl Manager {
-    /// Starts the node again, as a service manager does.
-    async fn start(world: &mut World) -> Result<Self> {
-        let path = world.lab.dir().join("notify");
-        let socket = UnixDatagram::bind(&path)?;
-        let path = path.to_str().context("a path of ASCII")?.to_owned();
-        let node = world.node();
-        node.sigkill()?;
-        node.start_through(&[], &[("NOTIFY_SOCKET", &path)])?;
-        node.wait_ready(LIMIT).await?;
-        Ok(Self { socket })
-    }
-
-    /// What it is told next, sorted; without times.
-    async fn told(&self) -> Result<Vec<String>> {
-        let mut datagram = [0; 4_096];
-        let received = tokio::time::timeout(LIMIT, self.socket.recv(&mut datagram)).await;
-        let length = received.context("the service manager is told nothing")??;
-        let text = std::str::from_utf8(&datagram[..length])?;
-        let words = text.lines().filter(|line| !line.starts_with("MONOTONIC_USEC="));
-        let mut words: Vec<_> = words.map(str::to_owned).collect();
-        words.sort_unstable();
-        Ok(words)
-    }
-
-    async fn is_told(&self, words: &[&str]) -> Result<()> {
-        let told = self.told().await?;
-        ensure!(told == words, "the service manager is told {told:?} instead of {words:?}");
-        Ok(())
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_service_manager_hears_of_upgrades_and_of_the_death_of_the_new_process() -> Result<()> {
-    let mut world = World::start().await?;
-    let manager = Manager::start(&mut world).await?;
-    let first = format!("MAINPID={}", world.node().pid().context("it runs")?);
-    manager.is_told(&[&first, "READY=1", "STATUS=serving"]).await?;
-    // Clients that stay with the old processes.
-    let mut streams = Vec::new();
-    let mut mains = vec![first.clone()];
-    for _ in 0..2 {
-        let few = |options: &mut LoadOptions| options.rate = Some(100.0);
-        let mut stream = world.load("tcp", 2, few).await?;
-        stream.wait_for_requests(50).await?;
-        streams.push(stream);
-        let main = format!("MAINPID={}", world.node().upgrade(LIMIT).await?);
-        manager.is_told(&["RELOADING=1", "STATUS=upgrading"]).await?;
-        manager.is_told(&[&main, "READY=1", "STATUS=serving"]).await?;
-        mains.push(main);
-    }
-    for (program, why) in [("#!/bin/sh\nexit 3\n", "status: 3"), ("none", "can't be started")] {
-        upgrade_to(&mut world, program, why).await?;
-        manager.is_told(&["RELOADING=1", "STATUS=upgrading"]).await?;
-        let failed = "STATUS=serving; the last upgrade failed";
-        manager.is_told(&[&mains[2], "READY=1", failed]).await?;
-    }
-
-    // The one in the middle is the node no longer: nobody minds.
-    world.node().sigkill_heir(0)?;
-    world.node().link_program(&ballast_test_support::programs::find("ballastd")?)?;
-    let last = format!("MAINPID={}", world.node().upgrade(LIMIT).await?);
-    manager.is_told(&["RELOADING=1", "STATUS=upgrading"]).await?;
-    manager.is_told(&[&last, "READY=1", "STATUS=serving"]).await?;
-    ensure!(world.node().first_ended().is_none(), "the first process has clients, and has ended");
-    drop(streams);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_death_of_the_new_process_is_the_end_of_the_old_one() -> Result<()> {
-    let mut world = World::start().await?;
-    let manager = Manager::start(&mut world).await?;
-    let mut stream = world.load("tcp", 2, |options| options.rate = Some(100.0)).await?;
-    stream.wait_for_requests(50).await?;
-    let old = format!("MAINPID={}", world.node().pid().context("it runs")?);
-    world.node().upgrade(LIMIT).await?;
-    for _ in 0..3 {
-        manager.told().await?;
-    }
-    world.node().sigkill_heir(0)?;
-    // It is the one whose end the service manager sees, and a failure: ballastd is started again.
-    manager.is_told(&[&old]).await?;
-    let node = world.node();
-    wait_for("the old process to end", LIMIT, async || node.first_ended().is_some()).await?;
-    let status = world.node().first_ended().context("it has ended")?;
-    ensure!(status.code() == Some(1), "it has ended with {status}");
-    drop(stream);
     Ok(())
 }

@@ -275,7 +275,7 @@ async fn sessions_of_datagrams_go_on_with_the_same_member_from_the_same_port() -
     let node = &mut cluster.nodes[0];
     wait_for("the old processes to end", LIMIT, async || node.has_one_process()).await?;
     let log = node.log();
-    let moved = log.lines().filter(|line| line.contains("sessions of datagrams are handed over"));
+    let moved = log.lines().filter(|line| line.contains("handed over UDP sessions"));
     ensure!(moved.count() == 3, "{}", node.log_tail(40));
     tasks.shutdown().await;
     Ok(())
@@ -335,7 +335,7 @@ async fn a_process_that_is_killed_before_it_owns_the_node_leaves_it_to_the_old_o
     cluster.nodes[0].sigusr2()?;
     let node = &cluster.nodes[0];
     wait_for("it to be killed", LIMIT, async || {
-        node.log().contains("the new process ended with signal: 9")
+        node.log().contains("the new process exited (signal: 9")
     })
     .await?;
     // The store is open again, and everything is served by who served it before.

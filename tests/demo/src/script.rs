@@ -85,7 +85,7 @@ async fn drain(topology: &Topology, stage: &Stage) -> Result<()> {
     let millis = started.elapsed().as_millis();
     stage.expect(
         written.not_applied.is_empty(),
-        &format!("drain carried out by every node after {millis} ms"),
+        &format!("drain applied on all nodes after {millis} ms"),
     );
     for (name, load) in &mut loads {
         // What was under way when the drain was carried out may still come from there.

@@ -39,7 +39,7 @@ fn replaced(text: &str, name: &str, content: &str) -> Result<String> {
 pub(crate) fn table(report: &Report) -> Result<String> {
     let mut text = format!("{} rounds on {}.\n\n", report.rounds, report.machine);
     text.push_str(
-        "| row | Ballast | HAProxy | nginx | Ballast / better peer | bar |\n\
+        "| row | Ballast | HAProxy | nginx | Ballast / better peer | target |\n\
          |---|---:|---:|---:|---:|---:|\n",
     );
     for row in report.rows.iter().filter(|row| row.shown.is_none()) {
@@ -63,7 +63,7 @@ pub(crate) fn table(report: &Report) -> Result<String> {
     text.push_str("\nCPU time per request, in µs.\n");
     write_kernel(&mut text, report)?;
     write_measured(&mut text, report)?;
-    text.push_str("\nWhat else must hold:\n\n");
+    text.push_str("\nOther checks:\n\n");
     for bar in &report.bars {
         if bar.name.ends_with("CPU per request vs the better peer") {
             continue;
@@ -74,7 +74,7 @@ pub(crate) fn table(report: &Report) -> Result<String> {
     for ratio in report.rows.iter().filter_map(|row| row.ratios.get(PACED_RATIO)) {
         writeln!(
             text,
-            "\nAt the same rate, a request costs two workers {ratio:.2} times what it costs one."
+            "\nAt equal load, two workers use {ratio:.2} times the CPU time of one per request."
         )?;
     }
     Ok(text)
@@ -92,7 +92,7 @@ fn write_kernel(text: &mut String, report: &Report) -> Result<()> {
             Some(format!("{name} {kernel:.1} of {whole:.1} µs"))
         })
         .collect();
-    writeln!(text, "Of that the kernel takes, for keep-alive: {}.", shares.join(", "))?;
+    writeln!(text, "Kernel share for keep-alive: {}.", shares.join(", "))?;
     Ok(())
 }
 
@@ -103,7 +103,7 @@ fn write_measured(text: &mut String, report: &Report) -> Result<()> {
         let Some((metric, unit)) = &row.shown else { continue };
         if std::mem::take(&mut is_first) {
             text.push_str(
-                "\nAlso measured; the ratio is that of the CPU time for the same work:\n\n\
+                "\nAdditional measurements, without a target. The ratio compares CPU time for the same work:\n\n\
                  | row | | Ballast | HAProxy | nginx | Ballast / better peer |\n\
                  |---|---|---:|---:|---:|---:|\n",
             );
@@ -131,7 +131,7 @@ pub(crate) fn breakdown(profile: &Profile) -> Result<String> {
     let requests = profile.requests as f64;
     let mut text = format!(
         "{:.0} instructions per request in user space ({} requests under callgrind).\n\n\
-         | part | instructions | share |\n|---|---:|---:|\n",
+         | crate | instructions | share |\n|---|---:|---:|\n",
         total / requests,
         profile.requests
     );

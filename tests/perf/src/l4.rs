@@ -211,7 +211,7 @@ async fn flood(bed: &Bed, rounds: u32) -> Result<Report> {
         let metrics = BTreeMap::from([("answered_per_s".to_owned(), median(rates))]);
         report.subjects.insert((*name).to_owned(), metrics);
     }
-    let name = format!("lost under {FLOOD_RATE} forged SYNs a second, %");
+    let name = format!("connections lost at {FLOOD_RATE} spoofed SYNs per second, %");
     report.bars.push(Bar::at_most(&name, median(&losses), FLOOD_LOSS_LIMIT_PERCENT));
     Ok(report)
 }

@@ -238,7 +238,7 @@ impl Bench {
             PEERS.iter().map(|peer| of(peer, "open_loop_p99_us")).fold(f64::INFINITY, f64::min);
         let p99_ratio = of("ballast", "open_loop_p99_us") / better;
         let bars = [
-            Bar::at_most("p99 at the same rate vs the better peer", p99_ratio, 1.0),
+            Bar::at_most("p99 latency at equal load vs the better peer", p99_ratio, 1.0),
             Bar::at_most(
                 "system calls per request",
                 of("ballast", "syscalls_per_request"),

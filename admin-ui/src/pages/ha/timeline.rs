@@ -1,5 +1,6 @@
 //! What became of traffic groups, the newest first, with everything that led to it.
 
+use ballast_model::Message;
 use ballast_model::ha::{GroupState, HaStep, HaTransition};
 use leptos::prelude::*;
 
@@ -191,6 +192,7 @@ pub(super) fn Steps(item: HaTransition) -> impl IntoView {
         })
     });
     let heartbeat = item.heartbeat.clone().map(|text| {
+        let text = Message::from_parts(text, item.heartbeat_key.clone());
         view! {
             <p class="small">
                 <span class="quiet">{t.ha.second_path} ": "</span>
@@ -221,6 +223,7 @@ pub(super) fn Steps(item: HaTransition) -> impl IntoView {
 }
 
 fn step(step: &HaStep) -> AnyView {
+    let action = Message::from_parts(&step.step, step.step_key.clone());
     let error = step.error.clone().map(|text| {
         view! {
             <span class="reason">
@@ -231,7 +234,7 @@ fn step(step: &HaStep) -> AnyView {
     view! {
         <li>
             <span class="offset">{format!("+{}", format::duration(step.after_us))}</span>
-            <Foreign text=step.step.clone() />
+            <Foreign text=action />
             {error}
         </li>
     }

@@ -29,6 +29,7 @@ impl Config {
                 revision: resource.revision(),
                 updated_at_ms: resource.updated_at_ms(),
                 uses: uses.into_iter().flatten().cloned().collect(),
+                host_names: Vec::new(),
             }
         };
         Kind::ALL.iter().flat_map(|kind| self.resources(*kind)).map(entry).collect()

@@ -61,7 +61,7 @@ diagnoses! {
             protocol: String,
             error: String,
         }
-        /// The response is one that Ballast would not forward to clients.
+        /// Ballast would not forward this response to clients.
         NotPassedOn(Warning, "response_not_passed_on") { address: String, error: String }
         /// The gRPC health service reports that the service is not serving.
         GrpcNotServing(Warning, "grpc_not_serving") {
@@ -93,7 +93,7 @@ diagnoses! {
         }
         /// The member's agent reports that the member is down or in maintenance.
         AgentSaysDown(Warning, "agent_says_down") { answer: String }
-        /// The response is unexpected in some other way.
+        /// The response is unexpected for a reason that no other code covers.
         UnexpectedAnswer(Warning, "answer_unexpected") { error: String }
         /// The monitor's settings cannot be used with this member.
         MonitorUnusable(Warning, "monitor_unusable") { error: String }

@@ -26,7 +26,7 @@ diagnoses! {
         /// A node has been missing committed entries for several seconds. It is degraded and hands over its traffic
         /// groups.
         NodeStale(Warning, "node_stale") { node: String, applied_index: u64, missing_index: u64 }
-        /// A node was dropped when the cluster continued alone, and has not rejoined.
+        /// A node was dropped by `continue-alone` and has not rejoined.
         NodeDropped(Warning, "node_dropped") { node: String }
         /// A member's state was changed without a quorum. The change applies to one node only until it is merged into
         /// the Raft log.

@@ -14,7 +14,7 @@ diagnoses! {
     HaProblem {
         /// No node owns the group's floating addresses.
         GroupUnowned(Critical, "group_unowned") { group: String, nodes: Vec<NodeHindrance> }
-        /// The owner is sending VRRP advertisements but is not responding to the cluster.
+        /// The owner is sending VRRP advertisements but is not responding on the cluster connection.
         OwnerSilent(Warning, "group_owner_silent") { group: String, owner: String }
         /// Multiple nodes own the group's floating addresses (split brain).
         GroupOwnedTwice(Critical, "group_owned_twice") {
@@ -122,11 +122,11 @@ diagnoses! {
         InMaintenance(Warning, "node_in_maintenance") {}
         /// Another router uses the group's VRID.
         VridTaken(Warning, "vrid_taken") { by: String }
-        /// Takeovers are paused because too many groups recently returned to the node.
+        /// Takeovers are paused because the node has taken groups back too often (flap damping).
         TakeoverPaused(Warning, "takeover_paused") { takeover_count: usize }
         /// No advertisements arrive from the owner, but it reports that it is still serving.
         OwnerNotHeard(Warning, "owner_not_heard") { owner: String }
-        /// The node is not in the group's node order.
+        /// The node is not listed in the group's failover order.
         NotInOrder(Warning, "not_in_order") {}
         /// The node is configured as offline.
         DeclaredOffline(Warning, "declared_offline") {}

@@ -41,7 +41,7 @@ diagnoses! {
             sysctl: String,
             error: Option<String>,
         }
-        /// A node would not route for members in mode `nat`, although another node does.
+        /// A forwarding sysctl that mode `nat` needs is off on this node but on elsewhere.
         ForwardingDiffers(Warning, "forwarding_differs") { node: String, sysctl: String }
         /// A network interface is losing packets handled by the XDP program.
         DeviceLosesPackets(Warning, "device_loses_packets") { node: String, error: String }

@@ -22,7 +22,7 @@ diagnoses! {
             nodes: Vec<String>,
             cause: Diagnostic,
         }
-        /// At least 90 % of a virtual server's recent responses have a 5xx status.
+        /// At least 90% of a virtual server's recent responses have a 5xx status.
         ServerErrors(Critical, "virtual_server_failing") {
             virtual_server: String,
             error_count: u64,

@@ -68,7 +68,7 @@ diagnoses! {
         TakeoverVetoed(Warning, "takeover_vetoed") { node: String }
         /// Another node also owns the group, and neither receives the other's advertisements.
         ActiveTwice(Critical, "active_twice") { node: String }
-        /// Takeovers are paused because too many groups recently returned to this node.
+        /// Takeovers are paused because this node has taken groups back too often (flap damping).
         Braked(Warning, "braked") { reason: String }
         /// Another router uses the group's VRID, so this node does not join the group.
         VridInUse(Warning, "vrid_in_use") { by: String }

@@ -52,6 +52,7 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     for listener in status.listeners.iter_mut().filter(|it| it.error.is_some()) {
         if let Some(replacement) = filter.replacement(&listener.virtual_server) {
             listener.error = Some(replacement.to_owned());
+            listener.error_key = None;
         }
     }
     status.virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));

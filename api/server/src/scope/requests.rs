@@ -4,7 +4,7 @@
 
 use ballast_model::explain::{ExplainReport, ExplainStep};
 use ballast_model::packets::PacketVerdict;
-use ballast_model::{Config, Kind, Scope};
+use ballast_model::{Config, Kind, Scope, message};
 use serde_json::{Map, Value};
 
 use super::sees;
@@ -45,7 +45,7 @@ pub(crate) fn limit_explanation(scope: &Scope, config: &Config, report: &mut Exp
         report.pool = report.pool.take().filter(|_| !is_decided_by_others);
         report.member = None;
         report.members.clear();
-        "the pool is outside your scope".clone_into(&mut report.why);
+        report.set_why(message!("scope.hidden_pool", "the pool is outside your scope"));
     }
 }
 

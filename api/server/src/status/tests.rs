@@ -154,6 +154,7 @@ fn planes_and_listeners_say_what_they_could_not_do() {
         address: "0.0.0.0:80".to_owned(),
         listening: false,
         error: Some("address in use".to_owned()),
+        error_key: None,
     }];
     let expected = [
         "virtual server shop: node a is not listening on 0.0.0.0:80: address in use",

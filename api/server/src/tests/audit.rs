@@ -101,7 +101,7 @@ async fn what_is_refused_is_written_down_and_what_only_looks_is_not() {
     node.send(&viewer, Method::POST, path, &[], None).await.expect(403);
     let lines = log.take();
     assert!(lines.len() == 1 && lines[0]["path"] == path, "{lines:?}");
-    assert_eq!(lines[0]["message"], "request refused");
+    assert_eq!(lines[0]["message"], "refused");
     for looked in ["/api/v1/ha", "/api/v1/ha/events", "/api/v1/ha/preview?down=a"] {
         node.get(&viewer, looked).await.expect(200);
     }

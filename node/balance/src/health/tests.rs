@@ -83,7 +83,7 @@ fn up_while_all_monitors_say_so() {
     down.observe(bad(), 1);
     let both = combine(&report(Health::Up), &[("a", &up), ("b", &down)], 9);
     assert_eq!((both.health, both.since_ms), (Health::Down, 9));
-    assert!(both.reason.starts_with("b: HTTP 503"), "{}", both.reason);
+    assert!(both.reason.starts_with("monitor b: HTTP 503"), "{}", both.reason);
     let agreed = combine(&report(Health::Up), &[("a", &up), ("b", &up)], 9);
     assert_eq!((agreed.health, agreed.since_ms), (Health::Up, 1));
 }

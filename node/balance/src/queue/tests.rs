@@ -347,7 +347,9 @@ fn room_is_given_where_pick_would_choose_and_nowhere_else() {
     let first =
         |change: fn(&mut MemberSpec)| move |pool: &mut PoolSpec| change(&mut pool.members[0]);
     assert_eq!(grants(|_| {}, |_| {}), [true, true]);
-    let ejected = |state: &MemberState| drop(state.eject(NOW_MS, 60_000, 60_000, "it failed"));
+    let ejected = |state: &MemberState| {
+        drop(state.eject(NOW_MS, 60_000, 60_000, &ballast_model::Message::verbatim("it failed")));
+    };
     assert_eq!(grants(|_| {}, ejected), [false, false], "ejected");
     assert_eq!(grants(first(|member| member.weight = 0), |_| {}), [true, false], "weight 0");
     let lower = |pool: &mut PoolSpec| {
@@ -366,7 +368,9 @@ fn room_is_given_where_pick_would_choose_and_nowhere_else() {
 #[test]
 fn room_at_an_ejected_member_is_given_where_there_is_nobody_else() {
     let ejection = |pool: &mut PoolSpec| pool.outlier_ejection = Some(Default::default());
-    let ejected = |state: &MemberState| drop(state.eject(NOW_MS, 60_000, 60_000, "it failed"));
+    let ejected = |state: &MemberState| {
+        drop(state.eject(NOW_MS, 60_000, 60_000, &ballast_model::Message::verbatim("it failed")));
+    };
     assert_eq!(grants(ejection, ejected), [false, false], "the other is only busy");
     let alone = |pool: &mut PoolSpec| {
         ejection(pool);

@@ -133,7 +133,7 @@ fn ipv4(last: u8, port: u16) -> SocketAddr {
     (Ipv4Addr::new(10, 0, 0, last), port).into()
 }
 
-async fn asked(spec: DnsMember) -> Result<Answer, String> {
+async fn asked(spec: DnsMember) -> Result<Answer, Message> {
     by_name_server()(spec).await
 }
 
@@ -160,15 +160,15 @@ async fn one_family_is_enough_but_a_question_that_failed_is_not() {
     let server = NameServer::start().await;
     server.set_ipv4("app.test", [1]);
     assert_eq!(asked(server.member("app.test")).await.unwrap().found.len(), 1);
-    let told = asked(server.member("other.test")).await.unwrap_err();
+    let told = asked(server.member("other.test")).await.unwrap_err().text;
     assert_eq!(told, "name does not exist (NXDOMAIN)");
     server.set("none.test", SRV, Vec::new());
     assert_eq!(
-        asked(server.member("none.test")).await.unwrap_err(),
+        asked(server.member("none.test")).await.unwrap_err().text,
         "no records of the requested type"
     );
     *server.code.lock().unwrap() = Some(2);
-    let told = asked(server.member("app.test")).await.unwrap_err();
+    let told = asked(server.member("app.test")).await.unwrap_err().text;
     assert!(told.starts_with("DNS lookup failed: "), "{told}");
 }
 
@@ -184,7 +184,8 @@ async fn family_that_is_refused_does_not_hide_the_other() {
     let [Unanswered { target: None, is_ipv6: true, why }] = &answer.unanswered[..] else {
         panic!("{:?}", answer.unanswered)
     };
-    assert!(why.starts_with("AAAA query: DNS lookup failed: "), "{why}");
+    assert_eq!(why.id(), Some("dns.query_failed"));
+    assert!(why.text.starts_with("AAAA query: DNS lookup failed: "), "{why}");
     let only = DnsMember { family: AddressFamily::Ipv6, ..server.member("app.test") };
     assert!(asked(only).await.is_err());
     server.code_of.lock().unwrap().insert(A, Some(REFUSED));
@@ -242,7 +243,7 @@ async fn services_bring_ports_weights_and_priorities() {
     ];
     assert_eq!(answer.found, expected.into());
     server.set("_http._tcp.test", SRV, vec![srv(0, 0, 0, "")]);
-    assert!(asked(spec).await.unwrap_err().contains("marked as unavailable"));
+    assert!(asked(spec).await.unwrap_err().text.contains("marked as unavailable"));
 }
 
 #[tokio::test]
@@ -258,7 +259,7 @@ async fn a_target_without_addresses_does_not_hide_the_others() {
     assert_eq!(answer.found.into_keys().collect::<Vec<_>>(), [ipv4(1, 80), ipv4(2, 80)]);
     server.set("_http._tcp.test", SRV, vec![srv(10, 1, 80, "gone.test")]);
     assert_eq!(
-        asked(spec).await.unwrap_err(),
+        asked(spec).await.unwrap_err().text,
         "SRV target gone.test.: name does not exist (NXDOMAIN)"
     );
 }
@@ -320,7 +321,7 @@ async fn name_servers_are_asked_in_their_order_and_the_next_where_one_fails() {
     of(2).await;
     *first.code.lock().unwrap() = Some(0);
     first.zone.lock().unwrap().clear();
-    assert_eq!(asked(spec).await.unwrap_err(), "name does not exist (NXDOMAIN)");
+    assert_eq!(asked(spec).await.unwrap_err().text, "name does not exist (NXDOMAIN)");
 }
 
 #[test]

@@ -101,7 +101,7 @@ async fn members_follow_a_name_server_and_keep_their_state() {
     fixture.names.shutdown().await;
 }
 
-type Answers = Arc<Mutex<Result<Answer, String>>>;
+type Answers = Arc<Mutex<Result<Answer, Message>>>;
 
 /// Lookups whose answer the test decides, on virtual time, and how many there were.
 fn decided() -> (LookupFn, Answers, Arc<AtomicUsize>) {
@@ -141,7 +141,7 @@ async fn name_is_asked_for_when_its_time_has_passed_and_not_before() {
     assert_eq!(count.load(SeqCst), 1);
     pass(2).await;
     assert_eq!(count.load(SeqCst), 2);
-    *answers.lock().unwrap() = Err("no".to_owned());
+    *answers.lock().unwrap() = Err("no".into());
     // At 120 s, and then after 1, 2, 4, 8 and 16 s.
     pass(60 + 32).await;
     assert_eq!(count.load(SeqCst), 8);

@@ -12,13 +12,13 @@ fn address(last: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, last], 80))
 }
 
-fn answer(ttl_s: u32, lasts: impl IntoIterator<Item = u8>) -> Result<Answer, String> {
+fn answer(ttl_s: u32, lasts: impl IntoIterator<Item = u8>) -> Result<Answer, Message> {
     let found = lasts.into_iter().map(|last| (address(last), SHAPE)).collect();
     Ok(Answer { found, ttl_s, ..Answer::default() })
 }
 
 fn ipv6_refused() -> Unanswered {
-    Unanswered { target: None, is_ipv6: true, why: "refused".to_owned() }
+    Unanswered { target: None, is_ipv6: true, why: "refused".into() }
 }
 
 fn present(source: &Source) -> Vec<SocketAddr> {
@@ -124,7 +124,7 @@ fn last_good_answer_stays_and_is_asked_for_at_growing_distance() {
     source.answered(answer(5, [1]), 0);
     let mut now_ms = 5_000;
     for wait_s in [1, 2, 4, 8, 16, 30, 30] {
-        assert!(!source.answered(Err("SERVFAIL".to_owned()), now_ms));
+        assert!(!source.answered(Err("SERVFAIL".into()), now_ms));
         assert_eq!(source.ask_at_ms(), now_ms + wait_s * 1_000);
         now_ms = source.ask_at_ms();
     }
@@ -132,11 +132,12 @@ fn last_good_answer_stays_and_is_asked_for_at_growing_distance() {
     assert_eq!(present(&source), [address(1)]);
     let status = source.status("p");
     assert_eq!(status.error.as_deref(), Some("no addresses found"));
+    assert_eq!(status.error_key.as_ref().unwrap().id, "dns.no_addresses");
     assert_eq!((status.resolved_at_ms, status.failures_total), (Some(0), 8));
     assert!(!source.answered(answer(5, [1]), now_ms));
     let status = source.status("p");
     assert_eq!((status.error, status.answers_total), (None, 2));
-    source.answered(Err("timeout".to_owned()), now_ms);
+    source.answered(Err("timeout".into()), now_ms);
     assert_eq!(source.ask_at_ms(), now_ms + 1_000, "a good answer forgets the failures");
 }
 

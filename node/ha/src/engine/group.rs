@@ -20,12 +20,14 @@ use super::virtual_mac::Homes;
 use crate::kernel;
 use crate::wanted::GroupPlan;
 
+mod action;
 mod addresses;
 mod leases;
 mod ownership;
 mod published;
 mod sending;
 
+use action::Action;
 use ownership::Ownership;
 pub(crate) use published::{Counters, Published};
 
@@ -62,7 +64,7 @@ pub(crate) struct Left {
 /// Something that was done, and how long after the decision.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
-    pub(crate) what: &'static str,
+    pub(crate) what: Action,
     pub(crate) after: Duration,
     pub(crate) error: Option<String>,
 }
@@ -338,11 +340,7 @@ impl Running {
             // Whoever may not, such as a process without CAP_BPF, takes over all the same.
             let error = begun.err().map(|error| error.to_string());
             let after = kernel::monotonic().since(now);
-            steps.push(Step {
-                what: "existing connections relayed to the previous owner",
-                after,
-                error,
-            });
+            steps.push(Step { what: Action::Relay, after, error });
         }
         let gives_in =
             matches!(moved.reason, Reason::HigherPriority | Reason::TieLost | Reason::CutOff);
@@ -444,21 +442,21 @@ impl Running {
         effect: Effect,
         shell: &mut Shell,
         transitions: &mut Vec<Transition>,
-    ) -> Option<(&'static str, io::Result<()>)> {
+    ) -> Option<(Action, io::Result<()>)> {
         match effect {
             Effect::AddAddresses(addresses) => {
-                Some(("addresses added", self.add_addresses(&addresses, shell)))
+                Some((Action::AddAddresses, self.add_addresses(&addresses, shell)))
             }
             Effect::RemoveAddresses(addresses) => {
-                Some(("addresses removed", self.remove_addresses(&addresses, shell)))
+                Some((Action::RemoveAddresses, self.remove_addresses(&addresses, shell)))
             }
             Effect::SendAdvertisement(advertisement) => {
                 let is_release = advertisement.priority == 0;
                 let sent = self.send(&advertisement, shell);
-                Some((if is_release { "release sent" } else { "advertisement sent" }, sent))
+                Some((if is_release { Action::Release } else { Action::Advertise }, sent))
             }
             Effect::Announce { repeat_count } => {
-                Some(("addresses announced", self.announce(repeat_count, shell)))
+                Some((Action::Announce, self.announce(repeat_count, shell)))
             }
             Effect::Notify(transition) => {
                 transitions.push(transition);

@@ -170,7 +170,7 @@ fn the_first_verdict_is_awaited_unless_it_can_not_come() {
     let asked = seen.gateways.get_mut(&target).unwrap();
     asked.obstacle = Some("no right to".to_owned());
     assert!(!seen.is_awaited(&target));
-    assert_eq!(seen.obstacles()[0].to_string(), "gateway 192.0.2.1 can't be watched: no right to");
+    assert_eq!(seen.obstacles()[0].to_string(), "cannot probe gateway 192.0.2.1: no right to");
     let asked = seen.gateways.get_mut(&target).unwrap();
     (asked.obstacle, asked.verdict) = (None, Verdict::default());
     asked.verdict.note(true, Instant::now());

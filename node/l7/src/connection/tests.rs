@@ -28,6 +28,7 @@ fn server() -> VirtualServer {
         persistence: ballast_model::Persistence::None,
         pool: Arc::new(PoolSlot::new(Arc::clone(pools.pool("p").unwrap()), counters)),
         policies: None,
+        rule_hits: None,
         tls: None,
         challenges: None,
         hsts_line: None,

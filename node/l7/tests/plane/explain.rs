@@ -180,6 +180,9 @@ async fn the_host_is_a_field_of_the_header_too() {
     assert_eq!(site.connect().await.get("/").await.status(), 200);
     let told = site.explain(described("/")).await.unwrap();
     assert_eq!(told.why, "selected by persistence on header Host");
+    let key = told.why_key.as_deref().unwrap();
+    assert_eq!(key.id, "explain.by_header");
+    assert_eq!(key.parameters["name"], "Host");
 }
 
 #[tokio::test]

@@ -146,7 +146,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Critical,
         query: &[r#"ballast_packet_sysctl{state="switched_off"} == 1"#],
         hold: "1m",
-        reason: "The node restores what it can within a second. Anything that remains needs an operator.",
+        reason: "The node restores the sysctls on `lo` within a second. Any other needs an operator.",
         summary: "{{ $labels.sysctl }} is off on node {{ $labels.instance }}",
         advice: "The node cannot forward packets, and hands over its traffic groups if another node is healthy. Set \
                  the sysctl to 1, and check /etc/sysctl.d for the setting that turned it off.",
@@ -268,8 +268,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["max by (job, cluster, certificate) (ballast_certificate_expiring) == 1"],
         hold: "1h",
-        reason: "The alert starts `expiry_warning_days` before expiry, which is set per certificate (default 30). An \
-                 ACME certificate counts once its renewal is overdue.",
+        reason: "The alert starts `expiry_warning_days` before expiry, which is set per certificate (default 30). For an ACME certificate, the period starts when renewal is overdue.",
         summary: "Certificate {{ $labels.certificate }} needs to be renewed",
         advice: "Renew it and upload the new one under the same name. For certificates that are valid for only a few \
                  days, lower `expiry_warning_days`. For an ACME certificate, `ballastctl certificate status` shows why \
@@ -361,8 +360,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         severity: Warning,
         query: &["up == 0 and on (job, instance) last_over_time(ballast_build_info[7d])"],
         hold: "2m",
-        reason: "This allows time for a restart or upgrade. A target counts as a node for a week after its last \
-                 successful scrape, regardless of the job name.",
+        reason: "This allows time for a restart or upgrade. Any target that exposed Ballast metrics in the past week is treated as a node, whatever its job name.",
         summary: "Prometheus cannot scrape node {{ $labels.instance }}",
         advice: "The remaining nodes cover for it, but another failure may cause an outage. If `ballastctl status` can \
                  reach the node, check the scrape job's token and CA certificate, and any firewall.",
@@ -534,7 +532,7 @@ pub(crate) const ALERTS: &[Alert] = &[
         query: &["increase(ballast_worker_panics_total[1h]) > 0"],
         hold: "0m",
         reason: "This should never happen.",
-        summary: "Node {{ $labels.instance }} has lost connections to a bug in Ballast",
+        summary: "Node {{ $labels.instance }} dropped connections because of a bug in Ballast",
         advice: "Please report the bug, and include the node's log.",
         page: "backup.md#support-bundle",
     },

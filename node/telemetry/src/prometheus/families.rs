@@ -137,7 +137,7 @@ families! {
         PACKET_FLOWS_HEARD_TOTAL = Counter "ballast_packet_flows_heard_total" [];
         /// Flows received from peers that were new to this node.
         PACKET_FLOWS_TAKEN_TOTAL = Counter "ballast_packet_flows_taken_total" [];
-        /// Flows received from peers whose virtual server or member this node did not learn about in time.
+        /// Flows from peers that were discarded because this node did not know their virtual server or member yet.
         PACKET_FLOWS_UNKNOWN_TOTAL = Counter "ballast_packet_flows_unknown_total" [];
         /// Flows received from peers that did not fit in the kernel's flow table.
         PACKET_FLOWS_NO_ROOM_TOTAL = Counter "ballast_packet_flows_no_room_total" [];
@@ -216,6 +216,10 @@ families! {
     }
 
     "Policies" {
+        /// Requests that matched a policy rule. Only the first 10,000 rules have their own series.
+        POLICY_RULE_HITS_TOTAL = Counter "ballast_policy_rule_hits_total" ["virtual_server", "policy", "rule"];
+        /// Number of policy rules in use. A rule counts once for each virtual server that uses it.
+        POLICY_RULES = Gauge "ballast_policy_rules" [];
         /// Requests allowed by a rate limit.
         RATE_LIMIT_PASSED_TOTAL = Counter "ballast_rate_limit_passed_total" [];
         /// Requests rejected by a rate limit.
@@ -341,7 +345,7 @@ families! {
         HA_KERNEL_FAILURES_TOTAL = Counter "ballast_ha_kernel_failures_total" ["group"];
         /// VRRP messages from routers that belong to none of this node's traffic groups.
         HA_UNKNOWN_VRID_TOTAL = Counter "ballast_ha_unknown_vrid_total" [];
-        /// Longest delay of the VRRP thread since the process started.
+        /// Longest scheduling delay of the VRRP thread since the process started.
         HA_LATENESS_MAX = Gauge "ballast_ha_lateness_max_seconds" [];
         /// Restarts of the VRRP thread after a failure.
         HA_THREAD_FAILURES_TOTAL = Counter "ballast_ha_thread_failures_total" [];
@@ -386,12 +390,12 @@ families! {
         STATE_DIR_SIZE = Gauge "ballast_state_dir_size_bytes" [];
         /// 1 while the file system that holds `state_dir` is too full to store changes, otherwise 0.
         STATE_DIR_FULL = Gauge "ballast_state_dir_full" [];
-        /// Percentage of the node's `descriptors` or `memory` in use. Above 80, new connections are rejected, lowest
+        /// Usage of the node's `descriptors` or `memory`, in percent. Above 80, new connections are rejected, lowest
         /// priority first.
         PRESSURE = Gauge "ballast_pressure_percent" ["resource"];
         /// Smoothed delay before the slowest worker thread handles a ready connection.
         WORKER_LAG = Gauge "ballast_worker_lag_seconds" [];
-        /// Client connections lost to a bug in Ballast. Please report any occurrence.
+        /// Client connections dropped because of a bug in Ballast. Please report any occurrence.
         WORKER_PANICS_TOTAL = Counter "ballast_worker_panics_total" [];
         /// Records written to the access log.
         ACCESS_LOG_RECORDS_TOTAL = Counter "ballast_access_log_records_total" [];

@@ -13,7 +13,11 @@ fn marks() -> (TempDir, Marks) {
 
 fn mark(at_s: u64, reason: &str) -> Mark {
     let (node, group) = ("lb1".to_owned(), "blue".to_owned());
-    Mark { at_ms: at_s * 1_000, body: MarkBody::Ha { node, group, reason: reason.to_owned() } }
+    Mark {
+        at_ms: at_s * 1_000,
+        diagnostic: None,
+        body: MarkBody::Ha { node, group, reason: reason.to_owned() },
+    }
 }
 
 #[test]

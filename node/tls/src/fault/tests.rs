@@ -70,3 +70,12 @@ fn why_a_client_failed_is_told_in_words() {
         assert_eq!(describe_client(&error), text);
     }
 }
+
+#[test]
+fn common_causes_have_keys() {
+    let id = |error: io::Error| cause(&error).and_then(|cause| cause.key).map(|key| key.id);
+    let expired = wrapped(Error::InvalidCertificate(CertificateError::Expired));
+    assert_eq!(id(expired).as_deref(), Some("tls.member_expired"));
+    assert_eq!(id(io::ErrorKind::UnexpectedEof.into()).as_deref(), Some("tls.member_closed"));
+    assert_eq!(id(wrapped(Error::DecryptError)), None);
+}

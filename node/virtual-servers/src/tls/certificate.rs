@@ -11,8 +11,8 @@ use ballast_clock::now_s;
 use ballast_model::diagnostic::CertificateFault;
 use ballast_model::pem::{PemFault, text_of};
 use ballast_model::status::{CertificateStatus, StapleStatus};
-use ballast_model::{CertificateSpec, Diagnostic, Resource, Sealed};
-use ballast_tls::leaf::{self, LeafFacts};
+use ballast_model::{CertificateSpec, Diagnostic, Message, Resource, Sealed, message};
+use ballast_tls::leaf::{self, ChainError, LeafFacts};
 use ballast_tls::ocsp::{self, StapleError, Subject};
 use ballast_tls::pem;
 use rustls::crypto::aws_lc_rs;
@@ -54,7 +54,7 @@ pub struct Certificate {
     name: String,
     uid: String,
     facts: LeafFacts,
-    order_fault: Option<String>,
+    order_fault: Option<Message>,
     expiry_warning_s: i64,
     /// Whether the cluster renews it by itself.
     is_obtained: bool,
@@ -73,7 +73,7 @@ struct Stapled {
     this_update_s: i64,
     next_update_s: i64,
     is_there: bool,
-    error: Option<String>,
+    error: Option<Message>,
 }
 
 impl Certificate {
@@ -88,7 +88,16 @@ impl Certificate {
         let chain = pem::certificates(&spec.chain_pem).map_err(CertificateError::ChainPem)?;
         let facts =
             leaf::facts(&chain).map_err(|error| CertificateError::Chain(error.to_string()))?;
-        let order_fault = leaf::check_order(&chain).err().map(|error| error.to_string());
+        let order_fault = leaf::check_order(&chain).err().map(|error| match error {
+            ChainError::Order { number, subject } => message!(
+                "tls.chain_misplaced",
+                "certificate {number} ({subject}) did not issue any certificate before it; put the leaf first, \
+                 followed by each issuer in turn",
+                number,
+                subject
+            ),
+            other => other.message(),
+        });
         let key_pem = match (&spec.private_key_pem, &spec.private_key_sealed) {
             (Some(pem), _) => pem.clone().into_bytes(),
             (None, Some(sealed)) => unseal(sealed).map_err(CertificateError::Key)?,
@@ -111,7 +120,7 @@ impl Certificate {
         if let Some(text) = &spec.ocsp_response {
             let taken = ocsp::from_text(text).and_then(|der| certificate.staple(&der, now_s()));
             if let Err(error) = taken {
-                certificate.note_failure(error.to_string());
+                certificate.note_failure(error.message());
             }
         }
         Ok(certificate)
@@ -146,15 +155,18 @@ impl Certificate {
     ///
     /// # Errors
     /// It is wanted and can't be asked for.
-    pub fn staple_request(&self) -> Option<Result<(&str, Vec<u8>), String>> {
+    pub fn staple_request(&self) -> Option<Result<(&str, Vec<u8>), Message>> {
         if !self.is_fetched {
             return None;
         }
         let Some(url) = self.facts.responder_url.as_deref() else {
-            return Some(Err("the certificate has no http:// OCSP responder URL".to_owned()));
+            return Some(Err(message!(
+                "tls.ocsp_no_responder",
+                "the certificate has no http:// OCSP responder URL"
+            )));
         };
         let request = Subject::of_chain(&self.bare.cert).map(|subject| subject.request());
-        Some(request.map(|request| (url, request)).map_err(|error| error.to_string()))
+        Some(request.map(|request| (url, request)).map_err(|error| error.message()))
     }
 
     /// Staples that answer of the responder, if it is good at `now_s`. One that was there stays
@@ -178,7 +190,7 @@ impl Certificate {
     }
 
     /// Notes why there is no new staple.
-    pub fn note_failure(&self, error: String) {
+    pub fn note_failure(&self, error: Message) {
         self.stapled().error = Some(error);
     }
 
@@ -193,7 +205,9 @@ impl Certificate {
         let mut stapled = self.stapled();
         if stapled.is_there && stapled.next_update_s <= now_s {
             stapled.is_there = false;
-            stapled.error.get_or_insert_with(|| "the last OCSP response has expired".to_owned());
+            stapled.error.get_or_insert_with(|| {
+                message!("tls.ocsp_last_expired", "the last OCSP response has expired")
+            });
             self.current.store(Arc::clone(&self.bare));
         }
     }
@@ -210,15 +224,23 @@ impl Certificate {
         if facts.is_incomplete {
             faults.push(CertificateFault::ChainIncomplete {});
         }
-        let order_fault = self.order_fault.clone();
+        let order_fault = self.order_fault.as_ref().map(ToString::to_string);
         faults.extend(order_fault.map(|error| CertificateFault::ChainUnordered { error }));
         let stapled = self.stapled().clone();
         if facts.must_staple && !stapled.is_there {
             faults.push(CertificateFault::StapleMissing {});
         }
-        if let Some(error) = stapled.error.clone() {
+        if let Some(error) = stapled.error.as_ref().map(ToString::to_string) {
             faults.push(CertificateFault::OcspFailed { error });
         }
+        let with_key = |fault: CertificateFault| {
+            let cause = match fault {
+                CertificateFault::ChainUnordered { .. } => self.order_fault.as_ref(),
+                CertificateFault::OcspFailed { .. } => stapled.error.as_ref(),
+                _ => None,
+            };
+            Diagnostic::from(fault).with_error_key(cause.and_then(|cause| cause.key.as_deref()))
+        };
         let to_ms = |s: i64| u64::try_from(s).unwrap_or(0) * 1_000;
         CertificateStatus {
             name: self.name.clone(),
@@ -231,7 +253,7 @@ impl Certificate {
                 next_update_ms: to_ms(stapled.next_update_s),
             }),
             problems: faults.iter().map(ToString::to_string).collect(),
-            diagnostics: faults.into_iter().map(Diagnostic::from).collect(),
+            diagnostics: faults.into_iter().map(with_key).collect(),
         }
     }
 

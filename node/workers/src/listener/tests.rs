@@ -88,3 +88,14 @@ fn what_clients_have_not_taken_is_bounded_on_connections_of_every_listener() {
         assert!(socket.tcp_nodelay().unwrap());
     }
 }
+
+#[test]
+fn common_errors_have_keys() {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 80));
+    let error = |kind: io::ErrorKind| ListenError::new(address, kind.into());
+    let in_use = error(io::ErrorKind::AddrInUse);
+    assert_eq!(in_use.to_string(), "127.0.0.1:80 is in use by another process");
+    assert_eq!(in_use.message().id(), Some("listener.in_use"));
+    let denied = error(io::ErrorKind::PermissionDenied).message();
+    assert_eq!(denied.id(), Some("listener.permission_denied"));
+}

@@ -325,6 +325,7 @@ async fn statuses_tell_what_listens_and_who_was_served() {
         address: address.to_string(),
         listening: true,
         error: None,
+        error_key: None,
     };
     assert_eq!(site.plane.listener_statuses(), [expected]);
     let _held = greeting(address).await;

@@ -211,7 +211,7 @@ async fn dynamic_updates_prove_names_and_a_playbook_waits_for_the_certificate() 
 
     // A virtual server that still presents its previous certificate turns nobody away.
     let _refused = cluster.apply(&json!({"virtual_servers": [shop("refused")]})).await;
-    let is_kept = |problem: &String| problem.contains("has not come from its authority");
+    let is_kept = |problem: &String| problem.contains("has not been issued yet");
     cluster.wait_for_status("the refusal", LIMIT, |it| it.problems.iter().any(is_kept)).await?;
     ensure!(without_certificate(&cluster).await?.is_empty());
     until_metric(client, "ballast_virtual_server_certificate_missing{virtual_server=\"shop\"} 0")

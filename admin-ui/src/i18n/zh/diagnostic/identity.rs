@@ -14,7 +14,7 @@ pub(super) fn problem(problem: &IdentityProblem) -> Option<String> {
             "身份提供方 {provider}：issuer 使用 http://，网络路径上的任何人都能读取客户端密钥并伪造登录；请使用 https://"
         ),
         IdentityProblem::OpenToAnyAccount { provider } => format!(
-            "身份提供方 {provider}：default_role 可能允许任意 Google 账号登录；请将其删除，把 groups_claim 设为 hd，并为您的域名分配角色"
+            "身份提供方 {provider}：default_role 可能允许任意 Google 账户登录；请将其删除，把 groups_claim 设为 hd，并为您的域名分配角色"
         ),
         IdentityProblem::SecondFactorNotEnforced { provider } => format!(
             "身份提供方 {provider}：双因素认证要求仅适用于本地用户，此目录的用户仅凭密码即可登录；请降低其角色，或使用启用 MFA 的 OpenID Connect"

@@ -115,6 +115,7 @@ fn what_nodes_wrote_drives_no_terminal() {
 fn events_tell_the_gap_and_steps_that_failed() {
     let step = |step: &str, after_us, error: Option<&str>| HaStep {
         step: step.to_owned(),
+        step_key: None,
         after_us,
         error: error.map(str::to_owned),
     };

@@ -120,7 +120,7 @@ fn a_state_stays_as_long_as_its_member() {
     assert_eq!(of(&made_anew), (AdminState::Enabled, None, 6));
 
     let missing = without.edited(&[drain()], 7, 0).unwrap_err();
-    assert_eq!(missing.to_string(), "there is no pools/p/members/10.0.0.1:80");
+    assert_eq!(missing.to_string(), "pool p has no member 10.0.0.1:80");
     let enabled = MemberState { drain_until_ms: Some(9), ..MemberState::default() };
     let enable = Edit::set_member("p", "10.0.0.1:80", enabled);
     assert_eq!(of(&drained.edited(&[enable], 8, 0).unwrap()), (AdminState::Enabled, None, 8));

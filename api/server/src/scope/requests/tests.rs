@@ -37,6 +37,7 @@ fn explained(last_rule: &str, matches: bool, pool: &str) -> ExplainReport {
               "why": "header X-Key is not secret" },
         ],
         "rule": last_rule, "pool": pool, "member": format!("{pool}-1"), "why": format!("{pool} chose it"),
+        "why_key": { "id": "explain.recent_failure", "parameters": { "error": pool } },
         "members": [member],
     }))
     .unwrap();
@@ -55,6 +56,7 @@ fn explain_shows_no_hidden_rules_or_members() {
     let routed = explained("central/secret-route", true, "secret-pool");
     assert_eq!(routed.verdict, "decided by a policy outside your scope");
     assert!(routed.members.is_empty());
+    assert_eq!(routed.why_key.unwrap().id, "scope.hidden_pool");
 }
 
 #[test]

@@ -259,7 +259,12 @@ fn members_that_all_came_up_a_moment_ago_serve() {
 fn ejected_members_are_not_chosen_until_their_time_is_over() {
     for algorithm in ALGORITHMS {
         let pool = pool(algorithm, &[1, 1, 1]);
-        pool.members()[1].state.eject(500, 1_000, 9_000, "it failed");
+        pool.members()[1].state.eject(
+            500,
+            1_000,
+            9_000,
+            &ballast_model::Message::verbatim("it failed"),
+        );
         assert_eq!(who_serves(&pool), [0, 2], "{algorithm:?}");
         let persistent = Some(pool.members()[1].key());
         let mut picker = Picker::new(1);

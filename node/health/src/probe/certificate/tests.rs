@@ -15,11 +15,11 @@ fn told(left_s: i64, warn_days: Option<u32>, fail_days: Option<u32>) -> Result<S
 fn days_ahead_are_judged_at_the_limit_and_beyond() {
     let (week_s, month_s) = (7 * DAY_S, 30 * DAY_S);
     let told = |left_s| told(left_s, Some(30), Some(7));
-    assert!(told(month_s).unwrap().contains("lasts until 2026-12-23"));
+    assert!(told(month_s).unwrap().contains("is valid until 2026-12-23"));
     assert!(told(month_s - 1).unwrap().contains("warning: the certificate expires in 29 days"));
     assert!(told(week_s).unwrap().contains("warning"));
     let failed = told(week_s - 1).unwrap_err();
-    assert!(failed.contains("expires in 6 days, on 2026-11-30; expected 7 or more"), "{failed}");
+    assert!(failed.contains("expires in 6 days, on 2026-11-30, but fail_days is 7"), "{failed}");
 }
 
 #[test]

@@ -62,8 +62,8 @@ fn verdicts_are_told_apart() {
     assert_eq!(told("0", "", &framed(&[8, 1])), "gRPC health of \"shop\" SERVING after 1 ms");
     assert!(told("0", "", &framed(&[8, 2])).contains("NOT_SERVING after 1 ms; expected SERVING"));
     assert!(told("0", "", &framed(&[8, 9])).contains(" 9 after"));
-    assert!(told("5", "", &[]).contains("knows no \"shop\" (NOT_FOUND)"));
-    assert!(told("12", "", &[]).contains("no gRPC health service (UNIMPLEMENTED)"));
+    assert!(told("5", "", &[]).contains("does not know service \"shop\" (NOT_FOUND after"));
+    assert!(told("12", "", &[]).contains("no gRPC health service (UNIMPLEMENTED after"));
     assert!(told("14", "gone", &[]).contains("gRPC status 14 (UNAVAILABLE) after 1 ms: \"gone\""));
     assert!(told("77", "", &[]).contains("77 (unknown)"));
     assert!(told("x", "", &framed(&[8, 1])).contains("no grpc-status"));

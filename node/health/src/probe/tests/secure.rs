@@ -133,6 +133,8 @@ async fn certificates_that_requests_would_refuse_fail_the_probe_and_are_told_apa
         assert!(!probe.passed, "{text}: {}", probe.facts);
         assert!(probe.facts.starts_with("TLS handshake with 127.0.0.1:"), "{}", probe.facts);
         assert!(probe.facts.contains(text), "{text}: {}", probe.facts);
+        let key = probe.failure.unwrap().error_key().unwrap();
+        assert!(key.id.starts_with("tls.member_"), "{text}: {key:?}");
     }
 }
 

@@ -128,7 +128,7 @@ fn a_certificate_that_wants_a_staple_and_can_have_none_says_why() {
     wanting.ocsp_fetch = true;
     let certificate = Certificate::read(&wanting, &unseal()).unwrap();
     let request = certificate.staple_request().unwrap();
-    assert!(request.unwrap_err().contains("no http:// OCSP responder"));
+    assert!(request.unwrap_err().text.contains("no http:// OCSP responder"));
     let mut given = spec(&["a.test"]);
     given.ocsp_response = Some("AAAA".to_owned());
     let certificate = Certificate::read(&given, &unseal()).unwrap();
@@ -137,5 +137,7 @@ fn a_certificate_that_wants_a_staple_and_can_have_none_says_why() {
         problems[0].starts_with("has an OCSP stapling error: the chain has no issuer certificate"),
         "{problems:?}"
     );
+    let diagnostics = certificate.status(certificate.facts.not_before_s).diagnostics;
+    assert_eq!(diagnostics[0].error_key().unwrap().id, "tls.ocsp_no_issuer");
     assert!(certificate.key().ocsp.is_none(), "and it is used without");
 }

@@ -194,7 +194,7 @@ async fn deploy_broken(
     fs::write(folder.join("update.yml"), breaks)?;
     let error = world.play("rolling_deploy", variables).await.err().context("it succeeded")?;
     let said = format!("{error:#}");
-    ensure!(said.contains("to be healthy") && said.contains("HTTP 500"), "{said}");
+    ensure!(said.contains("to be healthy") && said.contains("returned 500"), "{said}");
     let served = servers[0].request_count().await?;
     servers[1].wait_for_requests(100, PLAY_LIMIT).await?;
     ensure!(servers[0].request_count().await? == served, "the broken server gets requests");

@@ -196,7 +196,7 @@ fn a_node_that_is_away_is_no_failure_but_one_that_lags_is() {
     let late = ["lb2=unreachable".to_owned(), "lb3=timeout".to_owned()];
     let failure = carried_out(&late).unwrap_err();
     assert_eq!(failure.exit_code(), crate::failure::FAILED);
-    assert!(failure.to_string().contains("by lb3;"), "{failure}");
+    assert!(failure.to_string().contains("on lb3 yet;"), "{failure}");
 }
 
 #[test]

@@ -69,7 +69,7 @@ async fn every_client_without_tls_is_sent_to_the_same_place_with_it() {
     let asked: ExplainRequest =
         serde_json::from_str(r#"{"virtual_server": "site", "path": "/"}"#).unwrap();
     let report = site.explain(asked).await.unwrap();
-    assert!(report.verdict.contains("redirect 308 to port 8443"), "{report:?}");
+    assert!(report.verdict.contains("redirect 308 to HTTPS on port 8443"), "{report:?}");
     site.server.http.force_https = None;
     site.apply().await;
     assert_eq!(

@@ -17,10 +17,10 @@ fn what_the_node_answers_itself_is_told_with_reason_and_rule() {
     assert_eq!(
         lines(&refused),
         [
-            "verdict  429 by shop/few: too many; one may come in 3 s",
+            "verdict   429 by shop/few: too many; one may come in 3 s",
             "response  429 rate_limited, by shop/few",
-            "pool     none",
-            "member   none (no member is asked)",
+            "pool      none",
+            "member    none (no member is asked)",
         ]
     );
     let served = ExplainReport {
@@ -65,7 +65,7 @@ fn what_comes_back_is_printed_without_what_drives_a_terminal() {
         "200 from 192.0.2.1:80 after 3 ms, sent by a\nvia: x\nvia: y\n\none\ntwo\\u{1b}[2J…"
     );
     let silent = ServerTestReport { fault: Some("refused".to_owned()), ..Default::default() };
-    assert!(render_answer(&silent).starts_with("no answer from "));
+    assert!(render_answer(&silent).starts_with("no response from "));
     assert!(render_answer(&silent).ends_with("\nrefused"));
 }
 
@@ -89,6 +89,6 @@ fn who_gets_a_packet_is_told_with_the_node_that_says_so() {
         diagnostics: Vec::new(),
     };
     let expected = "packet  udp 203.0.113.9:7 → 192.0.2.1:53\nmember  m1\n\
-                    why     it has slot 7 of the pool's table\nnode    lb1";
+                    reason  it has slot 7 of the pool's table\nnode    lb1";
     assert_eq!(packet::render(&report), expected);
 }

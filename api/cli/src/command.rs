@@ -34,8 +34,11 @@ mod unconfirmed;
 mod user;
 mod validate;
 
+use std::fmt::Display;
+use std::str::FromStr;
+
 use ballast_client::{Client, WriteOptions, Written};
-use ballast_model::{Kind, Role};
+use ballast_model::{Kind, Message, Role};
 use clap::{Parser, Subcommand, ValueEnum};
 use serde::Serialize;
 use serde_json::json;
@@ -114,6 +117,12 @@ enum Command {
     Node(node::Node),
     Password(account::Password),
     /// Preview the changes that configuration files would make (same as `apply --dry-run`)
+    #[command(
+        mut_arg("dry_run", |it| it.hide(true)),
+        mut_arg("confirm_within", |it| it.hide(true)),
+        mut_arg("wait", |it| it.hide(true)),
+        mut_arg("detailed_exitcode", |it| it.help("Exit with 0 if there are no changes, 2 if there are changes, and 1 on any error"))
+    )]
     Plan(apply::Apply),
     #[command(subcommand)]
     Region(region::Region),
@@ -157,6 +166,26 @@ impl Cli {
         Output::new(if is_file { Format::Table } else { self.output })
     }
 
+    /// The same for a command line that cannot be parsed.
+    pub(crate) fn error_output_of(mut arguments: impl Iterator<Item = String>) -> Output {
+        let (mut format, mut command) = (None, None);
+        while let Some(argument) = arguments.next() {
+            let attached = argument.strip_prefix("--output=").or(argument.strip_prefix("-o"));
+            match (argument.as_str(), attached) {
+                ("--", _) => break,
+                ("-o" | "--output", _) => format = arguments.next(),
+                ("-m" | "--note", _) => drop(arguments.next()),
+                (_, Some(value)) => format = Some(value.trim_start_matches('=').to_owned()),
+                (word, None) if command.is_none() && !word.starts_with('-') => {
+                    command = Some(word.to_owned());
+                }
+                _ => {}
+            }
+        }
+        let format = format.filter(|_| !matches!(command.as_deref(), Some("export" | "schema")));
+        Output::new(format.and_then(|it| Format::from_str(&it, false).ok()).unwrap_or_default())
+    }
+
     /// Does what is asked for.
     pub(crate) async fn run(self) -> Result<(), Failure> {
         let output = Output::new(self.output);
@@ -173,14 +202,14 @@ impl Cli {
             Command::Completion(command) => command.run(&context),
             Command::Confirm(command) => command.run(&context).await,
             Command::Delete(command) => command.run(&context).await,
-            Command::Diff(command) => command.run(&context).await,
+            Command::Diff(command) => command.run(&context).await.map_err(history::advised),
             Command::Events(command) => command.run(&context).await,
             Command::Explain(command) => command.run(&context).await,
             Command::Export(command) => command.run(&context).await,
             Command::Get(command) => command.run(&context).await,
             Command::Graph(command) => command.run(&context).await,
             Command::Ha(command) => command.run(&context).await,
-            Command::History(command) => command.run(&context).await,
+            Command::History(command) => command.run(&context).await.map_err(history::advised),
             Command::IdentityProvider(command) => command.run(&context).await,
             Command::Login(command) => command.run(&context).await,
             Command::Logout(command) => command.run(&context).await,
@@ -191,7 +220,7 @@ impl Cli {
             Command::Plan(command) => command.planned().run(&context).await,
             Command::Region(command) => command.run(&context).await,
             Command::Restore(command) => command.run(&context).await,
-            Command::Rollback(command) => command.run(&context).await,
+            Command::Rollback(command) => command.run(&context).await.map_err(history::advised),
             Command::Schema(command) => command.run(&context),
             Command::Status(command) => command.run(&context).await,
             Command::SupportBundle(command) => command.run(&context).await,
@@ -223,6 +252,26 @@ fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => Err("expected KEY=VALUE".to_owned()),
+    }
+}
+
+/// A whole number from `min` to `max`.
+fn between<T>(min: T, max: T) -> impl Fn(&str) -> Result<T, String> + Clone
+where
+    T: Copy + Display + FromStr + PartialOrd,
+{
+    move |text| {
+        let number = text.parse().ok().filter(|number| (min..=max).contains(number));
+        number.ok_or_else(|| format!("expected a whole number between {min} and {max}"))
+    }
+}
+
+/// Warns of a filter that names no resource. It is not an error: the resource may be deleted, or not created yet.
+async fn warn_if_missing(client: &Client, kind: Kind, name: Option<&str>) {
+    let Some(name) = name else { return };
+    if client.get_value(kind, name).await.is_err_and(|error| error.code() == Some("not_found")) {
+        let resource = Message::resource(kind, name);
+        output::note(&format!("warning: {} does not exist", safe(&resource.text)));
     }
 }
 
@@ -268,6 +317,28 @@ fn print_written<T: Serialize>(
         }))?;
     } else {
         output.print(&format!("{} (index {})", safe(sentence), written.index))?;
+    }
+    carried_out(&written.not_applied)
+}
+
+/// Prints a write that may have had no effect. Then `sentence` says why, and the index is that of an earlier change.
+fn print_outcome<T: Serialize>(
+    output: Output,
+    written: &Written<T>,
+    is_changed: bool,
+    sentence: &str,
+) -> Result<(), Failure> {
+    if output.is_json() {
+        output.json(&json!({
+            "changed": is_changed,
+            "index": written.index,
+            "not_applied": written.not_applied,
+            "resource": written.value,
+        }))?;
+    } else if is_changed {
+        return print_written(output, written, sentence);
+    } else {
+        output.print(&format!("{}; nothing was changed", safe(sentence)))?;
     }
     carried_out(&written.not_applied)
 }

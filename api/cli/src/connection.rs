@@ -49,6 +49,15 @@ pub(crate) fn urls(list: &str) -> impl Iterator<Item = &str> {
     list.split([',', ' ']).filter(|url| !url.is_empty())
 }
 
+/// Rejects URLs with credentials. Call it before anything can quote them.
+pub(crate) fn check_has_no_secret(list: &str) -> Result<(), Failure> {
+    if !list.contains('@') && !list.contains("blst_") {
+        return Ok(());
+    }
+    let why = "the URL must not contain credentials; use `ballastctl login URL --username USER`, or set BALLAST_TOKEN";
+    Err(Failure::Usage(why.to_owned()))
+}
+
 /// Whether one of the addresses in `list` is reached without TLS.
 pub(crate) fn has_plain_http(list: &str) -> bool {
     urls(list).any(|url| url.to_ascii_lowercase().starts_with("http:"))
@@ -83,6 +92,7 @@ pub(crate) fn access(
                 .to_owned(),
         ));
     };
+    check_has_no_secret(&url)?;
     // A pinned authority recognises the whole cluster, anything else one address.
     let stored = stored.filter(|stored| {
         stored.url == url || matches!(stored.trust, StoredTrust::CaFingerprint { .. })

@@ -14,7 +14,7 @@ use ballast_model::{FieldError, Kind, Message, MessageKey, Plan, Problem, Resour
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Place};
 
 mod check;
 mod created;
@@ -57,8 +57,8 @@ pub(crate) struct Declaration {
     notes: Vec<String>,
     /// Files that declare nothing, each with the reason.
     skipped: Vec<String>,
-    /// Characters that only look like spaces, as `file:line` and a message. They are shown with any error.
-    false_spaces: Vec<(String, String)>,
+    /// Characters that only look like spaces, each with a message. They are shown with any error.
+    false_spaces: Vec<(Place, String)>,
 }
 
 /// Where a part of the declaration comes from.
@@ -122,7 +122,9 @@ impl Declaration {
             }
             for found in json::false_spaces(&json::decode(&source.bytes).unwrap_or_default()) {
                 let why = format!("column {}: {}", found.column, found.why);
-                declaration.false_spaces.push((format!("{name}:{}", found.line), why));
+                declaration
+                    .false_spaces
+                    .push((Place { file: name.clone(), line: found.line }, why));
             }
             let file = declaration.names.len();
             declaration.names.push(name);
@@ -333,49 +335,47 @@ impl Declaration {
         }
     }
 
-    /// The same failure; pointers stand behind the file and line that they lead to, and texts from outside are hidden.
+    /// The same failure, with the file and line of each error, and with texts from outside hidden.
     pub(crate) fn explained(&self, failure: Failure) -> Failure {
         match failure {
             Failure::Client(ClientError::Problem(problem)) => {
-                Failure::Client(self.explained_problem(*problem).into())
+                let (problem, places) = self.explained_problem(*problem);
+                Failure::Rejected { problem: Box::new(problem), places }
             }
             failure => failure,
         }
     }
 
-    fn explained_problem(&self, mut problem: Problem) -> Problem {
+    fn explained_problem(&self, mut problem: Problem) -> (Problem, Vec<Option<Place>>) {
+        let mut places = Vec::new();
         for error in &mut problem.errors {
             error.set_message(self.hidden_message(error.to_message()));
-            let Some((place, pointer, hint)) = self.locate(&error.pointer) else { continue };
-            if let Some(hint) = hint.filter(|_| error.code == "invalid_type") {
+            let Some((place, pointer, hint)) = self.locate(&error.pointer) else {
+                places.push(None);
+                continue;
+            };
+            if let Some(hint) = hint.filter(|_| takes_hint(error)) {
                 let text = format!("{}; {hint}", error.message);
                 error.set_message(Message::from_parts(text, error.message_key.clone()));
             }
-            // Editors and CI systems link what a line begins with.
-            error.pointer = match error.resource.take() {
-                Some(resource) => format!("{place}: {resource} {pointer}"),
-                None if pointer.is_empty() => place,
-                None => format!("{place}: {pointer}"),
-            };
+            error.pointer = pointer;
+            places.push(Some(place));
         }
-        problem.set_message(match problem.errors.as_slice() {
-            // The original key has the pointer without the file and line.
-            [only] => format!("{} {}", only.pointer, only.message).into(),
-            _ => self.hidden_message(problem.to_message()),
-        });
+        match problem.errors.len() {
+            1 => problem.summarize_errors(),
+            _ => problem.set_message(self.hidden_message(problem.to_message())),
+        }
         if !problem.errors.is_empty() {
-            problem.errors.extend(
-                self.false_spaces
-                    .iter()
-                    .cloned()
-                    .map(|(pointer, message)| FieldError::new(pointer, "false_space", message)),
-            );
+            for (place, message) in self.false_spaces.iter().cloned() {
+                problem.errors.push(FieldError::new("", "false_space", message));
+                places.push(Some(place));
+            }
         }
-        problem
+        (problem, places)
     }
 
     /// File and line of what `pointer` leads to, the pointer in its document, and what is to be known of the value.
-    fn locate(&self, pointer: &str) -> Option<(String, String, Option<&str>)> {
+    fn locate(&self, pointer: &str) -> Option<(Place, String, Option<&str>)> {
         let unescaped = |segment: &str| segment.replace("~1", "/").replace("~0", "~");
         let mut segments = pointer.strip_prefix('/')?.split('/');
         let key = unescaped(segments.next()?);
@@ -390,9 +390,9 @@ impl Declaration {
             .iter()
             .map(|segment| format!("/{}", segment.replace('~', "~0").replace('/', "~1")))
             .collect();
-        let file = &self.names[origin.file];
+        let file = self.names[origin.file].clone();
         let pointer = format!("{}{rest}", origin.pointer);
-        Some((format!("{file}:{}", place.line), pointer, place.hint.as_deref()))
+        Some((Place { file, line: place.line }, pointer, place.hint.as_deref()))
     }
 
     /// The report as it is shown: with the fields of new resources, without what came from outside, and without what
@@ -551,6 +551,19 @@ fn documents(source: &Source) -> Result<Vec<Document>, json::JsonError> {
 #[cfg(test)]
 pub(crate) fn yaml_documents(text: &str) -> Result<Vec<Value>, json::JsonError> {
     Ok(yaml::parse(text)?.into_iter().map(|document| document.value).collect())
+}
+
+/// Whether advice on YAML's types, which quotes the value, helps with this error and reveals no secret.
+fn takes_hint(error: &FieldError) -> bool {
+    let is_secret = error.to_message().id() == Some("json.invalid_secret");
+    error.code == "invalid_type" && !is_secret && !needs_collection(error)
+}
+
+/// Whether the error asks for a list or an object, which quoting a scalar cannot give.
+fn needs_collection(error: &FieldError) -> bool {
+    let expected = error.message_key.as_ref().and_then(|key| key.parameters.get("expected"));
+    let expected = expected.map(Message::all_in).unwrap_or_default();
+    expected.iter().any(|it| matches!(it.id(), Some("json.list" | "json.object")))
 }
 
 #[cfg(test)]

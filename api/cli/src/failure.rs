@@ -1,11 +1,11 @@
 //! Why a command failed, in words that say what to do next.
 
-use std::fmt::Write;
+use std::fmt::{self, Write};
 use std::io;
 use std::path::Path;
 
 use ballast_client::ClientError;
-use ballast_model::Problem;
+use ballast_model::{FieldError, Problem};
 use serde_json::{Value, json};
 
 use crate::text::safe;
@@ -24,6 +24,22 @@ pub(crate) enum Failure {
     /// The call failed.
     #[error(transparent)]
     Client(#[from] ClientError),
+    /// The call failed, and the command has better advice than the general hint.
+    #[error("{error}")]
+    Advised {
+        /// What happened.
+        error: ClientError,
+        /// What to do next.
+        hint: String,
+    },
+    /// Configuration files were rejected.
+    #[error("{problem}")]
+    Rejected {
+        /// Its pointers are relative to the documents that `places` name.
+        problem: Box<Problem>,
+        /// Where each of the problem's errors is, if that is known.
+        places: Vec<Option<Place>>,
+    },
     /// None, but the caller wants to know by the exit code that something would change.
     #[error("there are changes to apply")]
     Differs,
@@ -58,7 +74,31 @@ pub(crate) enum Failure {
     },
 }
 
+/// A line of a configuration file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    pub(crate) file: String,
+    pub(crate) line: usize,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.file, self.line)
+    }
+}
+
 impl Failure {
+    /// Replaces the hint, if the API responded with this error code.
+    pub(crate) fn with_hint(self, code: &str, hint: &str) -> Self {
+        let applies = |problem: &Problem| problem.code == code && !is_unknown_path(problem);
+        match self {
+            Self::Client(error) if error.problem().is_some_and(applies) => {
+                Self::Advised { error, hint: hint.to_owned() }
+            }
+            other => other,
+        }
+    }
+
     /// A file or the terminal could not be read or written.
     pub(crate) fn io(context: impl Into<String>, source: io::Error) -> Self {
         Self::Io { context: context.into(), source }
@@ -86,10 +126,23 @@ impl Failure {
     /// The failure for programs: the API's problem document, or the same `code` and `detail` for a failure of our own.
     pub(crate) fn document(&self) -> Value {
         let (code, detail) = match self {
-            Self::Client(ClientError::Problem(problem)) => return json!({ "error": problem }),
-            Self::Client(error @ ClientError::Transport { .. }) => ("no_response", error.chain()),
-            Self::Client(error @ ClientError::Decode { .. }) => ("invalid_response", error.chain()),
-            Self::Client(ClientError::Settings(_)) | Self::Usage(_) => ("usage", self.to_string()),
+            Self::Client(error) | Self::Advised { error, .. } => match error {
+                ClientError::Problem(problem) => return json!({ "error": problem }),
+                ClientError::Transport { .. } => ("no_response", error.summary()),
+                ClientError::Decode { .. } => ("invalid_response", error.summary()),
+                ClientError::Settings(_) => ("usage", error.summary()),
+            },
+            Self::Rejected { problem, places } => {
+                let mut problem = json!(problem);
+                let errors = problem.get_mut("errors").and_then(Value::as_array_mut);
+                for (error, place) in errors.into_iter().flatten().zip(places) {
+                    if let Some(Place { file, line }) = place {
+                        (error["file"], error["line"]) = (json!(file), json!(line));
+                    }
+                }
+                return json!({ "error": problem });
+            }
+            Self::Usage(_) => ("usage", self.to_string()),
             Self::Files(_) => ("invalid_files", self.to_string()),
             Self::Io { source, .. } | Self::Output(source) => ("io", format!("{self}: {source}")),
             Self::Differs | Self::Unfinished(_) => ("unfinished", self.to_string()),
@@ -101,13 +154,11 @@ impl Failure {
     /// What is printed, in as many lines as it takes.
     pub(crate) fn render(&self) -> String {
         let text = match self {
-            Self::Client(ClientError::Problem(problem)) => render_problem(problem),
-            Self::Client(error) => {
-                let chain = error.chain();
-                let next = next_after_no_answer(error);
-                let next = next.map(|next| format!("\n  hint: {next}")).unwrap_or_default();
-                format!("{}{next}", safe(&chain))
-            }
+            Self::Client(error) | Self::Advised { error, .. } => match error.problem() {
+                Some(problem) => render_problem(problem, &[]),
+                None => safe(&error.summary()).into_owned(),
+            },
+            Self::Rejected { problem, places } => render_problem(problem, places),
             Self::Files(errors) => {
                 errors.iter().map(|it| safe(it)).collect::<Vec<_>>().join("\n  ")
             }
@@ -118,37 +169,110 @@ impl Failure {
                 safe(&self.to_string()).into_owned()
             }
         };
-        format!("ballastctl: {text}")
+        let hint = self.hint().map(|hint| format!("\n  hint: {}", safe(&hint)));
+        format!("ballastctl: {text}{}", hint.unwrap_or_default())
+    }
+
+    fn hint(&self) -> Option<String> {
+        match self {
+            Self::Advised { hint, .. } => Some(hint.clone()),
+            Self::Client(ClientError::Problem(problem)) | Self::Rejected { problem, .. } => {
+                hint_for_resource(problem)
+                    .or_else(|| next_after_problem(problem).map(str::to_owned))
+            }
+            Self::Client(error) => next_after_no_answer(error).map(str::to_owned),
+            _ => None,
+        }
     }
 }
 
-fn render_problem(problem: &Problem) -> String {
-    let mut text = match problem.errors.first() {
-        // The line below says the same.
-        Some(first) if problem.detail.ends_with(&first.message) => {
-            safe(&problem.title).into_owned()
-        }
-        _ => format!("{}: {}", safe(&problem.title), safe(&problem.detail)),
-    };
-    for error in &problem.errors {
-        let of = match &error.resource {
-            Some(resource) => format!("{} ", safe(&resource.to_string())),
-            None => String::new(),
-        };
-        let (pointer, code) = (safe(&error.pointer), safe(&error.code));
-        let _infallible = write!(text, "\n  {of}{pointer}: {} ({code})", safe(&error.message));
+fn render_problem(problem: &Problem, places: &[Option<Place>]) -> String {
+    let mut text = safe(&headline(problem)).into_owned();
+    for (i, error) in problem.errors.iter().enumerate() {
+        let line = error_line(error, places.get(i).and_then(Option::as_ref));
+        let _infallible = write!(text, "\n  {}", safe(&line));
     }
+    let relation = match problem.code.as_str() {
+        "referenced" => "used by",
+        "configuration_changed" => "changed:",
+        "change_waits" => "awaiting confirmation:",
+        _ => "resource:",
+    };
     for referrer in &problem.referrers {
-        let _infallible = write!(text, "\n  used by {}", safe(&referrer.to_string()));
+        let _infallible = write!(text, "\n  {relation} {}", safe(&referrer.to_string()));
     }
     let _infallible = write!(text, "\n  code: {} ({})", safe(&problem.code), problem.status);
     if !problem.request_id.is_empty() {
         let _infallible = write!(text, ", request {}", safe(&problem.request_id));
     }
-    if let Some(next) = next_after_problem(problem) {
-        let _infallible = write!(text, "\n  hint: {next}");
-    }
     text
+}
+
+/// The title and the detail, or one of them if the other adds nothing.
+fn headline(problem: &Problem) -> String {
+    let Problem { title, detail, .. } = problem;
+    if problem.errors.first().is_some_and(|first| detail.ends_with(&first.message)) {
+        return title.clone();
+    }
+    let words: Vec<_> = detail.split([' ', ':', ',', ';']).collect();
+    if title.split(' ').all(|word| words.iter().any(|it| it.eq_ignore_ascii_case(word))) {
+        return detail.clone();
+    }
+    format!("{title}: {}", invalid_option(problem).as_ref().unwrap_or(detail))
+}
+
+fn error_line(error: &FieldError, place: Option<&Place>) -> String {
+    let FieldError { pointer, message, code, .. } = error;
+    let resource = error.resource.as_ref().map(|it| format!("{it} ")).unwrap_or_default();
+    // Editors and CI systems link what a line begins with.
+    let subject = match (place, format!("{resource}{pointer}")) {
+        (Some(place), field) if field.is_empty() => place.to_string(),
+        (Some(place), field) => format!("{place}: {field}"),
+        (None, field) => field,
+    };
+    format!("{subject}: {message} ({code})")
+}
+
+/// The detail of an invalid query parameter, in terms of the option that sets it.
+fn invalid_option(problem: &Problem) -> Option<String> {
+    let key = problem.message_key.as_ref().filter(|_| problem.code == "invalid_parameter")?;
+    let (name, reason) = (key.parameters.get("name")?.as_str()?, key.parameters.get("reason")?);
+    let option = match name {
+        "confirm_within_ms" if reason["key"]["parameters"]["max"].is_string() => {
+            return Some("--confirm-within must be between 1s and 1d".to_owned());
+        }
+        "from" if reason["key"]["id"] == "api.from_after_to" => {
+            return Some("the first index must not be greater than the second".to_owned());
+        }
+        "confirm_within_ms" => "confirm-within",
+        "path_prefix" => "path",
+        "rate_max_per_s" => "rate",
+        "count" | "down" | "label" | "min_duration_ms" | "min_healthy" | "node" | "note"
+        | "reason" => name,
+        _ => return None,
+    };
+    Some(format!("--{} {}", option.replace('_', "-"), reason["text"].as_str()?))
+}
+
+/// A hint that names the resource which the problem is about.
+fn hint_for_resource(problem: &Problem) -> Option<String> {
+    let key = problem.message_key.as_ref()?;
+    let resource = problem.to_message().resources().into_iter().next();
+    if problem.code == "not_found" && key.parameters.contains_key("member") {
+        let named = key.parameters.get("pool").and_then(Value::as_str).map(str::to_owned);
+        let pool = named.or(resource.map(|it| it.name))?;
+        return Some(format!("run `ballastctl get pool {pool}` to list its members"));
+    }
+    let resource = resource?;
+    let get = format!("ballastctl get {} {}", resource.kind.singular(), resource.name);
+    Some(match problem.code.as_str() {
+        "not_found" => format!("run `ballastctl get {}` to list them", resource.kind.plural()),
+        "revision_mismatch" => {
+            format!("fetch the current version with `{get} -o json`, then retry with its revision")
+        }
+        "already_exists" => format!("inspect the existing resource with `{get} -o json`"),
+        _ => return None,
+    })
 }
 
 fn next_after_problem(problem: &Problem) -> Option<&'static str> {
@@ -160,7 +284,9 @@ fn next_after_problem(problem: &Problem) -> Option<&'static str> {
         ("not_found", _) if is_unknown_path(problem) => {
             "the node may be too old for this command; run `ballastctl status` to see its version"
         }
-        ("not_found", _) => "run `ballastctl get KIND` to list existing resources",
+        ("not_found", _) if problem.message_key.is_none() => {
+            "run `ballastctl get KIND` to list existing resources"
+        }
         ("revision_mismatch", _) => {
             "fetch the current version with `ballastctl get KIND NAME -o json`, then retry with its revision"
         }
@@ -172,7 +298,6 @@ fn next_after_problem(problem: &Problem) -> Option<&'static str> {
         }
         ("empty_declaration", _) => "if this is intended, pass --allow-empty",
         ("too_many_deletions", _) => "if this is intended, pass --delete-max-percent 100",
-        ("too_few_healthy_members", _) => "to drain it anyway, pass --force and omit --min-healthy",
         ("referenced", _) => "first update or delete the resources that use it",
         ("no_quorum", _) => {
             "nothing was changed and traffic is not affected; run `ballastctl status` to see which nodes are down"
@@ -203,8 +328,8 @@ fn next_after_no_answer(error: &ClientError) -> Option<&'static str> {
         return None;
     }
     Some(if error.is_untrusted_certificate() {
-        "this is not the server that you signed in to, or the cluster was recreated; verify the CA fingerprint, then \
-         run `ballastctl login URL`"
+        "the URL may lead to another cluster, or the cluster's CA was replaced; verify the CA fingerprint or \
+         certificate, then run `ballastctl login URL` or update BALLAST_CA_FINGERPRINT or BALLAST_CA_CERT"
     } else {
         "check that the node is running and the URL is correct, or use another node with BALLAST_URL=https://…"
     })

@@ -29,6 +29,13 @@ fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
+            if error.use_stderr() {
+                let text = error.to_string();
+                let cause = text.trim_start_matches("error: ").split("\n\n").next();
+                let words: Vec<_> = cause.unwrap_or_default().split_whitespace().collect();
+                let arguments = std::env::args_os().map(|it| it.to_string_lossy().into_owned());
+                Cli::error_output_of(arguments.skip(1)).failure(&Failure::Usage(words.join(" ")));
+            }
             // Where not even this can be printed, the exit code is all that is left to say.
             let _printed = error.print();
             return exit_code(u8::try_from(error.exit_code()).unwrap_or(failure::USAGE));

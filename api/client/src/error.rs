@@ -58,18 +58,41 @@ impl ClientError {
     /// Whether the connection failed because the server's certificate was rejected.
     #[cfg(not(target_arch = "wasm32"))]
     pub fn is_untrusted_certificate(&self) -> bool {
-        let mut cause = std::error::Error::source(self);
-        while let Some(error) = cause {
-            if let Some(rustls::Error::InvalidCertificate(_)) = error.downcast_ref() {
-                return true;
+        self.causes()
+            .any(|it| matches!(it.downcast_ref(), Some(rustls::Error::InvalidCertificate(_))))
+    }
+
+    /// What failed and its root cause, without the layers of the HTTP library that [`Self::chain`] shows.
+    #[cfg(not(target_arch = "wasm32"))]
+    pub fn summary(&self) -> String {
+        use rustls::CertificateError as Certificate;
+        use rustls::Error::{InvalidCertificate, InvalidMessage};
+
+        let Self::Transport { context, source } = self else { return self.chain() };
+        let cause = match self.causes().find_map(|it| it.downcast_ref::<rustls::Error>()) {
+            Some(InvalidCertificate(Certificate::UnknownIssuer | Certificate::BadSignature)) => {
+                "the server's certificate was not issued by the trusted CA".to_owned()
             }
+            Some(InvalidMessage(_)) => "the server does not use TLS on this port".to_owned(),
+            Some(other) => other.to_string(),
+            None if source.is_timeout() => "timed out".to_owned(),
+            None => {
+                let root = self.causes().last().map(ToString::to_string).unwrap_or_default();
+                root.split(" (os error ").next().unwrap_or_default().to_owned()
+            }
+        };
+        format!("{context}: {cause}")
+    }
+
+    #[cfg(not(target_arch = "wasm32"))]
+    fn causes(&self) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
+        std::iter::successors(std::error::Error::source(self), |&error| {
             // The `source` of an I/O error skips the error that it wraps.
-            cause = match error.downcast_ref().and_then(std::io::Error::get_ref) {
+            match error.downcast_ref().and_then(std::io::Error::get_ref) {
                 Some(wrapped) => Some(wrapped),
                 None => error.source(),
-            };
-        }
-        false
+            }
+        })
     }
 
     /// The error as a message, with a key if a console can translate it.

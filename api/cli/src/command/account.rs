@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use ballast_client::Client;
+use ballast_model::Role;
 use ballast_model::api::{
     AccountRules, PasswordChange, SecondFactorConfirmation, SecondFactorRequest,
 };
@@ -80,9 +81,14 @@ impl Totp {
                 let role = command.role.filter(|_| !command.nobody);
                 let second_factor_role = role.map(Into::into);
                 client.set_account_rules(&AccountRules { second_factor_role }).await?;
-                output::note(
-                    "2FA requirement updated; it applies to local users only, not to LDAP or OpenID Connect users",
-                );
+                output::note(&match role.map(Role::from) {
+                    Some(role) => format!(
+                        "2FA is required for local users with the {} role or higher, but not for LDAP or OIDC users",
+                        role.as_str()
+                    ),
+                    None => "2FA is not required for any role; per-user requirements still apply"
+                        .to_owned(),
+                });
                 Ok(())
             }
             Self::Disable(command) => {

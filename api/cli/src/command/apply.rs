@@ -39,7 +39,7 @@ pub(crate) struct Apply {
     /// With --prune: maximum percentage of existing resources to delete. Above it, prompt for confirmation, or fail if
     /// there is no terminal. Up to two deletions are always allowed
     #[arg(long, value_name = "N", default_value_t = 50, requires = "prune")]
-    #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
+    #[arg(value_parser = super::between(0_u8, 100))]
     delete_max_percent: u8,
     /// Apply only if nothing has changed since this index, as printed by a dry run
     #[arg(long, value_name = "INDEX")]
@@ -58,6 +58,9 @@ pub(crate) struct Apply {
 impl Apply {
     /// The same without writing anything: `plan`.
     pub(super) fn planned(self) -> Self {
+        if self.wait || self.confirm_within.is_some() {
+            note("note: plan changes nothing, so --wait and --confirm-within have no effect");
+        }
         Self { dry_run: true, confirm_within: None, ..self }
     }
 

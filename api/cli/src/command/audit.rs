@@ -120,7 +120,14 @@ fn repetitions(count: u64) -> String {
 }
 
 fn render_report(report: &AuditReport, colours: bool) -> String {
-    let mut table = Table::new(&["NODE", "CHANGE", "SHA-256", "REFUSALS", "SHA-256", "ACCESSES"]);
+    let mut table = Table::new(&[
+        "NODE",
+        "LAST CHANGE",
+        "CHANGES HASH",
+        "LAST REFUSAL",
+        "REFUSALS HASH",
+        "ACCESSES HASH",
+    ]);
     for node in &report.nodes {
         let name = node.node.as_str().into();
         table.row(match &node.heads {

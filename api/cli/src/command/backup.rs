@@ -180,7 +180,12 @@ pub(super) fn write_privately(path: &Path, bytes: &[u8]) -> Result<(), Failure> 
     let failed = |source| Failure::io(format!("cannot write {}", path.display()), source);
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new(".")));
-    let mut file = file.map_err(failed)?;
+    let mut file = file.map_err(|error| {
+        // The temporary file's name means nothing to the user.
+        let text = error.to_string();
+        let cause = text.split(" at path ").next().unwrap_or_default();
+        failed(std::io::Error::new(error.kind(), cause))
+    })?;
     file.write_all(bytes).and_then(|()| file.as_file().sync_all()).map_err(failed)?;
     file.persist(path).map_err(|error| failed(error.error))?;
     Ok(())

@@ -96,7 +96,10 @@ pub(super) fn render(event: &Event, colours: bool) -> String {
         }
         EventBody::Ha { transition } => {
             let HaTransition { group, from, to, message, .. } = transition;
-            format!("{} {from} → {to}: {}", safe(group), safe(message))
+            // The message starts with the same transition.
+            let parts = message.split_once(": ").filter(|(states, _)| states.contains('→'));
+            let reason = parts.map_or(message.as_str(), |(_, reason)| reason);
+            format!("{} {from} → {to}: {}", safe(group), safe(reason))
         }
         EventBody::Health { pool, member, health, reason, .. } => {
             let (word, tone) = health_word(*health);

@@ -60,7 +60,7 @@ impl Explain {
         let client = context.client()?;
         // Of one that does not exist the node tells.
         let server = client.find::<VirtualServerSpec>(&self.virtual_server).await?;
-        if server.is_some_and(|server| server.spec.mode.forwards_packets()) {
+        if server.as_ref().is_some_and(|server| server.spec.mode.forwards_packets()) {
             return packet::explain(&client, self, context.output).await;
         }
         let request = ExplainRequest {
@@ -80,6 +80,15 @@ impl Explain {
             }
             false => None,
         };
+        let client_auth = server.and_then(|server| server.spec.tls?.client_auth);
+        if answer.as_ref().is_some_and(|answer| answer.status.is_none())
+            && client_auth.is_some_and(|it| it.mode == ballast_model::ClientAuthMode::Required)
+        {
+            crate::output::note(
+                "note: this virtual server requires a client certificate, which --send cannot present; test it with \
+                 `curl --cert FILE --key FILE`",
+            );
+        }
         match (output.is_json(), answer) {
             (true, None) => output.json(&report),
             (true, Some(answer)) => {
@@ -114,9 +123,10 @@ fn sent(request: &ExplainRequest) -> ServerTestRequest {
 fn render_answer(answer: &ServerTestReport) -> String {
     let status =
         answer.status.map_or_else(|| "no response".to_owned(), |status| status.to_string());
-    let took_ms = answer.took_us / 1_000;
+    let took = answer.status.map(|_| format!(" after {} ms", answer.took_us / 1_000));
+    let took = took.unwrap_or_default();
     let (address, node) = (safe(&answer.address), safe(&answer.node));
-    let mut text = format!("{status} from {address} after {took_ms} ms, sent by {node}");
+    let mut text = format!("{status} from {address}{took}, sent by {node}");
     if let Some(fault) = &answer.fault {
         let _infallible = write!(text, "\n{}", safe(fault));
     }

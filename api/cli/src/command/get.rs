@@ -135,6 +135,10 @@ pub(super) fn render_one(kind: Kind, value: Value, colours: bool) -> Result<Stri
         let observed = tolerant::from_value::<Observed>(&value["status"]).unwrap_or_default();
         let pool: Resource<PoolSpec> = read(&value)?;
         let _infallible = write!(text, "\n\n{}", members(&pool.spec, &observed).render(colours));
+        let errors = last_errors(&observed);
+        if errors.len() > 0 {
+            let _infallible = write!(text, "\n\n{}", errors.render(colours));
+        }
     }
     Ok(table(kind, vec![value])?.render(colours) + &text)
 }
@@ -403,6 +407,19 @@ fn members(spec: &PoolSpec, observed: &Observed) -> Table {
     }
     for dns in &spec.dns_members {
         resolved(dns, observed, &mut table);
+    }
+    table
+}
+
+/// A row for each member and node that has recorded an error.
+fn last_errors(observed: &Observed) -> Table {
+    let mut table = Table::new(&["MEMBER", "NODE", "TIME", "LAST ERROR"]);
+    for node in &observed.nodes {
+        for seen in &node.members {
+            let Some(error) = &seen.last_error else { continue };
+            let row = [&seen.member, &node.node, &utc(error.at_ms), &error.text];
+            table.row(row.into_iter().map(|text| text.as_str().into()).collect());
+        }
     }
     table
 }

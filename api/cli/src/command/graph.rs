@@ -5,7 +5,7 @@ mod render;
 use ballast_client::MeasurementsQuery;
 use ballast_clock::now_ms;
 use ballast_model::Kind;
-use ballast_model::measurements::{SHORT_STEPS_KEPT_MS, plain_step_ms};
+use ballast_model::measurements::{KEPT_MS, SHORT_STEPS_KEPT_MS, plain_step_ms};
 use clap::Args;
 
 use super::unconfirmed::duration_ms;
@@ -62,6 +62,10 @@ impl Graph {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, output) = (context.client()?, context.output);
         let is_chart = output.is_terminal() && !output.is_json();
+        // With a margin, so that `--since 30d` gets no note.
+        if now_ms().saturating_sub(self.since) > KEPT_MS + 60_000 {
+            note("note: the metrics history covers only the last 30 days");
+        }
         let measured = client.measurements(&self.query(is_chart)?).await?;
         if output.is_json() {
             return output.json(&measured);

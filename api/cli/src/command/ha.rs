@@ -4,12 +4,12 @@ mod reason;
 mod render;
 
 use ballast_client::HaEventsQuery;
-use ballast_model::Availability;
 use ballast_model::ha::FailoverReport;
 use ballast_model::words::counted;
+use ballast_model::{Availability, Kind};
 use clap::{Args, Subcommand};
 
-use super::{Context, print_written, write_options};
+use super::{Context, print_written, warn_if_missing, write_options};
 use crate::failure::Failure;
 
 /// Manage high availability: inspect and fail over floating IP addresses (VIPs)
@@ -37,7 +37,7 @@ pub(crate) enum Ha {
 pub(crate) struct Events {
     /// Maximum number of events to show, up to 1000
     #[arg(long, value_name = "N", default_value_t = 50,
-          value_parser = clap::value_parser!(u32).range(1..=1000))]
+          value_parser = super::between(1_u32, 1000))]
     limit: u32,
     /// Filter by traffic group
     #[arg(long)]
@@ -90,6 +90,8 @@ impl Ha {
                 output.print(&render::status(&overview, output.colours()))
             }
             Self::Events(Events { limit, group, node }) => {
+                warn_if_missing(&client, Kind::TrafficGroup, group.as_deref()).await;
+                warn_if_missing(&client, Kind::Node, node.as_deref()).await;
                 let query = HaEventsQuery { limit: Some(limit), group, node };
                 let timeline = client.ha_events(&query).await?;
                 if output.is_json() {

@@ -34,7 +34,7 @@ pub(crate) struct History {
     actor: Option<String>,
     /// Maximum number of changes to show, up to 500
     #[arg(long, value_name = "N", default_value_t = 50)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=500))]
+    #[arg(value_parser = super::between(1_u32, 500))]
     limit: u32,
 }
 
@@ -78,6 +78,11 @@ pub(super) fn resource(text: &str) -> Result<ResourceRef, String> {
         }
         _ => Err("expected KIND/NAME, such as pool/web".to_owned()),
     }
+}
+
+/// Points to the history when an index is not in it.
+pub(super) fn advised(failure: Failure) -> Failure {
+    failure.with_hint("not_found", "run `ballastctl history` to list the changes and their indexes")
 }
 
 impl History {
@@ -147,7 +152,11 @@ pub(super) fn what(action: &str, subject: &str, changed: &[String], count: usize
     if action == "require_second_factor" && matches!(subject, "" | "off") {
         return "stop requiring 2FA".to_owned();
     }
-    let mut text = action.replace("go_on_alone", "continued alone").replace('_', " ");
+    let mut text = match action {
+        "go_on_alone" => "continued alone".to_owned(),
+        "edit_until_confirmed" => "edit (confirmation required)".to_owned(),
+        other => other.replace('_', " "),
+    };
     if !subject.is_empty() {
         return format!("{text} {subject}");
     }

@@ -9,7 +9,9 @@ use ballast_model::api::SessionInfo;
 use clap::Args;
 
 use super::Context;
-use crate::connection::{has_plain_http, open, plain_http, trust_in_file, urls};
+use crate::connection::{
+    check_has_no_secret, has_plain_http, open, plain_http, trust_in_file, urls,
+};
 use crate::failure::Failure;
 use crate::output;
 use crate::prompt;
@@ -66,6 +68,7 @@ impl Login {
             ));
         };
         let url = self.url.trim_end_matches('/');
+        check_has_no_secret(url)?;
         if has_plain_http(url) && !self.trust.insecure {
             return Err(plain_http(url));
         }
@@ -74,25 +77,24 @@ impl Login {
             None => ask_for_trust(urls(url).next().unwrap_or(url)).await?,
         };
         let client = open(url, trust.to_trust(), None)?;
-        let (user, role, credential) = match &self.token_file {
-            Some(file) => {
-                let token = prompt::secret_of_file(file)?;
-                client.set_bearer(Some(token.clone()));
-                let session = client.session().await?;
-                (session.user, session.role, Credential::Token(token))
-            }
-            None => self.log_in(&client).await?,
-        };
+        let signed_in = self.sign_in(&client).await;
+        let (user, role, credential) = signed_in.map_err(|failure| untrusted(failure, &trust))?;
         Settings::new(url, &user, credential, trust).save(path)?;
         let role = role.as_str();
         output::note(&format!("signed in to {} as {} ({role})", safe(url), safe(&user)));
         Ok(())
     }
 
-    async fn log_in(
+    async fn sign_in(
         &self,
         client: &Client,
     ) -> Result<(String, ballast_model::Role, Credential), Failure> {
+        if let Some(file) = &self.token_file {
+            let token = prompt::secret_of_file(file)?;
+            client.set_bearer(Some(token.clone()));
+            let session = client.session().await?;
+            return Ok((session.user, session.role, Credential::Token(token)));
+        }
         let interactive = prompt::is_interactive();
         if let Some(url) = self.browser_url(client).await? {
             let session = browser::sign_in(client, &url).await?;
@@ -171,12 +173,33 @@ async fn refused(client: &Client, error: ClientError) -> Failure {
         && client.setup_state().await.is_ok_and(|setup| setup.required)
     {
         let url = client.base_url();
-        return Failure::Unfinished(format!(
-            "invalid username or password, and initial setup is not complete; open {url}/ and enter the one-time \
-             setup code that ballastd printed"
-        ));
+        // The API does not tell a first setup from a pending `recover-admin`.
+        let hint = format!(
+            "check the username and password. To create the first administrator, or one after `ballastd \
+             recover-admin`, open {url}/ and enter the one-time code that ballastd printed"
+        );
+        return Failure::Advised { error, hint };
     }
     error.into()
+}
+
+/// Names the option that does not fit the server's certificate.
+fn untrusted(failure: Failure, trust: &StoredTrust) -> Failure {
+    let hint = match trust {
+        StoredTrust::CaFingerprint { .. } => {
+            "the server's certificate does not match the given fingerprint; verify the CA fingerprint against the one \
+             that `ballastd init` or `ballastctl cluster status` prints"
+        }
+        _ => {
+            "check that the CA certificate is this cluster's, and that the URL uses one of the node's names"
+        }
+    };
+    match failure {
+        Failure::Client(error) if error.is_untrusted_certificate() => {
+            Failure::Advised { error, hint: hint.to_owned() }
+        }
+        other => other,
+    }
 }
 
 impl TrustArgs {

@@ -129,8 +129,16 @@ impl Member {
         };
         let (client, options, start) = (context.client()?, write_options(wait), Instant::now());
         let pool = &target.pool;
-        let mut written: Written<Resource<PoolSpec>> =
-            client.guarded_member_action(pool, &target.member, action, guard, &options).await?;
+        let hint = match (action, guard.min_healthy) {
+            (MemberAction::Drain { .. }, None) => "to drain it anyway, pass --force",
+            (MemberAction::Drain { .. }, Some(_)) => {
+                "to drain it anyway, replace --min-healthy with --force"
+            }
+            _ => "to take it out of service anyway, lower or omit --min-healthy",
+        };
+        let written = client.guarded_member_action(pool, &target.member, action, guard, &options);
+        let advised = |error| Failure::Client(error).with_hint("too_few_healthy_members", hint);
+        let mut written: Written<Resource<PoolSpec>> = written.await.map_err(advised)?;
         let Some(member) = find_member(&written.value.spec, &target.member).cloned() else {
             return Err(changed(format!("{pool}/{} was removed by another change", target.member)));
         };
@@ -212,7 +220,9 @@ impl Change<'_> {
             let pending = match status {
                 Ok(status) => wait.pending(&status.nodes, elapsed_ms),
                 // The node may be restarting.
-                Err(Failure::Client(error @ ClientError::Transport { .. })) => Some(error.chain()),
+                Err(Failure::Client(error @ ClientError::Transport { .. })) => {
+                    Some(error.summary())
+                }
                 Err(failure) => return Err(failure),
             };
             if pending.is_none() || elapsed.as_secs() >= timeout_s {

@@ -1,9 +1,9 @@
 //! `node`: what becomes of single nodes.
 
-use ballast_model::NodeRole;
+use ballast_model::{NodeRole, NodeSpec};
 use clap::{Args, Subcommand};
 
-use super::{Context, cluster, print_written};
+use super::{Context, cluster, print_outcome};
 use crate::failure::Failure;
 use crate::text::safe;
 
@@ -50,11 +50,15 @@ impl Node {
 }
 
 async fn set_role(context: &Context, target: &Target, role: NodeRole) -> Result<(), Failure> {
-    let name = &target.name;
-    let written = context.client()?.set_node_role(name, role).await?;
-    let sentence = format!(
-        "{name} is now a {} node; its ballastd restarts to apply the change",
-        role.as_str()
-    );
-    print_written(context.output, &written, &sentence)
+    let (client, name) = (context.client()?, &target.name);
+    // If this fails, so does the write, with a better error.
+    let before = client.get_fresh::<NodeSpec>(name).await.ok();
+    let written = client.set_node_role(name, role).await?;
+    let is_changed = before.is_none_or(|node| node.spec.role != role);
+    let role = role.as_str();
+    let sentence = match is_changed {
+        true => format!("{name} is now a {role} node; its ballastd restarts to apply the change"),
+        false => format!("{name} is already a {role} node"),
+    };
+    print_outcome(context.output, &written, is_changed, &sentence)
 }

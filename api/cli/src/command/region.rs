@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use super::unconfirmed::duration_ms;
-use super::{Context, print_written, write_options};
+use super::{Context, print_outcome, write_options};
 use crate::failure::Failure;
 use crate::text::utc;
 
@@ -48,47 +48,62 @@ pub(crate) struct Change {
 impl Region {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
-        let (change, written, sentence) = match self {
+        let (change, made, done, not_done) = match self {
             Self::Add(Add { change, for_ms }) => {
                 let until_ms = for_ms.map(|for_ms| now_ms().saturating_add(for_ms));
-                let written = change
+                let made = change
                     .make(&client, |region, network| {
+                        let is_new = !region.cidrs.contains(&network);
                         region.add(network, until_ms);
-                        Ok(())
+                        Ok(is_new)
                     })
                     .await?;
                 let until = until_ms.map(|until_ms| format!(" until {}", utc(until_ms)));
-                (change, written, format!("added{}", until.unwrap_or_default()))
+                let done = format!("added{}", until.unwrap_or_default());
+                (change, made, done, "already listed, with no expiry")
             }
             Self::Remove(change) => {
-                let written = change.make(&client, take_out).await?;
-                (change, written, "removed".to_owned())
+                let made = change.make(&client, take_out).await?;
+                (change, made, "removed".to_owned(), "not listed")
             }
         };
-        let networks: Vec<_> = change.networks.iter().map(ToString::to_string).collect();
-        let sentence = format!("region {}: {} {sentence}", change.region, networks.join(", "));
-        print_written(context.output, &written, &sentence)
+        let parts = [(&made.changed, done.as_str()), (&made.unchanged, not_done)];
+        let parts = parts.into_iter().filter(|(networks, _)| !networks.is_empty());
+        let parts: Vec<_> = parts.map(|(it, what)| format!("{} {what}", it.join(", "))).collect();
+        let sentence = format!("region {}: {}", change.region, parts.join("; "));
+        print_outcome(context.output, &made.written, !made.changed.is_empty(), &sentence)
     }
 }
 
+/// A write, with the networks on which it had an effect and those on which it had none.
+struct Made {
+    written: Written<Resource<RegionSpec>>,
+    changed: Vec<String>,
+    unchanged: Vec<String>,
+}
+
 impl Change {
-    /// Changes the region as it is, and begins anew where somebody else was quicker.
+    /// Changes the region as it is, and starts again after a concurrent change. `change` returns whether it had an effect.
     async fn make(
         &self,
         client: &Client,
-        change: impl Fn(&mut RegionSpec, Cidr) -> Result<(), String>,
-    ) -> Result<Written<Resource<RegionSpec>>, Failure> {
+        change: impl Fn(&mut RegionSpec, Cidr) -> Result<bool, String>,
+    ) -> Result<Made, Failure> {
         for _ in 0..TRY_MAX_COUNT {
             let region = client.get_fresh::<RegionSpec>(&self.region).await?;
             let mut spec = region.spec.clone();
+            let (mut changed, mut unchanged) = (Vec::new(), Vec::new());
             for network in &self.networks {
-                change(&mut spec, *network).map_err(Failure::Usage)?;
+                match change(&mut spec, *network).map_err(Failure::Usage)? {
+                    true => changed.push(network.to_string()),
+                    false => unchanged.push(network.to_string()),
+                }
             }
             let options = write_options(self.wait).if_revision(region.revision);
             let patch = patch(&region.spec, &spec);
             match client.patch::<RegionSpec>(&self.region, &patch, &options).await {
                 Err(error) if error.code() == Some("revision_mismatch") => {}
-                written => return Ok(written?),
+                written => return Ok(Made { written: written?, changed, unchanged }),
             }
         }
         let why = "cannot update the region because of concurrent changes; try again, or pass several networks in one \
@@ -97,9 +112,9 @@ impl Change {
     }
 }
 
-/// Takes a network out that stands in a list; one that another holds would be in the region all the same.
-fn take_out(region: &mut RegionSpec, network: Cidr) -> Result<(), String> {
-    region.remove(network);
+/// Removes a network, and returns whether it was listed. One that a larger network contains would stay in the region.
+fn take_out(region: &mut RegionSpec, network: Cidr) -> Result<bool, String> {
+    let was_listed = region.remove(network);
     let holds = |larger: &Cidr| {
         larger.prefix_length() <= network.prefix_length() && larger.contains(network.address())
     };
@@ -108,7 +123,7 @@ fn take_out(region: &mut RegionSpec, network: Cidr) -> Result<(), String> {
             "cannot remove {network}: it is part of {larger}, which is in the region; remove {larger}, then add back \
              the networks to keep"
         )),
-        None => Ok(()),
+        None => Ok(was_listed),
     }
 }
 

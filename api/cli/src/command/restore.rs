@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use ballast_client::RestoreOptions;
 use ballast_model::backup::{Backup, BackupError};
-use ballast_model::{Kind, ResourceRef};
+use ballast_model::{Kind, Plan, ResourceRef};
 use clap::Args;
 
 use super::apply::outcome;
@@ -37,7 +37,7 @@ pub(crate) struct Restore {
     #[arg(long)]
     dry_run: bool,
     /// Skip the confirmation prompt
-    #[arg(long, conflicts_with = "dry_run")]
+    #[arg(short, long, conflicts_with = "dry_run")]
     yes: bool,
     /// Wait until every live node has applied the change
     #[arg(long)]
@@ -75,6 +75,12 @@ fn keep(backup: &mut Backup, parts: &[Part]) -> Result<(), BackupError> {
     backup.keep_only(&only)
 }
 
+/// The plan, with the API's parameter replaced by the option that sets it.
+fn render(plan: &Plan, colours: bool) -> String {
+    let warnings = plan.warnings.iter().map(|it| it.replace(" with_accounts", " --with-accounts"));
+    plan::render(&Plan { warnings: warnings.collect(), ..plan.clone() }, colours)
+}
+
 impl Restore {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
@@ -95,11 +101,11 @@ impl Restore {
             if output.is_json() {
                 return output.json(&preview);
             }
-            let text = plan::render(&preview.plan, output.colours());
+            let text = render(&preview.plan, output.colours());
             return output.print(&format!("{text}{}", outcome(&preview, true, false)));
         }
         if !self.yes {
-            note(&plan::render(&preview.plan, output.colours()));
+            note(&render(&preview.plan, output.colours()));
             if !prompt::is_interactive() {
                 let why = "cannot ask for confirmation without a terminal, so nothing was changed; pass --yes to restore";
                 return Err(Failure::Usage(why.to_owned()));
@@ -117,7 +123,7 @@ impl Restore {
             output.json(&written.value)?;
         } else {
             let is_everywhere = self.wait && written.not_applied.is_empty();
-            let text = plan::render(&written.value.plan, output.colours());
+            let text = render(&written.value.plan, output.colours());
             output.print(&format!("{text}{}", outcome(&written.value, false, is_everywhere)))?;
         }
         carried_out(&written.not_applied)

@@ -3,12 +3,13 @@
 use std::fmt::Write;
 
 use ballast_client::{ClientError, TailEvent};
+use ballast_model::Kind;
 use ballast_model::spec::policy::Cidr;
 use ballast_model::tail::{RATE_DEFAULT_PER_S, StatusFilter, TailFilter};
 use clap::Args;
 use serde_json::{Map, Value};
 
-use super::Context;
+use super::{Context, warn_if_missing};
 use crate::failure::Failure;
 use crate::output::{self, Tone};
 use crate::text::safe;
@@ -62,6 +63,8 @@ impl Tail {
             rate_max_per_s: self.rate,
         };
         let client = context.client()?;
+        warn_if_missing(&client, Kind::VirtualServer, filter.virtual_server.as_deref()).await;
+        warn_if_missing(&client, Kind::Pool, filter.pool.as_deref()).await;
         let mut stream = client.tail(&filter, self.node.as_deref()).await?;
         loop {
             let event = match stream.next().await {

@@ -45,6 +45,8 @@ fn what_guides_and_scripts_say_is_understood() {
         "apply -f f --if-index 44",
         "apply -f site.yaml pools/ -f -",
         "plan -f site/ --prune",
+        "plan -f f --dry-run --wait",
+        "restore lb.age -y",
         "apply -f f --confirm-within 5m",
         "apply -f f --dry-run --detailed-exitcode",
         "plan -f f --prune --detailed-exitcode",
@@ -287,6 +289,16 @@ fn a_single_pool_shows_its_members_as_declared_and_as_seen() {
     b            [2001:db8::1]:80  5       draining until 2023-11-14T22:13:20Z  lb1   down    0          connection refused\n3 in a row
     10.0.0.1:80  10.0.0.1:80       1       enabled                              -     -       -          -
     ");
+}
+
+#[test]
+fn a_single_pool_shows_the_last_errors_of_its_members() {
+    let mut seen = json!(member("b", Health::Up, AdminState::Enabled));
+    seen["last_error"] = json!({ "text": "invalid status line", "at_ms": AT_MS });
+    let mut pool = pool();
+    pool["status"] = json!({ "nodes": [{ "node": "lb1", "members": [seen] }] });
+    let text = get::render_one(Kind::Pool, pool, false).unwrap();
+    assert!(text.ends_with("b       lb1   2023-11-14T22:13:20Z  invalid status line"), "{text}");
 }
 
 #[test]

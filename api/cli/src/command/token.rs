@@ -26,8 +26,8 @@ pub(crate) struct Create {
     /// Role that the token grants
     #[arg(long, value_enum)]
     role: RoleName,
-    /// Days until the token expires [default: never]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=36_500))]
+    /// Days until the token expires, up to 36500 [default: never]
+    #[arg(long, value_name = "N", value_parser = super::between(1_u64, 36_500))]
     expires_in_days: Option<u64>,
     /// Limit the token to resources with this label, plus shared ones; repeat to match any of several labels
     #[arg(long, value_name = "KEY=VALUE")]

@@ -7,7 +7,7 @@ use ballast_model::{Draft, LabelSelector, UserSpec};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::{Context, RoleName, print_written};
+use super::{Context, RoleName, print_outcome, print_written};
 use crate::failure::Failure;
 use crate::prompt;
 use crate::text::safe;
@@ -76,8 +76,15 @@ async fn reset_second_factor(context: &Context, name: &str) -> Result<(), Failur
     // Since never: that takes it away.
     let patch = json!({ "spec": { "second_factor": { "enrolled_at_ms": 0 } } });
     let client = context.client()?;
+    // If this fails, so does the write, with a better error.
+    let before = client.get_fresh::<UserSpec>(name).await.ok();
     let written = client.patch::<UserSpec>(name, &patch, &WriteOptions::new()).await?;
-    print_written(context.output, &written, &format!("reset 2FA for user {name}"))
+    let is_changed = before.is_none_or(|user| user.spec.second_factor.is_some());
+    let sentence = match is_changed {
+        true => format!("reset 2FA for user {name}"),
+        false => format!("user {name} has not set up 2FA"),
+    };
+    print_outcome(context.output, &written, is_changed, &sentence)
 }
 
 impl Add {

@@ -124,7 +124,10 @@ impl Declaration {
                     && !is_declared
                     && !self.unresolved.contains(&pointer)
                 {
-                    let place = self.locate(&pointer).map(|(place, ..)| place).unwrap_or_default();
+                    let place = self
+                        .locate(&pointer)
+                        .map(|(place, ..)| place.to_string())
+                        .unwrap_or_default();
                     let target = self.hidden(&target.to_string());
                     warnings.insert(format!(
                         "{place}: {target} is not defined in these files, so it must already exist in the cluster"

@@ -67,18 +67,34 @@ fn faults_lead_to_the_line_of_the_right_file() {
     };
     let faults =
         vec![fault("/pools/1/spec/members/0/port"), fault("/pools/0/spec/none"), fault("/x")];
-    let explained = declaration.explained_problem(Problem::invalid(faults));
-    let shown: Vec<_> =
-        explained.errors.iter().map(|it| format!("{} {}", it.pointer, it.message)).collect();
+    let explained = declaration.explained(Failure::Client(Problem::invalid(faults).into()));
+    let shown = explained.render();
     let hint = "on is a string in YAML 1.2; write true or false";
     assert_eq!(
-        shown,
+        shown.lines().skip(1).take(3).collect::<Vec<_>>(),
         [
-            format!("b.yaml:6: /spec/members/0/port is wrong; {hint}"),
-            "a.yaml:3: /pools/0/spec/none is wrong".to_owned(),
-            "/x is wrong".to_owned(),
+            &format!("  b.yaml:6: /spec/members/0/port: is wrong; {hint} (invalid_type)"),
+            "  a.yaml:3: /pools/0/spec/none: is wrong (invalid_type)",
+            "  /x: is wrong (invalid_type)",
         ]
     );
+    let errors = &explained.document()["error"]["errors"];
+    let located = |i: usize| json!([errors[i]["file"], errors[i]["line"], errors[i]["pointer"]]);
+    assert_eq!(located(0), json!(["b.yaml", 6, "/spec/members/0/port"]));
+    assert_eq!(located(2), json!([null, null, "/x"]));
+}
+
+#[test]
+fn a_literal_secret_of_the_wrong_type_is_not_quoted() {
+    for text in [
+        "kind: policy\nname: p\nspec: {secrets: a=7654321}",
+        "kind: policy\nname: p\nspec: {secrets: 7654321}",
+        "kind: certificate\nname: c\nspec: {chain_pem: x, private_key_pem: 7654321}",
+    ] {
+        let failure = declared(&[("a.yaml", text)]).unwrap().check().err().unwrap();
+        let shown = format!("{} {}", failure.render(), failure.document());
+        assert!(shown.contains("invalid_type") && !shown.contains("7654321"), "{shown}");
+    }
 }
 
 #[test]
@@ -105,10 +121,10 @@ fn what_came_from_outside_is_in_no_plan_and_no_message() {
     let shown = serde_json::to_string(&plan).unwrap();
     assert!(!shown.contains("s3cret") && !shown.contains("the old one"), "{shown}");
     let problem = Problem::new(422, "invalid", "Wrong", format!("string {:?}", "s3cret \"word\""));
-    assert_eq!(declaration.explained_problem(problem).detail, "string \"(not shown)\"");
+    assert_eq!(declaration.explained_problem(problem).0.detail, "string \"(not shown)\"");
     let error = FieldError::new("/certificates/0/spec/note", "invalid", keyed.clone());
     for problem in [Problem::invalid(vec![error]), Problem::new(422, "invalid", "Wrong", keyed)] {
-        let shown = serde_json::to_string(&declaration.explained_problem(problem)).unwrap();
+        let shown = serde_json::to_string(&declaration.explained_problem(problem).0).unwrap();
         assert!(shown.contains("test.value") && !shown.contains("s3cret"), "{shown}");
     }
 }

@@ -97,3 +97,19 @@ fn an_unknown_path_is_recognized_by_its_key_or_from_a_released_node() {
         assert!(rendered(Problem::new(404, "not_found", "Title", detail)).contains("too old"));
     }
 }
+
+#[test]
+fn changed_resources_are_not_called_users() {
+    let referrers = vec![ResourceRef { kind: Kind::Pool, name: "web".to_owned() }];
+    let said =
+        rendered(Problem { referrers, ..Problem::new(412, "configuration_changed", "T", "d") });
+    assert!(said.contains("\n  changed: pools/web\n"), "{said}");
+}
+
+#[test]
+fn a_title_that_the_detail_repeats_is_left_out() {
+    let detail = "change 9 is not awaiting confirmation";
+    let said =
+        rendered(Problem::new(404, "not_waiting", "Change is not awaiting confirmation", detail));
+    assert!(said.starts_with(&format!("ballastctl: {detail}\n")), "{said}");
+}

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Cluster, DECLARATION, GROUPS, PASSWORD};
 
-async fn signed_in() -> Cluster {
+pub(super) async fn signed_in() -> Cluster {
     let cluster = Cluster::start().await;
     let password = cluster.file("password", &format!("{PASSWORD}\n"));
     let login = ["login", &cluster.url, "--username", "admin", "--password-file", &password];

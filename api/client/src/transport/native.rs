@@ -1,5 +1,6 @@
 //! The way to a server, natively: connections and TLS of our own.
 
+use std::net::Ipv6Addr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -80,6 +81,12 @@ impl Client {
                     return Ok(response);
                 }
                 Err(error) if error.is_connect() && next != first => at = next,
+                Err(source) if source.is_connect() => {
+                    let node = bases[at].as_str().trim_end_matches('/');
+                    let others = if at == first { "" } else { "any node; last tried " };
+                    let context = format!("cannot connect to {others}{node}");
+                    return Err(ClientError::Transport { context, source });
+                }
                 Err(source) => {
                     let mut context = format!("{} {}", request.method, url_at(&bases[at], request));
                     if at != first {
@@ -194,6 +201,21 @@ fn header_value(name: &str, value: &str) -> Result<HeaderValue, ClientError> {
 }
 
 fn parse_base(url: &str) -> Result<Url, ClientError> {
+    // First, because every other error quotes the URL.
+    if url.contains('@') {
+        let why = "the URL must not contain a username or password";
+        return Err(ClientError::Settings(why.to_owned()));
+    }
+    if !url.contains("://") {
+        let example = match url.parse::<Ipv6Addr>() {
+            Ok(address) => format!("[{address}]:7443"),
+            Err(_) if url.is_empty() => "lb1:7443".to_owned(),
+            Err(_) if url.contains([':', '/']) && !url.ends_with(']') => url.to_owned(),
+            Err(_) => format!("{url}:7443"),
+        };
+        let why = format!("{url:?} is not a valid URL; write it as https://{example}");
+        return Err(ClientError::Settings(why));
+    }
     let parsed = Url::parse(url)
         .map_err(|error| ClientError::Settings(format!("{url:?} is not a valid URL: {error}")))?;
     if !matches!(parsed.scheme(), "http" | "https") || parsed.host().is_none() {

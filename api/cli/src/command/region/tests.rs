@@ -20,7 +20,7 @@ fn what_a_larger_network_holds_cant_be_taken_out() {
     let mut region = RegionSpec::new(vec![cidr("192.0.2.0/24"), cidr("192.0.2.7")]);
     let why = take_out(&mut region, cidr("192.0.2.7")).unwrap_err();
     assert!(why.contains("part of 192.0.2.0/24"), "{why}");
-    assert_eq!(take_out(&mut region, cidr("203.0.113.7")), Ok(()), "it is not there anyway");
-    assert_eq!(take_out(&mut region, cidr("192.0.2.0/24")), Ok(()));
+    assert_eq!(take_out(&mut region, cidr("203.0.113.7")), Ok(false), "it is not there anyway");
+    assert_eq!(take_out(&mut region, cidr("192.0.2.0/24")), Ok(true));
     assert_eq!(region, RegionSpec::default());
 }

@@ -276,7 +276,7 @@ impl Node {
         tracing::info!("cluster key rotation: starting a new process to load the new keys");
         match self.upgrade(signals).await {
             Upgraded::Done => Ok(End::HandedOver),
-            Upgraded::Failed => bail!("the store has stopped: {}", StoreFailure::Rekeyed),
+            Upgraded::Failed => bail!("stopping: {}", StoreFailure::Rekeyed),
             Upgraded::Stopped(stop) => {
                 tracing::info!(reason = stop.as_str(), "stopping");
                 Ok(End::Stopped)

@@ -23,6 +23,7 @@ mod ha;
 mod kernel;
 mod measurements;
 mod outbound;
+mod parse;
 mod tracing;
 
 pub(crate) use access_log::access_log_to;
@@ -221,14 +222,6 @@ pub(crate) enum ConfigError {
         /// Sentences, each starting with the key.
         faults: Vec<String>,
     },
-    /// It is not TOML of the right shape.
-    Parse {
-        /// The file.
-        path: PathBuf,
-        /// What the parser said, with line and column.
-        #[source]
-        source: Box<toml::de::Error>,
-    },
     /// It can't be read.
     Read {
         /// The file.
@@ -246,7 +239,6 @@ impl fmt::Display for ConfigError {
                 write!(f, "{} is invalid:", path.display())?;
                 faults.iter().try_for_each(|fault| write!(f, "\n  {fault}"))
             }
-            Self::Parse { path, .. } => write!(f, "cannot parse {}", path.display()),
             Self::Read { path, .. } => write!(f, "cannot read {}", path.display()),
         }
     }
@@ -268,19 +260,11 @@ impl NodeConfig {
     /// # Errors
     /// Every fault at once.
     pub(crate) fn parse(text: &str, path: &Path) -> Result<Self, ConfigError> {
-        let file: NodeFile = toml::from_str(text).map_err(|source: toml::de::Error| {
-            let (path, spaces) = (path.to_owned(), ballast_model::json::false_spaces(text));
-            if spaces.is_empty() {
-                return ConfigError::Parse { path, source: Box::new(source) };
-            }
-            let faults = spaces.iter().map(ToString::to_string).chain([source.to_string()]);
-            ConfigError::Invalid { path, faults: faults.collect() }
-        })?;
-        let faults = file.faults();
-        if faults.is_empty() {
-            Ok(file.resolve())
-        } else {
-            Err(ConfigError::Invalid { path: path.to_owned(), faults })
+        let (file, mut faults) = parse::read::<NodeFile>(text);
+        faults.extend(file.iter().flat_map(NodeFile::faults));
+        match file {
+            Some(file) if faults.is_empty() => Ok(file.resolve()),
+            _ => Err(ConfigError::Invalid { path: path.to_owned(), faults }),
         }
     }
 

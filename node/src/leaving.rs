@@ -84,7 +84,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
         note(store, &Leaving::Underway { step: step.to_owned(), availability });
     };
     if node.spec.role == NodeRole::Traffic {
-        step("moving its floating addresses to other nodes");
+        step("moving this node's floating addresses to other nodes");
         // In maintenance it keeps what nobody else can take.
         set_availability(store, Availability::Maintenance).await?;
         if let Err(why) = hand_over(view).await {
@@ -92,7 +92,7 @@ async fn leave(store: &Store, view: &View) -> Result<(), String> {
             return Err(why);
         }
     }
-    step("removing it from the cluster");
+    step("removing this node from the cluster");
     let removed = store.remove_node(&node.name, origin(store)).await;
     let why = match removed {
         Ok(Outcome::Applied { .. } | Outcome::Replayed { .. }) => return Ok(()),

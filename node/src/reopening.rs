@@ -42,7 +42,7 @@ impl Node {
         signals: &mut Signals,
     ) -> Result<Option<SignalEvent>> {
         let (StoreFailure::Broken(why), Some(ha)) = (failure, &self.shared.ha) else {
-            bail!("the store has stopped: {failure}")
+            bail!("stopping: {failure}")
         };
         tracing::error!(
             why,

@@ -10,7 +10,7 @@ use crate::config::{EXAMPLE, NodeConfig};
 /// Commands for the node configuration file.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Validate a node configuration file and report all errors
+    /// Validate a node configuration file; reports all errors, unless the syntax or a required key is invalid
     Check {
         /// Path to the node configuration file
         #[arg(long, default_value = "/etc/ballast/node.toml")]

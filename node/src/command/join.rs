@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use ballast_raft_store::identity::{self, IdentityError, JoinOptions};
 use clap::Args;
 
@@ -13,8 +13,8 @@ use crate::config::NodeConfig;
 /// The end of `ballastd join --help`.
 pub(crate) const EXIT_CODES: &str = "Exit codes:
   0  The node joined
-  1  The join failed, for example because the peer is unreachable; another peer may work
-  2  Invalid arguments
+  1  The join failed. If the peer is unreachable, another may work; a missing or malformed token fails with all
+  2  The command line cannot be parsed
   4  The cluster refused the join, for example because the token has expired";
 
 const EXIT_REFUSED: u8 = 4;
@@ -28,7 +28,7 @@ pub(crate) struct Arguments {
     /// Join token from `ballastctl cluster join-token`; not required if the node's store was corrupted and quarantined
     #[arg(long, env = "BALLAST_JOIN_TOKEN", hide_env_values = true)]
     token: Option<String>,
-    /// Cluster address (host:port) of any existing node
+    /// Cluster address (host:port) of any existing node, such as 10.0.0.1:7400; not its API address
     #[arg(long)]
     peer: String,
 }
@@ -50,8 +50,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
             None => identity::rejoin(state_dir, peer, &options).await,
         }
     };
-    let report =
-        runtime.block_on(joining).with_context(|| format!("cannot join through {peer}"))?;
+    let report = runtime.block_on(joining).map_err(|error| {
+        let hint = peer_hint(peer, &error);
+        anyhow::Error::from(error).context(format!("cannot join through {peer}{hint}"))
+    })?;
     println!(
         "joined cluster {:?} as {} node {}",
         report.cluster_name,
@@ -69,6 +71,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     }
     println!("next: ballastd run --config {}", arguments.config.display());
     Ok(())
+}
+
+/// Advice in parentheses if the request failed and `peer` does not look like a cluster address; otherwise empty.
+pub(super) fn peer_hint(peer: &str, error: &IdentityError) -> &'static str {
+    let port = peer.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+    let is_suspect = peer.contains('/') || matches!(port, None | Some(7443));
+    match error {
+        IdentityError::Peer { .. } if is_suspect => {
+            " (--peer takes a node's cluster address as HOST:PORT, usually with port 7400, not its API address)"
+        }
+        _ => "",
+    }
 }
 
 /// The exit code for an error of [`run`].

@@ -38,7 +38,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let no_peer = "this node knows no other nodes; specify one with --peer HOST:7400";
     if peers.is_empty() {
         let stored = runtime.block_on(recovery::stored_peer_addresses(&config.state_dir));
-        peers = stored.context(no_peer)?;
+        peers = stored.context("cannot look up this node's peers (--peer HOST:7400 names one)")?;
     }
     if peers.is_empty() {
         bail!(no_peer);
@@ -59,7 +59,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<()> {
                 return Ok(());
             }
             Err(error @ (IdentityError::Peer { .. } | IdentityError::Refused { .. })) => {
-                failures.push(error.to_string());
+                failures.push(format!("{error}{}", super::join::peer_hint(peer, &error)));
             }
             Err(error) => return Err(error.into()),
         }

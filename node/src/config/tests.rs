@@ -61,8 +61,46 @@ fn every_fault_is_told_at_once() {
 #[test]
 fn an_unknown_key_is_named() {
     let error = parse(&format!("colour = 1\n{LEAST}")).unwrap_err();
-    let ConfigError::Parse { source, .. } = &error else { panic!("{error:?}") };
-    assert!(source.to_string().contains("colour"), "{source}");
+    assert!(error.to_string().contains("colour: is not a known key"), "{error}");
+}
+
+#[test]
+fn errors_of_type_and_of_value_are_reported_together() {
+    let text = "name = \"no good\"\nrole = \"king\"\n[cluster]\nlisten = \"10.0.0.1:7400\"\n[api]\n\
+                listen = \"0.0.0.0:7443\"\nport = 1\n[data_plane]\nworkers = -1\n[logs]\nlevel = 1\n";
+    let Err(ConfigError::Invalid { mut faults, .. }) = parse(text) else { panic!("accepted") };
+    faults.sort();
+    let keys: Vec<_> = faults.iter().map(|it| it.split(':').next().unwrap()).collect();
+    assert_eq!(keys, ["api.listen", "api.port", "data_plane.workers", "logs", "name", "role"]);
+    assert_eq!(faults[0], "api.listen: must be a list, such as [\"…\"] (line 6)");
+}
+
+#[test]
+fn a_required_key_is_reported_once() {
+    for (text, expected) in [
+        (LEAST.replace("name = \"n1\"\n", ""), "name: is required"),
+        (LEAST.replace("listen", "#"), "listen: is required in the table on line 2"),
+        (LEAST.replace("\"n1\"", "1"), "name: must be a string (line 1)"),
+    ] {
+        let Err(ConfigError::Invalid { faults, .. }) = parse(&text) else { panic!("{text}") };
+        assert_eq!(faults, [expected]);
+    }
+}
+
+#[test]
+fn no_error_quotes_a_password() {
+    for line in [
+        "proxy = \"http://u:s3cret@10.0.0.2:3128",
+        "proxy = http://u:s3cret@10.0.0.2:3128",
+        "proxy = s3cret",
+        "proxi = \"http://u:s3cret@10.0.0.2:3128\"",
+        "no_proxy = \"http://u:s3cret@10.0.0.2:3128\"",
+        "proxy\u{a0}= \"http://u:s3cret@10.0.0.2:3128\"",
+    ] {
+        let error = parse(&format!("{LEAST}[outbound]\n{line}\n")).unwrap_err();
+        let text = format!("{:#}", anyhow::Error::from(error));
+        assert!(text.contains("line 5") && !text.contains("s3cret"), "{text}");
+    }
 }
 
 fn with_log(keys: &str) -> Result<NodeConfig, ConfigError> {

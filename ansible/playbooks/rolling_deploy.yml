@@ -53,9 +53,9 @@
             pool: "{{ app_pool }}"
             member: "{{ app_member_name }}"
             state: enabled
-            # The playbook stops here if someone enabled the server during the update,
+            # The playbook stops here if someone enabled the server during the update.
             if_state: forced_offline
-            # or if new health checks have not passed within this many seconds.
+            # It also stops if new health checks have not passed within this many seconds.
             wait_timeout: "{{ app_health_timeout | default(120) }}"
           delegate_to: localhost
           become: false

@@ -39,7 +39,7 @@ class ClientError(Exception):
 
     @property
     def code(self) -> str:
-        """The kind of problem, as docs/api.md lists them; empty where no node answered."""
+        """The kind of problem, as docs/errors.md lists them; empty for an invalid option."""
         return str(self.facts.get("code", ""))
 
 
@@ -225,10 +225,13 @@ def refusal(url: str, error: HTTPError) -> ClientError:
         problem = None
     if not isinstance(problem, dict):
         # No node answers so: a proxy between, or another program.
-        problem = {"title": "the response is not from the Ballast API", "detail": str(error), "code": ""}
+        problem = {"title": "the response is not from the Ballast API", "detail": str(error)}
+        problem["code"] = "invalid_response"
     fields = ("code", "message_key", "errors", "referrers", "request_id")
     facts = {key: problem[key] for key in fields if problem.get(key)}
     message = f"{problem.get('title')}: {problem.get('detail')}"
+    if str(problem.get("detail")).lower().startswith(str(problem.get("title")).lower()):
+        message = str(problem.get("detail"))
     if error.code == 401:
         message = f"the token was rejected: {problem.get('detail')}"
     kind = Unavailable if error.code in TEMPORARY else ClientError
@@ -239,7 +242,7 @@ def no_answer(url: str, error: Exception) -> ClientError:
     """Why a node gave no answer."""
     reason = getattr(error, "reason", error)
     if isinstance(reason, ssl.SSLCertVerificationError):
-        return ClientError(NOT_TRUSTED.format(url=url, why=reason.verify_message), url=url)
+        return ClientError(NOT_TRUSTED.format(url=url, why=reason.verify_message), url=url, code="no_response")
     if isinstance(reason, socket.timeout):
         reason = "timed out"
     return Unavailable(f"{url}: {getattr(reason, 'strerror', None) or reason}", url=url)
@@ -249,4 +252,4 @@ def summary(failures: list[Unavailable]) -> Unavailable:
     """One error for what all nodes said. What a node answered tells more than that another one did not."""
     facts = next((it.facts for it in failures if "status" in it.facts), {})
     several = "no node can serve the request right now: " if facts else "cannot reach any node: "
-    return Unavailable(several + "; ".join(str(it) for it in failures), **facts)
+    return Unavailable(several + "; ".join(str(it) for it in failures), **{"code": "no_response", **facts})

@@ -148,10 +148,11 @@ def check_carried_out(module: AnsibleModule, answer: Answer, api: Client, change
         return
     told = [problem for problem in api.get("status")["problems"] if any(node in problem for node in late)]
     why = "; ".join(told) or "timed out"
-    raise ClientError(f"the change was saved, but not applied on {', '.join(late)}: {why}", changed=changed)
+    message = f"the change was saved, but not applied on {', '.join(late)}: {why}"
+    raise ClientError(message, code="unfinished", changed=changed)
 
 
-def poll(what: str, timeout_s: int, look: Callable[[], str]) -> None:
+def poll(what: str, timeout_s: int, look: Callable[[], str], code: str = "unfinished") -> None:
     """Looks again and again until there is nothing left to wait for; `look` says what there is."""
     deadline = time.monotonic() + timeout_s
     while True:
@@ -159,5 +160,5 @@ def poll(what: str, timeout_s: int, look: Callable[[], str]) -> None:
         if not left:
             return
         if time.monotonic() + PAUSE_S > deadline:
-            raise ClientError(f"timed out after {timeout_s} s waiting for {what}: {left}")
+            raise ClientError(f"timed out after {timeout_s} s waiting for {what}: {left}", code=code)
         time.sleep(PAUSE_S)

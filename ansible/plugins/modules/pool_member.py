@@ -190,6 +190,10 @@ ARGUMENTS: Arguments = {
 }
 
 
+class UnknownMember(ClientError):
+    """The pool exists but has no such member. This is probably a typo, so it fails in check mode too."""
+
+
 class Member:
     """The member in one pool. Creating it changes nothing, and fails if the task can't work."""
 
@@ -214,7 +218,9 @@ class Member:
         if pool and pool["spec"].get("dns_members"):
             self.refuse_dns(pool["spec"]["dns_members"])
         if not self.before and "address" not in self.settings and parameters["state"] != "absent":
-            raise ClientError(f"pool {self.pool} has no member {self.name}; set address and port to add it")
+            is_taken_out = parameters["state"] in TAKE_OUT
+            advice = "check the member's name" if is_taken_out else "set address and port to add it"
+            raise UnknownMember(f"pool {self.pool} has no member {self.name}; {advice}", code="not_found")
         self.check_if_state()
 
     def refuse_dns(self, entries: list[dict[str, Any]]) -> None:
@@ -261,7 +267,8 @@ class Member:
             return None
         name = member.get("name") or address
         if self.name != address:
-            raise ClientError(f"pool {self.pool} has no member {self.name}; {address} belongs to member {name}")
+            message = f"pool {self.pool} has no member {self.name}; {address} belongs to member {name}"
+            raise UnknownMember(message, code="not_found")
         self.name = name
         return member
 
@@ -387,7 +394,7 @@ class Member:
         if deadline is not None and wanted == "idle":
             timeout_s = max(timeout_s, deadline + FINISH_S)
         what = f"member {self.name} of pool {self.pool} to be {wanted}"
-        poll(what, timeout_s, lambda: look() or self.silent_nodes())
+        poll(what, timeout_s, lambda: look() or self.silent_nodes(), code=f"member_not_{wanted}")
 
     def look(self) -> list[dict[str, Any]]:
         """What each traffic node that responds sees of it."""
@@ -469,6 +476,8 @@ def act(module: AnsibleModule, api: Client) -> dict[str, Any]:
             member.finish(state)
     except ClientError as error:
         error.facts["changed"] = any(it.before != it.after for it in members)
+        if isinstance(error, UnknownMember):
+            raise
         return foreseen(module, in_options(error))
     changed = [it for it in members if it.before != it.after]
     result: dict[str, Any] = {

@@ -36,6 +36,12 @@
       register: change
       failed_when: change.code | default('') != 'too_few_healthy_members'
 
+    - name: Refuse to drain a member that does not exist, also in check mode
+      ballast.lb.pool_member: {pool: web, member: nobody, state: drained}
+      check_mode: true
+      register: change
+      failed_when: change.code | default('') != 'not_found'
+
     - name: Add a member that has a name
       ballast.lb.pool_member: {pool: web, member: spare, address: 192.0.2.24, port: 8080, state: drained}
 
@@ -161,7 +167,7 @@
         kind: pool
         timeout: 1
       register: answer
-      failed_when: answer.msg is not search('cannot reach any node.*refused')
+      failed_when: answer.msg is not search('cannot reach any node.*refused') or answer.code != 'no_response'
 
     - name: Use a wrong token
       ballast.lb.resource_info:

@@ -52,6 +52,7 @@ pub(crate) fn run() -> Result<()> {
     check("OpenAPI drift", &mut openapi_is_current);
     check("Ansible collection", &mut collection::check);
     check("manual, alerts and dashboard", &mut manual::check);
+    check("error codes in the manual", &mut reference::error_codes::check);
     check("dependencies", &mut dependencies::check);
     if failed.is_empty() { Ok(()) } else { bail!("not clean: {}", failed.join(", ")) }
 }

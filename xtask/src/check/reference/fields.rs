@@ -92,11 +92,20 @@ impl<'a> Page<'a> {
             }
             let default = match declared.get("default").or(field.get("default")) {
                 _ if is_required(name) => "required".to_owned(),
-                None | Some(Value::Null | Value::Object(_)) => String::new(),
+                None | Some(Value::Null | Value::Object(_)) => take_default(&mut meaning),
                 Some(Value::String(word)) if !word.is_empty() => format!("`{word}`"),
                 Some(value) => format!("`{value}`"),
             };
-            let kind = self.type_of(field);
+            let default = default.replace('|', "\\|");
+            let mut kind = self.type_of(field);
+            // The description has the whole range, with its unit.
+            if let Some(min) = field["minimum"].as_i64()
+                && [format!("{min} to "), format!("{min} ms to ")]
+                    .iter()
+                    .any(|it| meaning.contains(it))
+            {
+                kind.truncate(kind.find(", ").unwrap_or(kind.len()));
+            }
             text +=
                 &format!("| `{name}` | {kind} | {default} | {meaning} |\n").replace("|  |", "| |");
         }
@@ -147,6 +156,22 @@ impl<'a> Page<'a> {
     }
 }
 
+/// The value in a description's `Defaults to VALUE`, for the Default column. The sentence is removed if it says no more.
+fn take_default(meaning: &mut String) -> String {
+    let Some((before, after)) = meaning.split_once(" Defaults to ") else { return String::new() };
+    let (word, rest) = after.split_once(' ').unwrap_or((after, ""));
+    let Some(value) = word.strip_suffix(['.', ',']) else { return String::new() };
+    let default = match value.replace(',', "").parse::<u64>() {
+        Ok(number) => format!("`{number}`"),
+        Err(_) if value.starts_with('`') => value.to_owned(),
+        Err(_) => return String::new(),
+    };
+    if word.ends_with('.') {
+        *meaning = format!("{before} {rest}").trim_end().to_owned();
+    }
+    default
+}
+
 fn name_of(schema: &Value) -> Option<&str> {
     schema["$ref"].as_str()?.rsplit('/').next()
 }
@@ -189,5 +214,18 @@ mod tests {
                     | `limit` | integer, 1 to 9 | `3` | a\\|b |\n";
         assert_eq!(page.section(&schemas["Pool"]), format!("A pool.\n\n{TABLE_HEAD}{rows}\n"));
         assert_eq!(page.pending, ["Member"]);
+    }
+
+    #[test]
+    fn defaults_and_ranges_appear_once_and_do_not_break_the_table() {
+        let schemas = json!({ "properties": {
+            "a": { "type": "integer", "description": "Seconds. Defaults to 1,800." },
+            "b": { "type": "integer", "minimum": 1, "description": "ID (1 to 255)." },
+            "c": { "type": "string", "default": "(|x)", "description": "Filter." },
+        } });
+        let mut page = Page { schemas: &schemas, seen: BTreeSet::new(), pending: VecDeque::new() };
+        let rows = "| `a` | integer | `1800` | Seconds. |\n| `b` | integer | | ID (1 to 255). |\n\
+                    | `c` | string | `(\\|x)` | Filter. |\n";
+        assert_eq!(page.rows(&schemas, ""), rows);
     }
 }

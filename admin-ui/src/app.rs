@@ -213,6 +213,7 @@ fn Navigation() -> impl IntoView {
             {overview}
             {link("/measurements".to_owned(), Symbol::Measurements, either("Metrics", "监控"))}
             <p class="nav-head">{either("Traffic", "流量")}</p>
+            {link("/sites".to_owned(), Symbol::Language, either("Sites", "站点"))}
             {all(&traffic)}
             {link("/map".to_owned(), Symbol::Map, either("Map", "拓扑图"))}
             <p class="nav-head">{either("Cluster", "集群")}</p>
@@ -314,13 +315,13 @@ fn NoQuorumNotice() -> impl IntoView {
     });
     let text = either(
         "No quorum: the configuration is read-only. Members can still be drained, disabled and enabled.",
-        "未达法定人数：配置当前只读。仍可排空、停用和启用成员。",
+        "失去多数派：配置当前只读。仍可排空、停用和启用成员。",
     );
     view! {
         <Show when=move || is_shown.get()>
             <div class="notice warning" role="status">
                 <Icon symbol=Symbol::Warning />
-                <p>{text} " " <A href="/nodes">{either("Restore quorum", "恢复法定人数")}</A></p>
+                <p>{text} " " <A href="/nodes">{either("Restore quorum", "恢复多数派")}</A></p>
             </div>
         </Show>
     }

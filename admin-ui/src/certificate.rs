@@ -3,12 +3,13 @@
 //!
 //! Invariant: any bytes are taken, and what is not understood says nothing.
 
+pub(crate) mod chain;
 mod der;
 pub(crate) mod state;
+pub(crate) mod upload;
 
 use std::net::IpAddr;
 
-use ballast_model::pem::{self, Content, PemFault};
 use serde_json::Value;
 
 #[cfg(any(test, feature = "app"))]
@@ -44,10 +45,9 @@ pub(crate) struct Facts {
     pub(crate) not_after_ms: u64,
 }
 
-/// Reads the first certificate in a text.
+/// Reads the leaf certificate in a text.
 pub(crate) fn read(text: &str) -> Option<Facts> {
-    let ders = pem::read(text, Content::Certificate).ok()?.into_ders();
-    facts(ders.first()?)
+    facts(chain::sorted(text).first()?)
 }
 
 /// The domains of a certificate resource, in lowercase. For ACME they are the requested ones, issued or not.
@@ -73,12 +73,6 @@ pub(crate) fn uncovered(names: &[String], hosts: &[String]) -> Vec<String> {
 /// The texts of files as one, without what stands in several of them. Who issued a certificate must stand behind it.
 /// A key that comes alone goes with the certificate that is `there`, and the other way round.
 pub(crate) fn joined(there: &str, mut files: Vec<(String, String)>) -> String {
-    // Joined with other files, PKCS #12 would no longer be recognized, and the error would name the wrong cause.
-    let is_pkcs12 =
-        |text: &str| matches!(pem::read(text, Content::Certificate), Err(PemFault::Pkcs12));
-    if let Some(at) = files.iter().position(|(_, text)| is_pkcs12(text)) {
-        return files.swap_remove(at).1;
-    }
     let has = |mark: &str| files.iter().any(|(_, text)| text.contains(mark));
     let (brings, lacks) = match (has(CERTIFICATE_MARK), has(KEY_MARK)) {
         (true, false) => (CERTIFICATE_MARK, KEY_MARK),
@@ -161,15 +155,20 @@ fn facts(der: &[u8]) -> Option<Facts> {
     })
 }
 
-fn alternative_names(extensions: &[u8]) -> Option<Vec<String>> {
+/// The value of the extension with this name.
+fn extension<'a>(extensions: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
     let (_, extensions) = Values(extensions).next()?;
-    let value = Values(extensions).find_map(|(_, extension)| {
+    Values(extensions).find_map(|(_, extension)| {
         let mut parts = Values(extension);
         let (_, name) = parts.next()?;
         // Whether it is critical may stand between them.
         let (_, value) = parts.last()?;
-        (name == SUBJECT_ALT_NAME).then_some(value)
-    })?;
+        (name == wanted).then_some(value)
+    })
+}
+
+fn alternative_names(extensions: &[u8]) -> Option<Vec<String>> {
+    let value = extension(extensions, SUBJECT_ALT_NAME)?;
     let (_, names) = Values(value).next()?;
     let name = |(tag, name): (u8, &[u8])| match tag {
         DNS_NAME => Some(String::from_utf8_lossy(name).into_owned()),

@@ -50,6 +50,16 @@ pub(crate) struct ServerView {
     pub(crate) policies: Vec<String>,
     #[serde(default)]
     pub(crate) certificates: Vec<String>,
+    #[serde(default)]
+    pub(crate) http: HttpView,
+}
+
+/// What is shown of a virtual server's HTTP settings.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub(crate) struct HttpView {
+    /// Set if every request is redirected to HTTPS.
+    pub(crate) force_https: Option<serde_json::Value>,
 }
 
 impl ServerView {
@@ -66,6 +76,7 @@ impl ServerView {
             pool: pool.to_owned(),
             policies: Vec::new(),
             certificates: Vec::new(),
+            http: HttpView::default(),
         }
     }
 

@@ -21,6 +21,7 @@ mod pools;
 mod servers;
 mod settings;
 mod sign_in;
+mod sites;
 mod test_request;
 mod virtual_server;
 mod virtual_servers;
@@ -51,6 +52,7 @@ pub(crate) use pool::Pool;
 pub(crate) use pools::Pools;
 pub(crate) use settings::Settings;
 pub(crate) use sign_in::{SetUp, SignIn, SignInAgain};
+pub(crate) use sites::{OfflineDomains, Sites};
 pub(crate) use virtual_server::VirtualServer;
 pub(crate) use virtual_servers::VirtualServers;
 
@@ -97,8 +99,9 @@ fn NewButton(
 fn deletions(kind: Kind) -> Vec<BulkAction> {
     let editor = Editor::here();
     let run = Callback::new(move |names| editor.delete(kind, names));
-    let delete =
-        BulkAction { text: texts().delete, symbol: Symbol::Remove, look: Look::Danger, run };
+    let allows = Some(Callback::new(move |name: String| editor.may_change(kind, &name)));
+    let (text, symbol) = (texts().delete, Symbol::Remove);
+    let delete = BulkAction { text, symbol, look: Look::Danger, run, allows };
     if kind::can_be_made(kind) && editor.may_write(kind) { vec![delete] } else { Vec::new() }
 }
 

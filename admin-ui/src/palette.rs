@@ -12,7 +12,8 @@ use crate::declared::Declared;
 use crate::i18n::{either, sentence};
 use crate::index::{Index, reference};
 use crate::kind;
-use crate::site::hosts::is_subdomain;
+use crate::site::hosts::{is_subdomain, searched, shown};
+use crate::site::listing::Listed;
 use crate::summary::unserved;
 
 /// Most entries that are shown; who types on finds the others.
@@ -28,6 +29,8 @@ pub(crate) enum Goal {
     /// To the page at this address.
     Page(String),
     Resource(ResourceRef),
+    /// To the sites with this domain.
+    Site(String),
 }
 
 /// Something that can be found.
@@ -62,6 +65,7 @@ impl Goal {
             Self::New(_) => either("new", "新建"),
             Self::Page(_) => either("page", "页面"),
             Self::Resource(resource) => kind::one(resource.kind),
+            Self::Site(_) => either("site", "站点"),
         }
     }
 
@@ -75,6 +79,7 @@ impl Goal {
                 Some(kind::list_path(resource.kind))
             }
             Self::Resource(resource) => Some(kind::path(resource.kind, &resource.name)),
+            Self::Site(domain) => Some(format!("/sites?q={domain}")),
         }
     }
 }
@@ -109,12 +114,16 @@ impl Entry {
         if self.what.contains(word) {
             return Some((4, None));
         }
-        if let Some(line) = self.others_lower.lines().position(|line| line.contains(word)) {
-            return Some((5, Some(line)));
-        }
-        let covers = |line: &str| is_subdomain(line.split(' ').next().unwrap_or_default(), word);
-        let line = self.others_lower.lines().position(covers)?;
-        Some((6, Some(line)))
+        // An internationalized domain has both of its forms on one line.
+        let names =
+            |line: &'_ str, test: &dyn Fn(&str) -> bool| line.split([' ', '(', ')']).any(test);
+        let tests: [&dyn Fn(&str) -> bool; 3] = [
+            &|line| word.contains('.') && names(line, &|name| name == word),
+            &|line| line.contains(word),
+            &|line| names(line, &|name| is_subdomain(name, word)),
+        ];
+        let line = |test: &dyn Fn(&str) -> bool| self.others_lower.lines().position(test);
+        (5..).zip(tests).find_map(|(rank, test)| Some((rank, Some(line(test)?))))
     }
 
     fn shown(&self, line: Option<usize>) -> Shown {
@@ -140,16 +149,29 @@ fn tasks(path: &str) -> &'static str {
         ),
         "/ha" => either(
             "Failover and switchover\nVirtual IP addresses (VIP, VRRP)",
-            "故障转移与切换\n虚拟 IP（VIP、VRRP）",
+            "故障切换（故障转移、主备切换、双机热备）\n浮动地址（浮动 IP、虚拟 IP、VIP、VRRP）",
         ),
         "/new-site" => either(
             "Add a domain\nSet up HTTPS with Let's Encrypt (ACME)",
             "添加域名\n使用 Let's Encrypt（ACME）启用 HTTPS",
         ),
+        "/sites" => either("List domains\nDelete a site", "查看域名\n删除站点"),
         "/nodes" => either(
             "Join, replace or remove a node\nRestore quorum",
-            "加入、替换或移除节点\n恢复法定人数",
+            "加入、替换或移除节点\n恢复多数派（quorum、法定人数）",
         ),
+        "/policies" => either(
+            "Redirects, rewrites and rate limits\nBlock clients (blocklist, allowlist, ACL)",
+            "转发规则、重定向（跳转）、改写（重写）和限速（限流）\n访问控制（黑名单、白名单、ACL）",
+        ),
+        "/pools" => either(
+            "Backends (upstreams, real servers)\nSession persistence (sticky sessions)",
+            "后端服务器（上游、真实服务器、upstream）\n会话保持（粘性会话）\n负载均衡算法和权重",
+        ),
+        "/regions" => {
+            either("IP lists (blocklist, allowlist, CIDR)", "IP 地址组（黑名单、白名单、网段）")
+        }
+        "/virtual-servers" => either("Frontends and listeners", "监听器（前端、监听端口）"),
         "/settings" => either(
             "Back up the cluster (backup)\nRestore a backup\nImport or export the configuration\nDownload a support bundle",
             "备份（backup）\n从备份恢复（restore）\n导入或导出配置\n下载支持包",
@@ -178,7 +200,7 @@ pub(crate) fn entries(
                 others.push_str(&format!("\n{key}={value}"));
             }
             let resource = reference(kind, &name);
-            let hosts = index.host_names(kind, &name);
+            let hosts: Vec<_> = index.host_names(kind, &name).iter().map(|it| shown(it)).collect();
             for line in addresses.get(&resource).into_iter().flatten().chain(&hosts) {
                 others.push('\n');
                 others.push_str(line);
@@ -191,6 +213,28 @@ pub(crate) fn entries(
         }
     }
     entries
+}
+
+/// Adds an entry for each domain of the sites, and lets the domains find their pools.
+pub(crate) fn add_sites(entries: &mut Vec<Entry>, sites: &[Listed]) {
+    let mut by_pool = BTreeMap::<&str, String>::new();
+    for site in sites {
+        for domain in &site.domains {
+            let (title, others) = (shown(domain), format!("{}\n{}", site.name, shown(domain)));
+            for pool in &site.pools {
+                by_pool.entry(pool).or_default().push_str(&format!("\n{title}"));
+            }
+            entries.push(Entry::new(Goal::Site(domain.clone()), title, "", others));
+        }
+    }
+    for entry in entries {
+        if let Goal::Resource(ResourceRef { kind: Kind::Pool, name }) = &entry.goal
+            && let Some(domains) = by_pool.get(name.as_str())
+        {
+            entry.others.push_str(domains);
+            entry.others_lower = entry.others.to_lowercase();
+        }
+    }
 }
 
 /// Where resources can be reached, and what is behind them.
@@ -223,8 +267,8 @@ fn addresses(declared: &Declared) -> BTreeMap<ResourceRef, Vec<String>> {
 
 /// What holds every word of `typed`, the best first, and how much there is in all.
 pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<Shown>, usize) {
-    let typed = typed.to_lowercase();
-    let words: Vec<&str> = typed.split_whitespace().collect();
+    let typed = crate::pasted::half_width(typed).to_lowercase();
+    let words: Vec<&str> = typed.split_whitespace().map(searched).collect();
     let fit = |(place, entry): (usize, &Entry)| {
         let (mut rank, mut line) = (0, None);
         for word in &words {
@@ -235,7 +279,7 @@ pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<Shown>, usize) {
         // A page is meant more often than what it lists, and that more often than a new one.
         let order = match entry.goal {
             Goal::Page(_) => 0,
-            Goal::Resource(_) => 1,
+            Goal::Resource(_) | Goal::Site(_) => 1,
             Goal::New(_) => 2,
         };
         Some(((rank, order, entry.title.len(), place), line))

@@ -15,8 +15,8 @@ use crate::i18n::{self, texts, words};
 use crate::live::Live;
 use crate::pages::{
     Account, Audit, Change, Changes, Enrol, Finding, HighAvailability, Map, NewSite, Nodes,
-    Numbers, Object, Objects, Opener, Pool, Pools, Settings, Tokens, User, Users, VirtualServer,
-    VirtualServers,
+    Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Settings, Sites, Tokens, User,
+    Users, VirtualServer, VirtualServers,
 };
 
 words! {
@@ -60,6 +60,8 @@ pub(crate) enum ClusterPage {
 pub(crate) enum Tool {
     Finding(Opener),
     Form(Opened),
+    /// The domains that these virtual servers serve.
+    OfflineDomains(Vec<String>),
 }
 
 /// Pages about what carries traffic, and what has no page of its own.
@@ -70,6 +72,7 @@ pub(crate) enum TrafficPage {
     Objects,
     Pool,
     Pools,
+    Sites,
     VirtualServer,
     VirtualServers,
 }
@@ -100,6 +103,7 @@ fn tools(tool: Tool) -> Drawn {
     Ok(match tool {
         Tool::Finding(opener) => view! { <Finding opener /> }.into_any(),
         Tool::Form(opened) => view! { <Form opened /> }.into_any(),
+        Tool::OfflineDomains(servers) => view! { <OfflineDomains servers /> }.into_any(),
     })
 }
 
@@ -111,6 +115,7 @@ fn traffic(page: TrafficPage) -> Drawn {
         TrafficPage::Objects => view! { <Objects /> }.into_any(),
         TrafficPage::Pool => view! { <Pool /> }.into_any(),
         TrafficPage::Pools => view! { <Pools /> }.into_any(),
+        TrafficPage::Sites => view! { <Sites /> }.into_any(),
         TrafficPage::VirtualServer => view! { <VirtualServer /> }.into_any(),
         TrafficPage::VirtualServers => view! { <VirtualServers /> }.into_any(),
     })

@@ -1,6 +1,8 @@
-//! Members of a pool as people have them: addresses, columns of a table, the configuration of HAProxy or nginx.
+//! Members of a pool as people have them: addresses, columns of a table, the configuration of HAProxy, nginx or LVS.
 //!
 //! Invariant: a line that names a server and can't be taken is told, never left out.
+
+mod lvs;
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -35,6 +37,7 @@ pub(crate) struct Tls {
 pub(crate) enum Fault {
     /// It is there for when others are down.
     Backup,
+    BadPort,
     NoAddress,
     NoPort,
     /// Other servers use TLS, which is a setting of the whole pool.
@@ -48,6 +51,9 @@ impl Fault {
                 "this is a backup server; remove the “backup” keyword, then give the member a lower priority",
                 "这是备用服务器：请去掉“backup”关键字，添加后再为该成员设置较低的优先级",
             ),
+            Self::BadPort => {
+                either("the port must be between 1 and 65535", "端口必须在 1 到 65535 之间")
+            }
             Self::NoAddress => either("no address found", "找不到地址"),
             Self::NoPort => either("the port is missing", "缺少端口"),
             Self::NoTls => either(
@@ -62,7 +68,8 @@ impl Pasted {
     /// Reads a text; `port` is that of servers without one.
     pub(crate) fn read(text: &str, port: Option<u16>) -> Self {
         let mut pasted = Self::default();
-        let text = text.trim_start_matches('\u{feff}');
+        let text = half_width(text.trim_start_matches('\u{feff}'));
+        let text = lvs::rewritten(&text).unwrap_or(text);
         // A configuration has lines that are about something else.
         let all = || text.lines().flat_map(statements);
         let is_configuration = all().any(|it| server(it).is_some());
@@ -128,6 +135,19 @@ impl Pasted {
         }
         added_count
     }
+}
+
+/// Converts the full-width digits, letters and punctuation that Chinese input methods produce to ASCII.
+pub(crate) fn half_width(text: &str) -> String {
+    let narrow = |c: char| match c {
+        '！'..='～' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),
+        '。' => '.',
+        '、' => ',',
+        '【' => '[',
+        '】' => ']',
+        _ => c,
+    };
+    text.chars().map(narrow).collect()
 }
 
 /// The server that a fault of a pool's document is about, by address or host name.
@@ -267,14 +287,31 @@ fn find<'a>(words: &[&'a str]) -> Option<(usize, Place<'a>)> {
     })
 }
 
+/// Whether the word before an address names the member, unlike a directive, a path or a bullet.
+fn is_name(word: &str) -> bool {
+    let is_directive = word.ends_with("_pass")
+        || matches!(word, "server" | "reverse_proxy" | "ProxyPass" | "BalancerMember");
+    word.starts_with(char::is_alphanumeric) && !is_directive
+}
+
 /// The entry of a server.
 fn entry(words: &[&str], default_port: Option<u16>) -> Result<Value, Fault> {
-    let (at, place) = find(words).ok_or(Fault::NoAddress)?;
+    let has_bad_port = |word: &&str| {
+        let word = word.split_once("://").map_or(*word, |(_, rest)| rest);
+        let parts = word.split('/').next().unwrap_or_default().rsplit_once(':');
+        parts.is_some_and(|(host, port)| {
+            Place::read(word).is_none()
+                && Place::read(host).is_some()
+                && port.parse::<u16>().is_err()
+        })
+    };
+    let missing = || if words.iter().any(has_bad_port) { Fault::BadPort } else { Fault::NoAddress };
+    let (at, place) = find(words).ok_or_else(missing)?;
     let mut entry = Map::new();
     match &place {
         Place::Address(address, _) => {
             entry.insert("address".to_owned(), json!(address));
-            let name = words[..at].last();
+            let name = words[..at].last().filter(|word| is_name(word));
             entry.extend(name.map(|name| ("name".to_owned(), json!(name))));
         }
         Place::Host(host, _) => {
@@ -302,6 +339,9 @@ fn entry(words: &[&str], default_port: Option<u16>) -> Result<Value, Fault> {
             _ => match word.parse::<u16>() {
                 Ok(number) if is_column && port.is_none() => port = Some(number),
                 Ok(number) if is_column => drop(entry.insert("weight".to_owned(), json!(number))),
+                Err(_) if is_column && port.is_none() && word.parse::<u64>().is_ok() => {
+                    return Err(Fault::BadPort);
+                }
                 _ => is_column = false,
             },
         }

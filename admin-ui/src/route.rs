@@ -42,12 +42,19 @@ pub(crate) fn Page() -> impl IntoView {
                 (false, _) => {}
                 (true, true) => begin_at_top(),
                 // A page takes the focus along when it goes, where that was in it: then the next one has it.
-                (true, false) => focus_first("#main"),
+                (true, false) => focus_main(),
             }
         });
         page
     };
     view! { <For each=move || [path.get()] key=|path| path.clone() children=show /> }
+}
+
+/// Focusing an element that is taller than the window would scroll its top under the header.
+fn focus_main() {
+    let (x, y) = (window().scroll_x().unwrap_or_default(), window().scroll_y().unwrap_or_default());
+    focus_first("#main");
+    window().scroll_to_with_x_and_y(x, y);
 }
 
 /// On a phone the navigation is longer than the screen is wide: what leads here is in view.
@@ -96,6 +103,7 @@ fn page_at(path: &str) -> AnyView {
         ["pools"] => Piece::Traffic(TrafficPage::Pools),
         ["pools", _] => Piece::Traffic(TrafficPage::Pool),
         ["settings"] => Piece::Cluster(ClusterPage::Settings),
+        ["sites"] => Piece::Traffic(TrafficPage::Sites),
         ["tokens"] => Piece::Cluster(ClusterPage::Tokens),
         ["users"] => Piece::Cluster(ClusterPage::Users),
         ["users", _] => Piece::Cluster(ClusterPage::User),

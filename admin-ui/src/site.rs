@@ -1,6 +1,8 @@
 //! A new site: what is typed, and the resources that it makes, all of them in one declaration.
 
 pub(crate) mod hosts;
+pub(crate) mod listing;
+pub(crate) mod removal;
 pub(crate) mod sharing;
 
 use std::net::IpAddr;
@@ -8,6 +10,7 @@ use std::net::IpAddr;
 use ballast_model::{Kind, Protocol};
 use serde_json::{Value, json};
 
+use crate::certificate::chain;
 use crate::declared::{Declared, ServerView};
 use crate::index::Index;
 use crate::pasted::{self, Pasted};
@@ -15,8 +18,8 @@ use sharing::Shared;
 
 /// The port that browsers come to without TLS.
 pub(crate) const HTTP_PORT: u16 = 80;
-/// How many domains the description of a new virtual server lists.
-const DESCRIBED_MAX_COUNT: usize = 4;
+/// The longest list of domains in the description of a new virtual server.
+const DESCRIBED_MAX_BYTES: usize = 4_096;
 
 /// What was typed and chosen.
 #[derive(Clone, Debug, PartialEq)]
@@ -106,6 +109,8 @@ pub(crate) enum Part {
     Members,
     Name,
     Redirect,
+    /// The confirmation that domains move here from another site.
+    Takeover,
     Terms,
 }
 
@@ -132,7 +137,10 @@ impl Site {
                 spec["certificates"] = json!([certificate]);
             }
             // The first site gets all requests. A host rule would keep policies that are added later from running.
-            let described = &self.domains[..self.domains.len().min(DESCRIBED_MAX_COUNT)];
+            let mut described = self.domains.clone();
+            while described.iter().map(|it| it.len() + 2).sum::<usize>() > DESCRIBED_MAX_BYTES {
+                described.pop();
+            }
             let server =
                 json!({ "name": self.name, "description": described.join(", "), "spec": spec });
             documents.push(Kind::VirtualServer, server);
@@ -153,7 +161,7 @@ impl Site {
     fn create_pool(&self, documents: &mut Documents<'_>) -> String {
         let mut monitor = |spec| vec![documents.create(Kind::Monitor, &self.name, spec)];
         let monitors = match &self.check {
-            Check::Http(path) => monitor(json!({ "type": "http", "http": { "path": path } })),
+            Check::Http(path) => monitor(json!({ "type": "http", "http": self.http_check(path) })),
             Check::Tcp => monitor(json!({ "type": "tcp" })),
             Check::Monitor(name) => vec![name.clone()],
             Check::None => Vec::new(),
@@ -166,12 +174,23 @@ impl Site {
         documents.create(Kind::Pool, &self.name, spec)
     }
 
+    /// A check that a working backend passes. Many reject unknown hosts, require a login, or have no page at `/`.
+    fn http_check(&self, path: &str) -> Value {
+        let path = path.trim();
+        let statuses: &[&str] = if path == "/" { &["200-499"] } else { &["200-399", "401", "403"] };
+        let mut check = json!({ "path": path, "expect_status": statuses });
+        if let Some(host) = self.domains.iter().find(|domain| !domain.starts_with('*')) {
+            check["host"] = json!(host);
+        }
+        check
+    }
+
     /// Creates the certificate unless it exists, and returns its name.
     fn certificate_name(&self, documents: &mut Documents<'_>) -> String {
         let acme = |account: &str| json!({ "acme": { "account": account, "names": self.domains } });
         let spec = match &self.certificate {
             Source::Existing(name) => return name.clone(),
-            Source::Pem(pem) => json!({ "chain_pem": pem }),
+            Source::Pem(pem) => json!({ "chain_pem": chain::in_order(pem) }),
             Source::Acme(account) => acme(account),
             Source::AcmeWithNewAccount { directory_url, email, terms_agreed } => {
                 let spec = json!({
@@ -251,6 +270,12 @@ pub(crate) fn part_of(pointer: &str) -> Part {
 pub(crate) fn server_at(declaration: &Value, pointer: &str) -> Option<String> {
     let pool = "/pools/0";
     pasted::server_at(declaration.pointer(pool)?, pointer.strip_prefix(pool)?)
+}
+
+/// The HTTPS port that a virtual server redirects all requests to.
+pub(crate) fn redirect_port(spec: &ServerView) -> Option<u16> {
+    let port = spec.http.force_https.as_ref()?["port"].as_u64().unwrap_or(443);
+    u16::try_from(port).ok()
 }
 
 /// Whether clients without TLS can be led to a site with it: no other virtual server has their port at its address.

@@ -70,6 +70,10 @@ test("the first ACME account is created with the site, and a failed order is rep
   await create(page).click();
   // The new account does not trust Pebble's API certificate.
   await expect(part(page, "Certificate")).toContainText("The order failed");
+  await expect(part(page, "Site untrusted created")).toContainText("Certificate error");
+  await expect(part(page, "Certificate")).toContainText("The CA's TLS certificate is not trusted");
+  await expect(page.getByRole("button", { name: "Retry now" })).toBeVisible();
+  await shot(page, "new-site-order-failed");
   await expectAccessible(page);
   await expectShopUnchanged();
 
@@ -207,7 +211,16 @@ test("search finds domains and tasks", async ({ page }) => {
   const search = choice(page, "Search everything");
   const results = page.getByRole("listbox", { name: "Search results" }).getByRole("option");
   await search.fill("blog.example.test");
-  await expect(results).toHaveText([/^blog.*certificate/i, /^shop.*virtual server/i, /^shop-sites.*blog\.example\.test/, /^rest\*\.example/]);
+  await expect(results).toHaveText([
+    /^blog\.example\.test.*site$/,
+    /^blog.*certificate/i,
+    /^blog.*pool/i,
+    /^shop.*virtual server/i,
+    /^shop-sites.*blog\.example\.test/,
+    /^rest\*\.example/,
+    /^shop-api\*\.example.*pool/i,
+    /^\*\.example\.test.*site$/,
+  ]);
   await search.fill("backup");
   await expect(results.first()).toContainText("Settings");
   await page.keyboard.press("Enter");
@@ -223,7 +236,7 @@ test("pasted https:// servers are reached over TLS, and every address is taken",
     await signIn(page, `${appliance.url}/new-site`);
     await fill(page, "tls", "", await freePort());
     await text(page, "Servers").fill(`127.0.0.1:${shop.port},127.0.0.1:${blog.port}`);
-    await expect(page.getByText(/^2 found/)).toBeVisible();
+    await expect(page.getByText(/^Found 2 servers/)).toBeVisible();
     await text(page, "Servers").fill(url);
     await expect(page.getByText("The pool will connect to these servers over TLS")).toBeVisible();
     await page.getByLabel("Verify the servers' certificates").uncheck();

@@ -54,7 +54,7 @@ test("a site is made on one page, and answers", async ({ page }) => {
     await expect(page.getByText("Line 1: the port is missing")).toBeVisible();
     await expect(page.getByText("Line 2: this is a backup server")).toBeVisible();
     await text(page, "Servers").fill(servers());
-    await expect(page.getByText("2 found: web-1, web-2")).toBeVisible();
+    await expect(page.getByText("Found 2 servers: web-1, web-2")).toBeVisible();
     await text(page, "Health check path").fill("/health");
     await expectAccessible(page);
     await shot(page, "new-site");
@@ -165,7 +165,7 @@ test("ten members get another weight at once, and their old one back", async ({ 
   const adding = page.getByRole("dialog", { name: "Add members" });
   const lines = Array.from({ length: 10 }, (_, i) => `127.0.0.1:${i + 1}`);
   await text(adding, "Servers").fill(lines.join("\n"));
-  await expect(adding.getByText(/^10 found/)).toBeVisible();
+  await expect(adding.getByText(/^Found 10 servers/)).toBeVisible();
   await expectAccessible(page);
   await adding.getByRole("button", { name: "Save" }).click();
   await expect(adding).toBeHidden();

@@ -86,7 +86,7 @@ test("why a site answers 503 is two clicks away", async ({ page }) => {
   const way = part(page, "Request path");
   await expect(way).toContainText(`127.0.0.1:${port}`);
   await expect(way.getByRole("listitem").filter({ hasText: "routing/api" }).first()).toContainText(/api-1.*refused/is);
-  await expect(way).toContainText("Direct response: 301");
+  await expect(way).toContainText("Redirect: 301");
   await expect(way).toContainText("All other requests");
   await way.getByRole("link", { name: "pool web" }).focus();
   await page.keyboard.press("Enter");

@@ -13,7 +13,11 @@ const LINE_BYTES: usize = 48;
 
 /// The PEM text of a file, if it is a certificate or a private key in DER.
 pub(crate) fn to_pem(file: &[u8]) -> Option<String> {
-    let label = label(file)?;
+    Some(encode(label(file)?, file))
+}
+
+/// One PEM block.
+pub(super) fn encode(label: &str, file: &[u8]) -> String {
     let mut text = format!("-----BEGIN {label}-----\n");
     for line in file.chunks(LINE_BYTES) {
         for group in line.chunks(3) {
@@ -26,7 +30,7 @@ pub(crate) fn to_pem(file: &[u8]) -> Option<String> {
         }
         text.push('\n');
     }
-    Some(format!("{text}-----END {label}-----\n"))
+    format!("{text}-----END {label}-----\n")
 }
 
 fn label(file: &[u8]) -> Option<&'static str> {

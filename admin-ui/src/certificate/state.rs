@@ -3,6 +3,7 @@
 use ballast_model::Diagnostic;
 use ballast_model::diagnostic::Severity;
 use ballast_model::spec::certificate::acme::renew_at_ms;
+use serde_json::Value;
 
 use super::Facts;
 use crate::format::sentence;
@@ -25,6 +26,16 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
+    /// Reads a certificate resource.
+    pub(crate) fn of(document: &Value) -> Self {
+        let spec = &document["spec"];
+        Self {
+            facts: spec["chain_pem"].as_str().and_then(super::read),
+            is_acme: spec["acme"].is_object(),
+            warning_days: spec["expiry_warning_days"].as_u64().unwrap_or_default(),
+        }
+    }
+
     /// The state cell. Dates are checked here, because the status reports them only for certificates in use.
     pub(crate) fn state(&self, problems: &[&Diagnostic], now_ms: u64) -> Cell {
         let cell = |rank, state, text: &str, reason| Cell::State {

@@ -1,3 +1,5 @@
+use ballast_model::pem::{self, Content};
+
 use super::*;
 
 /// For a host, the names below it and an address, from 2026 to 2126.
@@ -38,6 +40,7 @@ fn damaged_certificates_do_no_harm() {
             let mut damaged = der.clone();
             damaged[i] = byte;
             let _whatever = facts(&damaged);
+            let _whatever = chain::completed(&der::encode("CERTIFICATE", &damaged), PEM);
         }
     }
 }
@@ -128,4 +131,20 @@ fn problems_and_early_expiry_rank_first() {
         rank
     });
     assert!(ranks.is_sorted_by(|a, b| a < b), "{ranks:?}");
+}
+
+#[test]
+fn upload_errors_name_their_subject_and_one_cause() {
+    let block = |label: &str| format!("-----BEGIN {label}-----\nMAA=\n-----END {label}-----\n");
+    for (text, expected) in [
+        (PEM.to_owned(), "The private key is missing"),
+        (format!("{PEM}{}", block("ENCRYPTED PRIVATE KEY")), "The private key is encrypted"),
+        (block("PKCS7") + &block("PRIVATE KEY"), "openssl pkcs7 -print_certs"),
+        (block("PRIVATE KEY") + &block("PKCS7"), "openssl pkcs7 -print_certs"),
+        (block("PRIVATE KEY"), "The input contains no certificate"),
+    ] {
+        let fault = upload::fault(&text, true).unwrap();
+        assert!(fault.contains(expected), "{fault}");
+    }
+    assert_eq!(upload::fault(PEM, false), None);
 }

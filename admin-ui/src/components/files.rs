@@ -8,7 +8,7 @@ use web_sys::js_sys::Uint8Array;
 use web_sys::{File, FileList, HtmlInputElement};
 
 use super::{Icon, Labelled, Symbol, fresh_id};
-use crate::certificate::to_pem;
+use crate::certificate::{to_pem, upload::container_fault};
 use crate::i18n::{say, words};
 
 /// Largest file that is read, in bytes.
@@ -24,6 +24,9 @@ words! {
 /// Files by name, with their texts.
 pub(crate) type Texts = Vec<(String, String)>;
 
+/// The names of the files that were read, or why they were not.
+type Said = RwSignal<Result<String, String>>;
+
 /// A button that lets the user choose files; `taken` gets them.
 #[component]
 pub(crate) fn FileButton(
@@ -32,7 +35,7 @@ pub(crate) fn FileButton(
     label: String,
     taken: Callback<Texts>,
 ) -> impl IntoView {
-    let said = RwSignal::new(String::new());
+    let said: Said = RwSignal::new(Ok(String::new()));
     let chosen = move |event: leptos::ev::Event| {
         let input = event_target::<HtmlInputElement>(&event);
         take(input.files(), taken, said);
@@ -54,7 +57,7 @@ pub(crate) fn FileButton(
                 {choose}
             </label>
             <span class="quiet small" role="status">
-                {said}
+                {move || outcome(said)}
             </span>
         </div>
     }
@@ -84,7 +87,7 @@ pub(crate) fn TextOrFiles(
         });
     }
     let taken = Callback::new(move |texts| value.update(|text| *text = joined(text, texts)));
-    let said = RwSignal::new(String::new());
+    let said: Said = RwSignal::new(Ok(String::new()));
     let dropped = move |event: leptos::ev::DragEvent| {
         let files = event.data_transfer().and_then(|data| data.files());
         // A text that is dropped is the browser's matter; a file would take the place of the page.
@@ -113,14 +116,23 @@ pub(crate) fn TextOrFiles(
             ></textarea>
         </Labelled>
         <p class="quiet small" role="status">
-            {said}
+            {move || outcome(said)}
         </p>
         <FileButton label taken />
     }
 }
 
+fn outcome(said: Said) -> AnyView {
+    match said.get() {
+        Ok(names) => names.into_any(),
+        Err(why) => {
+            view! { <span class="fault"><Icon symbol=Symbol::Warning />{why}</span> }.into_any()
+        }
+    }
+}
+
 /// Reads files and hands them over together, or says why that can't be.
-fn take(list: Option<FileList>, taken: Callback<Texts>, said: RwSignal<String>) {
+fn take(list: Option<FileList>, taken: Callback<Texts>, said: Said) {
     let Some(list) = list else { return };
     let files: Vec<File> = (0..list.length()).filter_map(|i| list.get(i)).collect();
     if files.is_empty() {
@@ -130,11 +142,11 @@ fn take(list: Option<FileList>, taken: Callback<Texts>, said: RwSignal<String>) 
         match read(files).await {
             Ok(texts) => {
                 let names: Vec<_> = texts.iter().map(|(name, _)| name.as_str()).collect();
-                said.try_set(names.join(", "));
+                said.try_set(Ok(names.join(", ")));
                 taken.try_run(texts);
             }
             Err(why) => {
-                said.try_set(why);
+                said.try_set(Err(why));
             }
         }
     });
@@ -151,6 +163,9 @@ async fn read(files: Vec<File>) -> Result<Texts, String> {
             return Err(say!("Could not read {name}", "无法读取 {name}"));
         };
         let content = Uint8Array::new(&content).to_vec();
+        if let Some(why) = container_fault(&name, &content) {
+            return Err(why);
+        }
         texts.push((name, to_pem(&content).unwrap_or_else(|| text_of(&content).into_owned())));
     }
     Ok(texts)

@@ -10,6 +10,7 @@ use crate::components::{Button, Dialog, Failure, Icon, Look, ObjectLink, Symbol}
 use crate::i18n::{either, say, texts, words};
 use crate::index::reference;
 use crate::kind;
+use crate::parts::{Later, Piece, Tool};
 use crate::session::may_be_done;
 use crate::writing::Writer;
 
@@ -93,7 +94,7 @@ fn question(editor: Editor) -> String {
     match editor.deleting.get() {
         Some((kind, names)) if names.len() == 1 => {
             let title = kind::title(kind, &names[0]);
-            say!("Delete {title}?", "删除{title}？")
+            crate::format::spaced(&say!("Delete {title}?", "删除{title}？"))
         }
         Some((_, names)) => {
             let count = names.len();
@@ -116,7 +117,7 @@ fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
     let listed = (names.len() > 1).then(|| {
         let shown = names.iter().take(NAMED_MAX_COUNT).cloned().collect::<Vec<_>>().join(", ");
         let more = names.len().saturating_sub(NAMED_MAX_COUNT);
-        let more = (more > 0).then(|| say!(" and {more} more", " 等另外 {more} 项"));
+        let more = (more > 0).then(|| say!(" and {more} more", " 及另外 {more} 项"));
         view! { <p>{shown} {more}</p> }
     });
     let in_use = (!users.is_empty()).then(|| {
@@ -136,9 +137,17 @@ fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
             </div>
         }
     });
+    let offline = (kind == Kind::VirtualServer).then(|| {
+        let piece = Piece::Tool(Tool::OfflineDomains(names.to_vec()));
+        view! { <Later piece /> }
+    });
+    let is_told = in_use.is_none()
+        || matches!(kind, Kind::IdentityProvider | Kind::TrafficGroup | Kind::User);
+    let loss = is_told.then(|| view! { <p>{loss(kind)}</p> });
     view! {
-        <p>{loss(kind)}</p>
+        {loss}
         {listed}
+        {offline}
         {in_use}
     }
     .into_any()
@@ -150,6 +159,7 @@ fn loss(kind: Kind) -> &'static str {
         Kind::IdentityProvider => {
             either("Its users will no longer be able to sign in.", "其用户将无法再登录。")
         }
+        Kind::Node => either("The node will leave the cluster.", "该节点将退出集群。"),
         Kind::Token => either(
             "API clients that use this token will lose access.",
             "使用此令牌的 API 客户端将无法再访问。",
@@ -164,6 +174,6 @@ fn loss(kind: Kind) -> &'static str {
         Kind::VirtualServer => {
             either("Clients will no longer be able to connect.", "客户端将无法再连接。")
         }
-        _ => either("A resource cannot be deleted while it is in use.", "正在使用的资源无法删除。"),
+        _ => either("Not in use, so traffic is not affected.", "未被使用，删除不会影响流量。"),
     }
 }

@@ -12,22 +12,25 @@ use web_sys::js_sys::Date;
 
 use super::change::{ChangeDialog, Edit};
 use super::object::pair;
-use crate::certificate::{self, joined};
+use crate::certificate::{self, chain, joined, upload};
 use crate::components::{Button, Icon, Said, Symbol, TextOrFiles};
 use crate::editor::Editor;
 use crate::format;
 use crate::i18n::{either, say, texts, words};
 use crate::live::Live;
+use crate::site::hosts::shown_all;
 pub(super) use issuance::{Issuance, RenewButton};
-pub(super) use list::CertificateTable;
+pub(super) use list::{CertificateTable, expiry};
 
 words! {
     /// What stands at a certificate.
     Words {
+        chain: "CA certificates in the chain", "证书链中的 CA 证书";
         confirm: "Replace it anyway", "仍然更换";
         current: "Current certificate", "当前证书";
         hosts: "Domains", "域名";
         issuer: "Issuer", "颁发者";
+        kept: "The current intermediate certificates issued this certificate, so they are kept.", "该证书由现有的中间证书签发，因此将保留这些中间证书。";
         new: "New certificate", "新证书";
         replace: "Replace…", "更换…";
         text: "Certificate and key", "证书和私钥";
@@ -63,14 +66,25 @@ pub(crate) fn PemFacts(#[prop(into)] pem: Signal<String>) -> impl IntoView {
             " · "
             <span class="unbroken">{left}</span>
         };
+        let issuers = pem.with(|pem| chain::issuers(pem)).join(", ");
+        let issuers = if issuers.is_empty() { texts().none.to_owned() } else { issuers };
         Some(view! {
             <dl class="facts-list">
-                {pair(words.hosts, facts.names.join(", ").into_any())}
+                {pair(words.hosts, shown_all(&facts.names).into_any())}
                 {pair(words.issuer, facts.issuer.into_any())}
                 {pair(words.valid, valid.into_any())}
+                {pair(words.chain, issuers.into_any())}
             </dl>
         })
     }
+}
+
+/// The warning about a certificate that comes without its issuer.
+pub(crate) fn incomplete_chain() -> &'static str {
+    either(
+        "The chain has no intermediate certificate. Unless a root CA issued this certificate directly, many clients will reject it. Add the CA's bundle (chain) file.",
+        "证书链中没有中间证书。除非该证书由根 CA 直接签发，否则许多客户端会拒绝它。请添加 CA 提供的证书链文件。",
+    )
 }
 
 /// A day as a calendar here shows it.
@@ -95,6 +109,7 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
     let is_obtained = Memo::new(move |_| {
         document.with(|it| it.pointer("/spec/acme").is_some_and(|acme| !acme.is_null()))
     });
+    let is_awaited = Memo::new(move |_| chain.with(String::is_empty));
     let replace = move || {
         view! {
             <Show when=move || editor.may_write(Kind::Certificate)>
@@ -107,7 +122,7 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
         }
     };
     let obtained = StoredValue::new(name.clone());
-    let wanted = name.clone();
+    let (wanted, subject) = (name.clone(), name.clone());
     let problems = Memo::new(move |_| {
         live.status.with(|status| {
             let nodes = status.iter().flat_map(|status| &status.nodes);
@@ -118,7 +133,9 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
         })
     });
     let problems = move || {
-        let line = |diagnostic| view! { <li class="reason"><Said diagnostic /></li> };
+        let subject = say!("Certificate {subject}: ", "证书 {subject}：");
+        let line =
+            |diagnostic| view! { <li class="reason">{subject.clone()}<Said diagnostic /></li> };
         let lines: Vec<_> = problems.get().into_iter().map(line).collect();
         (!lines.is_empty()).then(|| view! { <ul>{lines}</ul> })
     };
@@ -127,7 +144,7 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
             <div class="card-head">
                 <h2 id="certificate-head">{words.title}</h2>
                 <Show when=move || is_obtained.get() fallback=replace>
-                    <RenewButton name=obtained.get_value() />
+                    {move || view! { <RenewButton name=obtained.get_value() is_first=is_awaited.get() /> }}
                 </Show>
             </div>
             {problems}
@@ -145,9 +162,12 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
 fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) -> impl IntoView {
     let words = Words::chosen();
     let pem = RwSignal::new(String::new());
+    let completed = Memo::new(move |_| chain::completed(&pem.read(), &current.read()));
+    let whole = Memo::new(move |_| completed.get().unwrap_or_else(|| chain::in_order(&pem.read())));
+    let error = Memo::new(move |_| upload::fault(&pem.read(), false));
     let edit: Edit = Arc::new(move |document: &mut Value| {
-        let pem = pem.get();
-        let is_there = !pem.trim().is_empty();
+        let pem = whole.get();
+        let is_there = !pem.trim().is_empty() && error.with(Option::is_none);
         if is_there {
             document["spec"]["chain_pem"] = Value::from(pem);
         }
@@ -156,23 +176,22 @@ fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) ->
     let title = say!("Replace certificate {name}", "更换证书 {name}");
     let saved = Callback::new(move |()| pem.set(String::new()));
     let new = Memo::new(move |_| pem.with(|pem| certificate::read(pem)));
-    let lost = Memo::new(move |_| {
-        let both = new.get().zip(current.with(|pem| certificate::read(pem)));
-        both.map(|(new, old)| certificate::uncovered(&new.names, &old.names)).unwrap_or_default()
-    });
-    // A confirmation applies only to the domains that were listed when it was given.
+    let warnings = Memo::new(move |_| replacement_warnings(&whole.read(), &current.read()));
+    // A confirmation applies only to the warnings that were shown when it was given.
     let confirmed = RwSignal::new(Vec::<String>::new());
-    let is_confirmed = move || confirmed.get() == lost.get();
-    let is_blocked = Signal::derive(move || !lost.with(Vec::is_empty) && !is_confirmed());
+    let is_confirmed = move || confirmed.get() == warnings.get();
+    let is_blocked = Signal::derive(move || {
+        error.with(Option::is_some) || (!warnings.with(Vec::is_empty) && !is_confirmed())
+    });
     let confirm = move |event| {
-        confirmed.set(if event_target_checked(&event) { lost.get_untracked() } else { Vec::new() });
+        confirmed.set(if event_target_checked(&event) {
+            warnings.get_untracked()
+        } else {
+            Vec::new()
+        });
     };
     let warning = move || {
-        let names = lost.get().join(", ");
-        say!(
-            "The new certificate does not cover {names}. Clients that request these domains will get a certificate error, unless another certificate covers them.",
-            "新证书不包含 {names}。除非其他证书包含这些域名，否则访问它们的客户端会遇到证书错误。"
-        )
+        warnings.get().into_iter().map(|text| view! { <p role="alert">{text}</p> }).collect_view()
     };
     view! {
         <ChangeDialog kind=Kind::Certificate name title=title.as_str() open edit saved is_blocked>
@@ -183,6 +202,7 @@ fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) ->
                 hint=words.text_hint
                 placeholder="-----BEGIN CERTIFICATE-----"
                 focus=true
+                error
             />
             <div class="certificate-pair">
                 <div role="group" aria-label=words.current>
@@ -192,15 +212,18 @@ fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) ->
                 <Show when=move || new.with(Option::is_some)>
                     <div role="group" aria-label=words.new>
                         <strong>{words.new}</strong>
-                        <PemFacts pem />
+                        <PemFacts pem=whole />
                     </div>
                 </Show>
             </div>
-            <Show when=move || !lost.with(Vec::is_empty)>
+            <Show when=move || completed.with(Option::is_some)>
+                <p role="status">{words.kept}</p>
+            </Show>
+            <Show when=move || !warnings.with(Vec::is_empty)>
                 <div class="notice warning">
                     <Icon symbol=Symbol::Warning />
                     <div class="stack">
-                        <p role="alert">{warning}</p>
+                        {warning}
                         <label class="check">
                             <input type="checkbox" prop:checked=is_confirmed on:change=confirm />
                             <span>{words.confirm}</span>
@@ -210,4 +233,21 @@ fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) ->
             </Show>
         </ChangeDialog>
     }
+}
+
+/// What clients would lose if `new` replaced `current`.
+fn replacement_warnings(new: &str, current: &str) -> Vec<String> {
+    let both = certificate::read(new).zip(certificate::read(current));
+    let lost = both.map(|(new, old)| certificate::uncovered(&new.names, &old.names));
+    let mut warnings = Vec::new();
+    if let Some(names) = lost.filter(|lost| !lost.is_empty()).map(|lost| shown_all(&lost)) {
+        warnings.push(say!(
+            "The new certificate does not cover {names}. Clients that request these domains will get a certificate error, unless another certificate covers them.",
+            "新证书不包含 {names}。除非其他证书包含这些域名，否则访问它们的客户端会遇到证书错误。"
+        ));
+    }
+    if chain::lacks_issuer(new) {
+        warnings.push(incomplete_chain().to_owned());
+    }
+    warnings
 }

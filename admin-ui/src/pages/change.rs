@@ -12,6 +12,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde_json::Value;
 
+use crate::certificate::upload::explained;
 use crate::components::{Button, Concerns, Dialog, Failure, Look};
 use crate::document::forget_states;
 use crate::i18n::{either, texts};
@@ -123,7 +124,7 @@ impl Change {
 
     fn refused(self, document: &Value, problem: Problem) {
         let text = |fault: &FieldError| {
-            let message = (texts().fault)(fault);
+            let message = explained(fault).unwrap_or_else(|| (texts().fault)(fault));
             match server_at(document, &fault.pointer) {
                 Some(server) => format!("{server}: {message}"),
                 None => message,

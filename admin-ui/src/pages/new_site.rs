@@ -16,6 +16,7 @@ use leptos_router::components::A;
 use serde_json::Value;
 
 use super::name_page;
+use crate::certificate::upload;
 use crate::components::{Button, Concerns, Failure, Icon, Look, Symbol, focus_first_fault};
 use crate::declared::ServerView;
 use crate::editor::Editor;
@@ -24,9 +25,10 @@ use crate::i18n::{either, say, texts, words};
 use crate::kind;
 use crate::live::Live;
 use crate::outlook::Outlook;
-use crate::pasted::Pasted;
+use crate::pasted::{Pasted, half_width};
 use crate::session::{Session, may_be_done};
 use crate::site::hosts::{self, Hosts};
+use crate::site::listing::{self, Listed};
 use crate::site::sharing::{receiver, server_for};
 use crate::site::{self, Check, HTTP_PORT, Part, Site, Source, part_of, server_at};
 use crate::writing::Writer;
@@ -147,18 +149,18 @@ impl SiteForm {
             NO_CHECK => Check::None,
             monitor => Check::Monitor(monitor.to_owned()),
         };
-        let port = self.server_port.get().trim().parse().ok();
+        let port = half_width(&self.server_port.get()).trim().parse().ok();
         let mut members = self.servers.with(|servers| Pasted::read(servers, port));
         if let Some(tls) = &mut members.tls {
             tls.verify &= self.verifies_servers.get();
         }
         let domains = if protocol.is_http() { self.domains.get() } else { String::new() };
         Site {
-            name: self.name.get().trim().to_owned(),
+            name: half_width(&self.name.get()).trim().to_owned(),
             domains: hosts::parse(&domains, crate::typed::idn::to_ascii),
             protocol,
             address: self.chosen_address(),
-            port: self.port.get(),
+            port: half_width(&self.port.get()),
             is_redirected: protocol == Protocol::Https && self.is_redirected.get(),
             pool: chosen(self.pool.get()),
             members,
@@ -182,7 +184,7 @@ impl SiteForm {
 
     fn chosen_address(self) -> String {
         let place = self.place.get();
-        if place == OTHER_ADDRESS { self.address.get() } else { place }
+        if place == OTHER_ADDRESS { half_width(&self.address.get()) } else { place }
     }
 }
 
@@ -214,7 +216,9 @@ pub(crate) fn NewSite() -> impl IntoView {
         <header class="page-head">
             <div>
                 <h1>{words.title}</h1>
-                <p class="quiet">{words.what}</p>
+                <Show when=move || form.made.with(Option::is_none)>
+                    <p class="quiet">{words.what}</p>
+                </Show>
             </div>
         </header>
         {content}
@@ -238,6 +242,10 @@ struct Checks {
     /// The virtual server that already listens on the site's address and port.
     shared: Memo<Option<Resource<ServerView>>>,
     hosts: RwSignal<Hosts>,
+    /// The existing sites.
+    sites: Memo<Vec<Listed>>,
+    /// The domains that the user agreed to take from another site.
+    taken_over: RwSignal<Vec<String>>,
     /// Why the site can't be added to that virtual server.
     conflict: RwSignal<Option<(Part, String)>>,
     writer: Writer,
@@ -266,8 +274,23 @@ impl Checks {
             let site = typed.get();
             Site { is_redirected: site.is_redirected && http_server.with(Option::is_none), ..site }
         });
-        let missing =
-            Memo::new(move |_| site.with(|site| live.index.with(|index| site.missing(index))));
+        let hosts = hosts::watch();
+        let sites = Memo::new(move |_| {
+            let declared = live.declared.read();
+            declared.as_ref().map(|it| listing::sites(it, &hosts.read())).unwrap_or_default()
+        });
+        let missing = Memo::new(move |_| {
+            let site = site.read();
+            let mut missing = site.missing(&live.index.read());
+            // A site on a shared port creates no virtual server, so only another site can have its name.
+            if shared.with(Option::is_some) && !site.domains.is_empty() && !site.name.is_empty() {
+                missing.retain(|part| *part != Part::Name);
+            }
+            missing
+                .extend(sites.read().iter().any(|it| it.name == site.name).then_some(Part::Name));
+            missing.extend(pem_fault(&site).map(|_| Part::Certificate));
+            missing
+        });
         let checks = Self {
             site,
             missing,
@@ -278,7 +301,9 @@ impl Checks {
             busy: RwSignal::new(false),
             http_server,
             shared,
-            hosts: hosts::watch(),
+            hosts,
+            sites,
+            taken_over: RwSignal::new(Vec::new()),
             conflict: RwSignal::new(None),
             writer: Writer::here(),
             session: Session::here(),
@@ -339,8 +364,9 @@ impl Checks {
     /// What to say at a part of the form.
     fn error(self, part: Part) -> Signal<Option<String>> {
         Signal::derive(move || {
-            // That a name is taken can be said before it is tried.
+            // A name that is taken and an unusable upload are reported at once.
             let is_due = self.is_tried.get()
+                || (part == Part::Certificate && self.site.with(pem_fault).is_some())
                 || (part == Part::Name && self.site.with(|site| !site.name.is_empty()));
             if is_due && self.missing.with(|missing| missing.contains(&part)) {
                 return Some(self.text_of(part));
@@ -353,6 +379,12 @@ impl Checks {
                 let mut messages: Vec<_> = here
                     .map(|error| {
                         let message = (texts().fault)(error);
+                        let message = upload::explained(error).unwrap_or_else(|| match part {
+                            Part::Domains if error.pointer.contains("/acme/") => {
+                                say!("The certificate's domain {message}", "证书的域名{message}")
+                            }
+                            _ => message,
+                        });
                         match server_at(declaration, &error.pointer) {
                             Some(server) => format!("{server}: {message}"),
                             None => message,
@@ -369,19 +401,38 @@ impl Checks {
     fn text_of(self, part: Part) -> String {
         let name = self.site.with(|site| site.name.clone());
         let text = match part {
-            Part::Name if !name.is_empty() => {
-                let title = kind::title(Kind::VirtualServer, &name);
+            Part::Name if name.is_empty() => either("Enter a name", "请输入名称"),
+            Part::Name => {
+                let is_server =
+                    self.live.index.with(|it| it.find(Kind::VirtualServer, &name).is_some());
+                let title = match is_server {
+                    true => kind::title(Kind::VirtualServer, &name),
+                    false => say!("Site {name}", "站点 {name}"),
+                };
                 return say!("{title} already exists", "{title} 已存在");
             }
-            Part::Name => either("is required", "必填"),
-            Part::Address => either("requires an address and a port", "需要地址和端口"),
-            Part::Certificate => {
-                either("requires a certificate and its private key", "需要证书及其私钥")
+            Part::Address if self.site.with(|site| site.port.trim().parse::<u16>().is_ok()) => {
+                either("Enter an IP address, such as 192.0.2.10", "请输入 IP 地址，例如 192.0.2.10")
             }
+            Part::Address if self.site.with(|site| site.port.trim().contains([',', ' '])) => {
+                either(
+                    "Enter only one port. To serve both 80 and 443, select HTTPS and redirect HTTP to it.",
+                    "只能填写一个端口。如需同时使用 80 和 443，请选择 HTTPS 并将 HTTP 重定向到 HTTPS。",
+                )
+            }
+            Part::Address => {
+                either("Enter a port between 1 and 65535", "请输入 1 到 65535 之间的端口")
+            }
+            Part::Certificate => match self.site.with(pem_fault) {
+                Some(why) => return why,
+                None => either("Provide a certificate and its private key", "请提供证书及其私钥"),
+            },
             Part::Members if self.site.with(|site| site.members.faults.is_empty()) => {
-                either("requires at least one server", "至少需要一台服务器")
+                either("Enter at least one server", "请至少输入一台服务器")
             }
-            Part::Members => either("has invalid lines", "包含无效的行"),
+            Part::Members => {
+                either("Correct the lines that are listed below", "请更正下面列出的行")
+            }
             Part::Domains => {
                 let domains = self.site.with(|site| site.domains.clone());
                 if let Some(domain) = domains.iter().find(|domain| !hosts::is_domain(domain)) {
@@ -396,6 +447,7 @@ impl Checks {
                 "You must accept the terms to order a certificate",
                 "必须接受条款才能申请证书",
             ),
+            Part::Takeover => takeover_text(),
             Part::Check | Part::Directory | Part::Email | Part::Redirect => {
                 either("is not valid", "无效")
             }
@@ -413,9 +465,10 @@ impl Checks {
             return focus_first_fault();
         }
         let site = self.site.get_untracked();
+        let is_confirmed = untrack(|| self.is_takeover_confirmed());
         self.busy.set(true);
         spawn_local(async move {
-            let created = self.write(form, &site).await;
+            let created = self.write(form, &site, is_confirmed).await;
             self.busy.try_set(false);
             match created {
                 Ok(()) => {}
@@ -436,9 +489,12 @@ impl Checks {
     }
 
     /// Creates the site. It stops instead if that endangers existing sites in a way that has not been shown yet.
-    async fn write(self, form: SiteForm, site: &Site) -> Result<(), Refusal> {
+    async fn write(self, form: SiteForm, site: &Site, is_confirmed: bool) -> Result<(), Refusal> {
         let Prepared { declaration, updated } = self.prepare(site, None).await?;
         self.told.try_set((declaration.clone(), Vec::new()));
+        if !is_confirmed {
+            return Err(Refusal::Conflict(Part::Takeover, takeover_text().to_owned()));
+        }
         if !updated.is_empty() {
             let outlook = self.writer.plan_all(&declaration).await?;
             let is_risky =
@@ -456,11 +512,23 @@ impl Checks {
         }
         let name = &site.name;
         let title = say!("Site {name} created", "站点 {name} 已创建");
-        self.writer.create_all(&declaration, &updated, title).await?;
-        if form.made.try_set(Some(Made::new(site, &declaration))).is_none() {
+        let index = self.writer.create_all(&declaration, &updated, title).await?;
+        if form.made.try_set(Some(Made::new(site, &declaration, index))).is_none() {
             form.clear();
         }
         Ok(())
+    }
+}
+
+fn takeover_text() -> &'static str {
+    either("Confirm the move, or remove these domains", "请确认转移，或移除这些域名")
+}
+
+/// What is wrong with the uploaded certificate, if the site uses one.
+fn pem_fault(site: &Site) -> Option<String> {
+    match &site.certificate {
+        Source::Pem(pem) if site.protocol.ends_tls() => upload::fault(pem, true),
+        _ => None,
     }
 }
 

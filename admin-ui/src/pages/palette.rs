@@ -19,6 +19,7 @@ use crate::kind;
 use crate::live::Live;
 use crate::palette::{self, Entry, Goal, SHOWN_MAX_COUNT, Shown};
 use crate::parts::{Later, Piece, Tool};
+use crate::site::{hosts, listing};
 
 /// How many pages of resources are remembered.
 const RECENT_MAX_COUNT: usize = 6;
@@ -105,13 +106,18 @@ impl Search {
         let Opener { is_open, recent } = opener;
         let (live, editor) = (Live::here(), Editor::here());
         let typed = RwSignal::new(String::new());
+        let hosts = hosts::watch();
         let entries = Memo::new(move |_| {
             let is_possible = |kind: &Kind| kind::can_be_made(*kind) && editor.may_write(*kind);
             let can_make: Vec<Kind> = Kind::ALL.iter().copied().filter(is_possible).collect();
             let pages = pages(editor.may_write(Kind::VirtualServer));
             live.declared.with(|declared| {
                 let declared = declared.as_ref();
-                live.index.with(|index| palette::entries(index, declared, pages, &can_make))
+                let mut entries = palette::entries(&live.index.read(), declared, pages, &can_make);
+                if let Some(declared) = declared {
+                    palette::add_sites(&mut entries, &listing::sites(declared, &hosts.read()));
+                }
+                entries
             })
         });
         let found = Memo::new(move |_| {
@@ -332,6 +338,7 @@ fn entry(
         Goal::New(_) => Symbol::Add,
         Goal::Page(_) => Symbol::Move,
         Goal::Resource(resource) => symbol_of(resource.kind),
+        Goal::Site(_) => Symbol::Language,
     };
     let is_chosen = move || search.chosen.get() == place;
     view! {

@@ -74,9 +74,11 @@ fn found_text(pasted: &Pasted) -> Option<String> {
     let shown = names.take(NAMED_MAX_COUNT).collect::<Vec<_>>().join(", ");
     let count = pasted.count();
     match count.saturating_sub(NAMED_MAX_COUNT) {
-        0 => (count > 0).then(|| say!("{count} found: {shown}", "找到 {count} 台：{shown}")),
+        0 if count == 1 => Some(say!("Found 1 server: {shown}", "找到 1 台服务器：{shown}")),
+        0 => (count > 0)
+            .then(|| say!("Found {count} servers: {shown}", "找到 {count} 台服务器：{shown}")),
         more => Some(say!(
-            "{count} found: {shown} and {more} more",
+            "Found {count} servers: {shown} and {more} more",
             "找到 {count} 台：{shown} 等，另有 {more} 台"
         )),
     }

@@ -119,10 +119,10 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
     let took = format::duration(report.took_us);
     let from = match report.status {
         Some(_) => say!(
-            "in {took} from {address}, tested on node {node}",
+            "from {address} after {took} (sent by node {node})",
             "来自 {address}，用时 {took}（由节点 {node} 发出）"
         ),
-        None => say!("from {address}, tested on node {node}", "{address}（由节点 {node} 发出）"),
+        None => say!("from {address} (sent by node {node})", "{address}（由节点 {node} 发出）"),
     };
     let fault = report.fault.map(|text| {
         let title = either("The request failed: ", "请求失败：");
@@ -176,8 +176,8 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
 fn way_text(way: ExplainReport) -> AnyView {
     if let (Some(pool), Some(member)) = (&way.pool, &way.member) {
         let text = say!(
-            "Pool {pool} handles this request. The next one may go to {member}.",
-            "此请求由服务器池 {pool} 处理，下一个请求可能转发到 {member}。"
+            "Pool {pool} handles such requests, for example with member {member}.",
+            "此类请求由服务器池 {pool} 处理，例如成员 {member}。"
         );
         return view! { <p>{text}</p> }.into_any();
     }

@@ -1,8 +1,9 @@
 //! Virtual servers: those that turn clients away come first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ballast_model::status::ClusterStatus;
 use ballast_model::{Diagnostic, Kind, Resource};
 use leptos::prelude::*;
 
@@ -15,7 +16,9 @@ use crate::kind;
 use crate::list::{Cell, Row, State};
 use crate::live::Live;
 use crate::rates::{Meter, Subject};
+use crate::site::hosts::{is_host_specific, shown_all};
 use crate::summary::{Listener, Reports, ServerState, server_state, unserved};
+use crate::troubles::troubles;
 
 /// The page.
 #[component]
@@ -26,8 +29,8 @@ pub(crate) fn VirtualServers() -> impl IntoView {
     let domains = Memo::new(move |_| {
         let index = live.index.read();
         let searchable = |name: String| {
-            let hosts = Vec::from_iter(index.host_names(Kind::VirtualServer, &name));
-            (name, hosts.join("\n"))
+            let hosts = index.host_names(Kind::VirtualServer, &name);
+            (name, shown_all(&hosts))
         };
         index.names(Kind::VirtualServer).into_iter().map(searchable).collect()
     });
@@ -94,6 +97,7 @@ fn ServerList(brief: bool, domains: Domains) -> impl IntoView {
                     let told = Told {
                         reports: Reports::new(status.as_ref()),
                         unserved: status.as_ref().map(unserved).unwrap_or_default(),
+                        down: status.iter().flat_map(wholly_unserved).collect(),
                         meter,
                     };
                     let servers = declared.iter().flat_map(|declared| &declared.virtual_servers);
@@ -116,7 +120,14 @@ fn ServerList(brief: bool, domains: Domains) -> impl IntoView {
 struct Told<'a> {
     reports: Reports<'a>,
     unserved: BTreeMap<String, Diagnostic>,
+    /// Those of `unserved` with an outage that is not limited to certain sites.
+    down: BTreeSet<String>,
     meter: &'a Meter,
+}
+
+fn wholly_unserved(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    let general = status.diagnostics.iter().filter(|it| !is_host_specific(it)).cloned();
+    troubles(general.collect()).into_iter().flat_map(|trouble| trouble.unserved)
 }
 
 impl Told<'_> {
@@ -165,6 +176,9 @@ impl Told<'_> {
         let state = server_state(&server.spec, listeners);
         if let Some(diagnostic) = self.unserved.get(&server.name).filter(|_| server.spec.enabled) {
             let reason = crate::i18n::sentence(diagnostic);
+            if !self.down.contains(&server.name) {
+                return cell(1, State::Warning, either("Degraded", "部分故障"), reason);
+            }
             return cell(0, State::Bad, either("Unavailable", "服务不可用"), reason);
         }
         match state {

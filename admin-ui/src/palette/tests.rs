@@ -126,6 +126,13 @@ fn a_host_name_finds_what_serves_it() {
 }
 
 #[test]
+fn a_synonym_finds_its_page() {
+    let pages = [Entry::page("/pools", "Pools"), Entry::page("/policies", "Policies")];
+    assert_eq!(find(&pages, "sticky").0[0].title, "Pools");
+    assert_eq!(find(&pages, "blocklist").0[0].title, "Policies");
+}
+
+#[test]
 fn a_task_finds_its_page() {
     let pages = [Entry::page("/settings", "Settings")];
     assert_eq!(find(&pages, "restore").0[0].note, "Restore a backup");

@@ -82,7 +82,7 @@ fn lines_that_cannot_be_taken_are_told() {
         (2, Fault::NoAddress),
         (4, Fault::NoAddress),
         (5, Fault::Backup),
-        (6, Fault::NoAddress),
+        (6, Fault::BadPort),
     ];
     assert_eq!(pasted.faults, faults);
 }
@@ -135,4 +135,37 @@ fn https_and_ssl_ask_for_tls() {
         );
     }
     assert_eq!(Pasted::read("10.0.0.1:80\nhttps://10.0.0.2", None).faults, [(1, Fault::NoTls)]);
+}
+
+#[test]
+fn full_width_text_and_directives_are_understood() {
+    let plain = json!({ "address": "10.0.0.1", "port": 8080 });
+    for text in [
+        "10.0.0.1：8080",
+        "１０。０．０．１：８０８０，",
+        "proxy_pass http://10.0.0.1:8080;",
+        "ProxyPass / http://10.0.0.1:8080/",
+        "- 10.0.0.1:8080",
+        "real_server 10.0.0.1 8080 {",
+    ] {
+        assert_eq!(one(text, None), plain, "{text}");
+    }
+    for text in ["10.0.0.1:80800", "10.0.0.1 80800", "http://app.test:80800/"] {
+        assert_eq!(Pasted::read(text, Some(80)).faults, [(1, Fault::BadPort)], "{text}");
+    }
+}
+
+#[test]
+fn keepalived_and_ipvsadm_give_real_servers_with_their_weights() {
+    let weighted = json!({ "address": "10.0.0.1", "port": 8080, "weight": 3 });
+    for text in [
+        "virtual_ipaddress {\n 10.0.0.100\n}\nvirtual_server 10.0.0.100 80 {\n real_server 10.0.0.1 8080 {\n  weight 3\n  TCP_CHECK { connect_ip 10.0.0.9 }\n }\n ! real_server 10.0.0.2 80\n}",
+        "real_server 10.0.0.1 8080 { weight 3 }",
+        "IP Virtual Server version 1.2.1 (size=4096)\n  -> RemoteAddress:Port Forward Weight ActiveConn InActConn\nTCP  10.0.0.100:80 rr\n  -> 10.0.0.1:8080 Route 3 0 7",
+        "-A -t 10.0.0.100:80 -s rr\n-a -t 10.0.0.100:80 -r 10.0.0.1:8080 -g -w 3",
+    ] {
+        assert_eq!(one(text, None), weighted, "{text}");
+    }
+    assert_eq!(one("-> 10.0.0.1:80 Masq 0 0 0", None)["admin_state"], "disabled");
+    assert_eq!(Pasted::read("\nsorry_server 10.0.0.1 80", None).faults, [(2, Fault::Backup)]);
 }

@@ -1,16 +1,19 @@
 //! The host names that policies route and certificates cover, and the domains that users type.
 
+mod unicode;
 #[cfg(feature = "app")]
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_model::Resource;
+use ballast_model::{Diagnostic, Resource};
 use serde_json::Value;
 
-use crate::certificate;
+use super::listing::{Route, is_tombstone, routes};
+use crate::certificate::{self, state::Validity};
 use crate::declared::ServerView;
 
+pub(crate) use unicode::shown;
 #[cfg(feature = "app")]
 pub(crate) use watch::{load, watch};
 
@@ -21,6 +24,11 @@ pub(crate) struct Hosts {
     pub(crate) policies: BTreeMap<String, Vec<RuleHost>>,
     /// By certificate name.
     pub(crate) certificates: BTreeMap<String, Vec<String>>,
+    /// The rules that decide by host name alone, by policy name.
+    pub(crate) routes: BTreeMap<String, Vec<Route>>,
+    /// By certificate name.
+    pub(crate) validities: BTreeMap<String, Validity>,
+    pub(crate) is_loaded: bool,
 }
 
 /// A host name in the condition of a rule.
@@ -42,6 +50,9 @@ impl Hosts {
                 .iter()
                 .map(|it| (name(it), certificate::domains(it)))
                 .collect(),
+            routes: policies.iter().map(|it| (name(it), routes(it))).collect(),
+            validities: certificates.iter().map(|it| (name(it), Validity::of(it))).collect(),
+            is_loaded: true,
         }
     }
 
@@ -74,23 +85,44 @@ pub(crate) fn described(description: &str) -> impl Iterator<Item = String> {
 
 fn rule_hosts(policy: &Value) -> Vec<RuleHost> {
     let mut found = Vec::new();
-    for rule in policy["spec"]["rules"].as_array().into_iter().flatten() {
+    let rules = policy["spec"]["rules"].as_array().into_iter().flatten();
+    for rule in rules.filter(|rule| !is_tombstone(rule)) {
         let name = rule["name"].as_str().unwrap_or_default();
         let is_final = rule["action"].is_object();
-        // Hosts under `not` are the ones that the rule does not serve.
-        let mut conditions = vec![&rule["when"]];
-        while let Some(condition) = conditions.pop() {
-            let list = |key: &str| condition[key].as_array().into_iter().flatten();
-            conditions.extend(list("all").chain(list("any")));
-            let host = |host: &str| RuleHost {
-                host: host.to_lowercase(),
-                rule: name.to_owned(),
-                is_final,
-            };
-            found.extend(list("host").filter_map(Value::as_str).map(host));
-        }
+        let host = |host| RuleHost { host, rule: name.to_owned(), is_final };
+        found.extend(of_condition(&rule["when"]).into_iter().map(host));
     }
     found
+}
+
+/// The host names that a condition matches. Those under `not` are the ones that it does not.
+pub(super) fn of_condition(condition: &Value) -> Vec<String> {
+    let (mut found, mut conditions) = (Vec::new(), vec![condition]);
+    while let Some(condition) = conditions.pop() {
+        let list = |key: &str| condition[key].as_array().into_iter().flatten();
+        conditions.extend(list("all").chain(list("any")));
+        found.extend(list("host").filter_map(Value::as_str).map(str::to_lowercase));
+    }
+    found
+}
+
+/// Whether a problem affects only the host names that it lists, and not the virtual server's other sites.
+pub(crate) fn is_host_specific(problem: &Diagnostic) -> bool {
+    problem.parameters.get("hosts").and_then(Value::as_array).is_some_and(|hosts| !hosts.is_empty())
+}
+
+/// Domains as a comma-separated list for people to read.
+pub(crate) fn shown_all<'a>(domains: impl IntoIterator<Item = &'a String>) -> String {
+    domains.into_iter().map(|domain| shown(domain)).collect::<Vec<_>>().join(", ")
+}
+
+/// A search word, reduced to its host if it is a URL.
+pub(crate) fn searched(word: &str) -> &str {
+    let Some((_, rest)) = word.split_once("://") else { return word };
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let is_port = |(_, port): &(&str, &str)| port.parse::<u16>().is_ok();
+    let host = authority.rsplit_once(':').filter(is_port).map_or(authority, |(host, _)| host);
+    if host.is_empty() { word } else { host }
 }
 
 fn is_separator(c: char) -> bool {
@@ -100,7 +132,7 @@ fn is_separator(c: char) -> bool {
 /// Splits typed text into unique lowercase domains. URLs are reduced to their host, and `to_ascii` converts
 /// internationalized names. Invalid entries are kept, so that they can be reported.
 pub(crate) fn parse(text: &str, to_ascii: impl Fn(&str) -> String) -> Vec<String> {
-    let mut domains = Vec::new();
+    let (mut domains, text) = (Vec::new(), crate::pasted::half_width(text));
     for word in text.split(is_separator).filter(|word| !word.is_empty()) {
         let host = word.split_once("://").map_or(word, |(_, rest)| rest);
         let host = host.split(['/', ':']).next().unwrap_or_default().trim_end_matches('.');

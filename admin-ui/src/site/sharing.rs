@@ -9,7 +9,8 @@ use std::net::IpAddr;
 use ballast_model::{Kind, Resource, ResourceRef};
 use serde_json::{Value, json};
 
-use super::hosts::is_subdomain;
+use super::hosts::{is_subdomain, of_condition};
+use super::listing::is_tombstone;
 use super::{Site, free_name, unused_name};
 use crate::declared::{Declared, ServerView};
 use crate::index::{Index, reference};
@@ -103,6 +104,13 @@ impl Shared {
             json!({ "name": name, "labels": self.labels(), "spec": {} })
         });
         edit_list(&mut policy["spec"]["rules"], |rules| {
+            // The 404 rule of a deleted site is obsolete once its domains are served again.
+            rules.retain(|rule| {
+                let hosts = of_condition(&rule["when"]);
+                let is_reused =
+                    !hosts.is_empty() && hosts.iter().all(|it| site.domains.contains(it));
+                !(is_tombstone(rule) && is_reused)
+            });
             let name = unused_name(&site.name, |name| rules.iter().any(|it| it["name"] == name));
             let when = self.condition(&site.domains);
             rules.insert(0, json!({ "name": name, "when": when, "action": { "pool": pool } }));
@@ -134,7 +142,7 @@ impl Shared {
     }
 }
 
-fn name_of(document: &Value) -> &str {
+pub(super) fn name_of(document: &Value) -> &str {
     document["name"].as_str().unwrap_or_default()
 }
 
@@ -145,7 +153,7 @@ fn declared_part(document: &Value) -> Value {
     Value::Object(fields)
 }
 
-fn edit_list(list: &mut Value, edit: impl FnOnce(&mut Vec<Value>)) {
+pub(super) fn edit_list(list: &mut Value, edit: impl FnOnce(&mut Vec<Value>)) {
     let mut items = list.as_array().cloned().unwrap_or_default();
     edit(&mut items);
     *list = Value::Array(items);

@@ -205,3 +205,13 @@ fn https_servers_turn_on_tls_to_members() {
     let made = declared(&Site { members, ..site() }, &index(&[]));
     assert!(made.pools[0].spec.tls.as_ref().unwrap().verify);
 }
+
+#[test]
+fn the_default_check_sends_the_domain_and_fails_only_on_server_errors() {
+    let check = |path: &str| {
+        let site = Site { check: Check::Http(path.to_owned()), ..blog(&["*.a.test", "a.test"]) };
+        site.declaration(&index(&[]), None)["monitors"][0]["spec"]["http"].clone()
+    };
+    assert_eq!(check("/"), json!({ "path": "/", "host": "a.test", "expect_status": ["200-499"] }));
+    assert_eq!(check("/health")["expect_status"], json!(["200-399", "401", "403"]));
+}

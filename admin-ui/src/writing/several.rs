@@ -24,13 +24,14 @@ impl Writer {
     }
 
     /// Makes all of `declaration`, unless any of it is there already. `title` says so. The only existing resources
-    /// that it may change are those in `updated`, and only while they still have the given revisions.
+    /// that it may change are those in `updated`, and only while they still have the given revisions. Returns the index
+    /// of the change.
     pub(crate) async fn create_all(
         self,
         declaration: &Value,
         updated: &[(ResourceRef, Option<u64>)],
         title: String,
-    ) -> Result<(), Problem> {
+    ) -> Result<u64, Problem> {
         let client = self.session.client();
         let mut tried = try_create(&client, declaration, updated).await;
         for _ in 1..TRY_MAX_COUNT {
@@ -43,8 +44,59 @@ impl Writer {
         let made = tried?;
         let undo = self.way_back(made.value.index, changed(&made.value.plan));
         self.toasts.undoable(title, &made.not_applied, undo);
+        Ok(made.value.index)
+    }
+
+    /// What applying `declaration` with pruning would lead to. Fails unless it changes only `intended` resources.
+    pub(crate) async fn plan_pruning(
+        self,
+        declaration: &Value,
+        intended: &[ResourceRef],
+    ) -> Result<Outlook, Problem> {
+        let mut options = pruning(None);
+        options.write = WriteOptions::new().dry_run();
+        let tried = self.session.client().apply_with(declaration, &options).await;
+        let plan = tried.map_err(|error| explain(&error))?.value.plan;
+        if let Some(other) = changed(&plan).iter().find(|it| !intended.contains(it)) {
+            let name = kind::title(other.kind, &other.name);
+            let title = say!(
+                "This would also change {name}, perhaps because someone just edited it. Try again.",
+                "此操作还会更改 {name}，可能是有人刚刚编辑过它。请重试。"
+            );
+            return Err(Problem::new(0, "changed_since", &title, title.as_str()));
+        }
+        let mut outlook = Outlook::new(&plan);
+        // These two are about configuration files.
+        outlook
+            .concerns
+            .retain(|it| !matches!(&*it.code, "kind_not_pruned" | "private_keys_deleted"));
+        Ok(outlook)
+    }
+
+    /// Applies `declaration` with pruning, unless the configuration has changed since `index`. This is the only way to
+    /// update some resources and delete others in one change.
+    pub(crate) async fn prune(
+        self,
+        declaration: &Value,
+        index: u64,
+        title: String,
+    ) -> Result<(), Problem> {
+        let made = self.session.client().apply_with(declaration, &pruning(Some(index))).await;
+        self.live.refresh();
+        let made = made.map_err(|error| explain_write(&error))?;
+        let undo = self.way_back(made.value.index, changed(&made.value.plan));
+        self.toasts.undoable(title, &made.not_applied, undo);
         Ok(())
     }
+}
+
+fn pruning(if_index: Option<u64>) -> ApplyOptions {
+    let mut options = ApplyOptions::default();
+    options.plan.prune = true;
+    options.allow_empty = true;
+    options.if_index = if_index;
+    options.write = WriteOptions::new().wait_applied();
+    options
 }
 
 async fn try_create(

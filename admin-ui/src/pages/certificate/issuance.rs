@@ -1,15 +1,15 @@
 //! A certificate that the cluster gets by itself: from whom, how far it is, and the next one before its time.
 
 use ballast_model::issuance::{IssuanceReport, IssuanceState};
-use ballast_model::{Kind, Role};
+use ballast_model::{Kind, Message, Role};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use crate::components::{Button, Foreign, ObjectLink, Symbol};
+use crate::components::{Button, Foreign, ObjectLink, Symbol, clock_to_s};
 use crate::heed::heed;
-use crate::i18n::{either, words};
+use crate::i18n::{either, say, words};
 use crate::index::reference;
-use crate::live::{Live, clock};
+use crate::live::Live;
 use crate::pages::object::pair;
 use crate::session::Session;
 use crate::writing::Writer;
@@ -21,6 +21,8 @@ words! {
         next: "Next renewal", "下次续期";
         next_try: "Next attempt", "下次尝试";
         renew: "Renew now", "立即续期";
+        retry: "Retry now", "立即重试";
+        status: "Order", "申请";
         state: "Renewal", "续期";
     }
 }
@@ -63,19 +65,29 @@ fn facts(report: &IssuanceReport) -> AnyView {
         IssuanceState::Ordered => either("ordered", "已申请"),
     };
     let next = match report.state {
-        IssuanceState::Current => Some(words.next),
-        IssuanceState::Failed => Some(words.next_try),
+        IssuanceState::Current => Some(pair(words.next, super::day(report.next_at_ms).into_any())),
+        IssuanceState::Failed => {
+            Some(pair(words.next_try, clock_to_s(report.next_at_ms).into_any()))
+        }
         IssuanceState::Due | IssuanceState::Ordered => None,
     };
-    let next = next.map(|name| pair(name, clock(report.next_at_ms).into_any()));
+    let heading = if report.obtained_at_ms.is_some() { words.state } else { words.status };
     let failure = report.failure.as_ref().map(|failure| {
         let (title, text) = (either("Last error: ", "最近一次错误："), failure.to_message());
-        view! { <p class="reason">{title}<Foreign text /></p> }
+        let account = &report.account;
+        let hint = is_untrusted(&text).then(|| {
+            let hint = say!(
+                "The CA's TLS certificate is not trusted. Edit ACME account {account}, and add the CA's root under CA certificates.",
+                "CA 的 TLS 证书不受信任。请编辑 ACME 账户 {account}，在“CA 证书”中添加其根证书。"
+            );
+            view! { <p>{hint}</p> }
+        });
+        view! { <p class="reason">{title}<Foreign text /></p> {hint} }
     });
     view! {
         <dl class="facts-list">
             {pair(words.by, view! { <ObjectLink resource=account /> }.into_any())}
-            {pair(words.state, state.into_any())}
+            {pair(heading, state.into_any())}
             {next}
         </dl>
         {failure}
@@ -83,10 +95,25 @@ fn facts(report: &IssuanceReport) -> AnyView {
     .into_any()
 }
 
+/// Whether the failure or one of its causes is an untrusted certificate of the ACME server.
+fn is_untrusted(message: &Message) -> bool {
+    let causes = message.key.iter().flat_map(|key| key.parameters.values());
+    message.id() == Some("tls.server_unknown_ca")
+        // Nodes of older versions pass on the name that rustls has for it.
+        || message.text.contains("UnknownIssuer")
+        || causes.flat_map(Message::all_in).any(|cause| is_untrusted(&cause))
+}
+
 /// Orders the next one now; only for users who may.
 #[component]
-pub(crate) fn RenewButton(name: String) -> impl IntoView {
+pub(crate) fn RenewButton(
+    name: String,
+    /// Whether no certificate has been issued yet.
+    #[prop(optional)]
+    is_first: bool,
+) -> impl IntoView {
     let (session, writer) = (Session::here(), Writer::here());
+    let text = if is_first { Words::chosen().retry } else { Words::chosen().renew };
     let busy = RwSignal::new(false);
     let press = Callback::new(move |()| {
         let name = name.clone();
@@ -98,7 +125,7 @@ pub(crate) fn RenewButton(name: String) -> impl IntoView {
     });
     view! {
         <Show when=move || session.may(Role::Operator)>
-            <Button symbol=Symbol::Checking text=Words::chosen().renew busy press />
+            <Button symbol=Symbol::Checking text busy press />
         </Show>
     }
 }

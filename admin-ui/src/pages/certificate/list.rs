@@ -8,8 +8,8 @@ use leptos::prelude::*;
 use serde_json::Value;
 
 use super::day;
+use crate::certificate::domains;
 use crate::certificate::state::{DAY_MS, Validity};
-use crate::certificate::{domains, read};
 use crate::components::{Column, List};
 use crate::facts::listed;
 use crate::format::f64_of;
@@ -19,6 +19,7 @@ use crate::kind;
 use crate::list::{Cell, Row};
 use crate::live::Live;
 use crate::pages::deletions;
+use crate::site::hosts::shown;
 
 /// A certificate resource, parsed once rather than on every status update.
 #[derive(PartialEq)]
@@ -66,17 +67,12 @@ pub(crate) fn CertificateTable(documents: Signal<Arc<Vec<Value>>>) -> impl IntoV
 impl Listed {
     fn new(document: &Value) -> Self {
         let text = |name: &str| document[name].as_str().unwrap_or_default().to_owned();
-        let spec = &document["spec"];
         Self {
             name: text("name"),
             description: text("description"),
             labels: document.get("labels").map(Value::to_string).unwrap_or_default(),
-            domains: domains(document),
-            validity: Validity {
-                facts: spec["chain_pem"].as_str().and_then(read),
-                is_acme: spec["acme"].is_object(),
-                warning_days: spec["expiry_warning_days"].as_u64().unwrap_or_default(),
-            },
+            domains: domains(document).iter().map(|it| shown(it)).collect(),
+            validity: Validity::of(document),
         }
     }
 
@@ -106,7 +102,8 @@ impl Listed {
     }
 }
 
-fn expiry(at_ms: u64, now_ms: u64) -> Cell {
+/// The expiry date and the days that are left.
+pub(crate) fn expiry(at_ms: u64, now_ms: u64) -> Cell {
     let date = day(at_ms);
     let text = match at_ms.checked_sub(now_ms).map(|left_ms| left_ms / DAY_MS) {
         None => date,

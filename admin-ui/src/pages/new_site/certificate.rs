@@ -6,12 +6,13 @@ use leptos::task::spawn_local;
 
 use super::parts::{checkbox, choice, error_unless};
 use super::{ACME, Checks, NEW, SiteForm};
-use crate::certificate::{self, joined};
+use crate::certificate::{self, chain, joined};
 use crate::components::{Button, Icon, SelectField, Symbol, TextField, TextOrFiles};
 use crate::editor::Editor;
 use crate::i18n::{say, words};
 use crate::live::Live;
-use crate::pages::certificate::PemFacts;
+use crate::pages::certificate::{PemFacts, incomplete_chain};
+use crate::site::hosts::shown_all;
 use crate::site::{Part, Source};
 
 words! {
@@ -76,6 +77,15 @@ pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
             }
         }
     };
+    let covering = Memo::new(move |_| covering_certificate(checks).filter(|_| is_acme.get()));
+    let suggestion = move || {
+        let name = covering.get()?;
+        let text = say!(
+            "Certificate {name} already covers these domains. Select it above to avoid a new order.",
+            "证书 {name} 已包含这些域名。在上方选择它即可，无需重新申请。"
+        );
+        Some(view! { <p class="small" role="status">{text}</p> })
+    };
     view! {
         <section class="card stack" aria-labelledby="certificate-head">
             <h2 id="certificate-head">{words.title}</h2>
@@ -94,7 +104,14 @@ pub(super) fn CertificatePart(form: SiteForm, checks: Checks) -> impl IntoView {
                     error=checks.error(Part::Certificate)
                 />
                 <PemFacts pem=form.pem />
+                <Show when=move || form.pem.with(|pem| chain::lacks_issuer(pem))>
+                    <p class="notice warning" role="status">
+                        <Icon symbol=Symbol::Warning />
+                        {incomplete_chain()}
+                    </p>
+                </Show>
             </Show>
+            {suggestion}
             {move || coverage_warning(checks)}
         </section>
     }
@@ -136,7 +153,7 @@ fn coverage_warning(checks: Checks) -> Option<AnyView> {
             Source::Pem(pem) => certificate::read(pem)?.names,
             Source::Acme(_) | Source::AcmeWithNewAccount { .. } => return None,
         };
-        Some(certificate::uncovered(&names, &site.domains).join(", "))
+        Some(shown_all(&certificate::uncovered(&names, &site.domains)))
     });
     let missing = missing.filter(|missing| !missing.is_empty())?;
     let text = say!("This certificate does not cover {missing}.", "该证书不包含 {missing}。");
@@ -144,4 +161,16 @@ fn coverage_warning(checks: Checks) -> Option<AnyView> {
         view! { <p class="notice warning" role="status"><Icon symbol=Symbol::Warning />{text}</p> }
             .into_any(),
     )
+}
+
+/// An existing, valid certificate that covers all of the site's domains.
+fn covering_certificate(checks: Checks) -> Option<String> {
+    let (site, hosts, now_ms) = (checks.site.read(), checks.hosts.read(), checks.live.now_ms.get());
+    let found = hosts.validities.iter().find(|(_, validity)| {
+        validity.facts.as_ref().is_some_and(|facts| {
+            now_ms < facts.not_after_ms
+                && certificate::uncovered(&facts.names, &site.domains).is_empty()
+        })
+    });
+    found.filter(|_| !site.domains.is_empty()).map(|(name, _)| name.clone())
 }

@@ -3,20 +3,25 @@
 use ballast_model::issuance::{IssuanceReport, IssuanceState};
 use ballast_model::{Diagnostic, Kind, Protocol, ResourceRef};
 use leptos::prelude::*;
+use leptos_router::components::A;
 use leptos_router::hooks::use_location;
 use serde_json::Value;
 
 use super::SiteForm;
 use crate::certificate;
-use crate::components::{Button, HealthBar, ObjectLink, Said, Symbol};
-use crate::i18n::{either, say};
+use crate::components::{Button, Icon, Said, Symbol};
+use crate::format::sentence;
+use crate::i18n::{either, say, texts};
 use crate::index::reference;
+use crate::kind;
+use crate::list::State;
 use crate::live::Live;
 use crate::pages::certificate::{Issuance, RenewButton};
 use crate::pages::member::down_reason;
+use crate::pages::sites::state::{Observed, SiteState};
 use crate::pages::test_request::TestRequest;
-use crate::site::{Site, Source};
-use crate::summary::{Reports, counts};
+use crate::site::{Site, Source, hosts, listing};
+use crate::summary::Reports;
 
 /// Where the page is.
 const PATH: &str = "/new-site";
@@ -37,17 +42,24 @@ pub(super) struct Made {
     protocol: Protocol,
     /// The host to test: the site's first domain, or else the certificate's.
     host: String,
+    /// A domain of its host rule; none for a default site.
+    routed: Option<String>,
+    /// The index of the change.
+    index: u64,
 }
 
 impl Made {
-    pub(super) fn new(site: &Site, declaration: &Value) -> Self {
+    pub(super) fn new(site: &Site, declaration: &Value, index: u64) -> Self {
         let first = |kind: Kind| declaration[kind.field()][0]["name"].as_str().map(str::to_owned);
         let server = first(Kind::VirtualServer).unwrap_or_default();
         let pool = site.pool.clone().or_else(|| first(Kind::Pool)).unwrap_or_default();
-        let mut resources =
-            vec![reference(Kind::VirtualServer, &server), reference(Kind::Pool, &pool)];
-        for kind in [Kind::Policy, Kind::Certificate] {
-            resources.extend(first(kind).map(|name| reference(kind, &name)));
+        let mut resources = vec![reference(Kind::Pool, &pool)];
+        for kind in
+            [Kind::Monitor, Kind::Certificate, Kind::AcmeAccount, Kind::Policy, Kind::VirtualServer]
+        {
+            let documents = declaration[kind.field()].as_array().into_iter().flatten();
+            resources
+                .extend(documents.filter_map(|it| Some(reference(kind, it["name"].as_str()?))));
         }
         let names = match &site.certificate {
             Source::Pem(pem) if site.domains.is_empty() => {
@@ -65,6 +77,8 @@ impl Made {
             ordered: first(Kind::Certificate).filter(|_| site.certificate.is_acme()),
             protocol: site.protocol,
             host: host.unwrap_or_default(),
+            routed: first(Kind::Policy).and_then(|_| site.domains.first().cloned()),
+            index,
         }
     }
 }
@@ -80,8 +94,82 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
             form.made.try_set(None);
         }
     });
-    let Made { name, server, pool, resources, ordered, protocol, host } = made;
-    let links = resources.into_iter().map(|resource| view! { <li><ObjectLink resource /></li> });
+    let hosts = hosts::watch();
+    let (wanted, index) = ((made.server.clone(), made.routed.clone()), made.index);
+    let site = Memo::new(move |_| {
+        let (declared, (server, routed)) = (live.declared.read(), &wanted);
+        let server = declared.as_ref()?.virtual_servers.iter().find(|it| it.name == *server)?;
+        listing::of_server(server, &hosts.read()).into_iter().find(|site| match routed {
+            Some(domain) => site.policy.is_some() && site.domains.contains(domain),
+            None => site.policy.is_none(),
+        })
+    });
+    // The site is also missing until the console has read the change that created it.
+    let is_gone = Memo::new(move |_| {
+        let is_later =
+            live.status.with(|status| status.as_ref().is_some_and(|it| it.index > index));
+        is_later && hosts.with(|hosts| hosts.is_loaded) && site.with(Option::is_none)
+    });
+    let state = Memo::new(move |_| {
+        let (declared, status, hosts) = (live.declared.read(), live.status.read(), hosts.read());
+        let observed = Observed::new(
+            declared.as_ref().filter(|_| hosts.is_loaded)?,
+            status.as_ref(),
+            &hosts,
+            live.now_ms.get(),
+        );
+        Some(observed.state(&site.get()?))
+    });
+    move || match is_gone.get() {
+        false => view! { <Outcome form made=made.clone() state /> }.into_any(),
+        true => {
+            let name = &made.name;
+            view! {
+                <section class="card stack" aria-labelledby="made-head">
+                    <h2 id="made-head">{say!("Site {name} was removed", "站点 {name} 已移除")}</h2>
+                    {next_steps(form)}
+                </section>
+            }
+            .into_any()
+        }
+    }
+}
+
+fn next_steps(form: SiteForm) -> AnyView {
+    view! {
+        <div class="button-row start">
+            <Button
+                symbol=Symbol::Add
+                text=either("Create another site", "再建一个站点")
+                press=move || form.made.set(None)
+            />
+            <A href="/sites" attr:class="button">{either("View all sites", "查看所有站点")}</A>
+        </div>
+    }
+    .into_any()
+}
+
+/// Whether the site works, and if not, why.
+fn verdict(SiteState { state, text, reason, is_about_member }: SiteState) -> AnyView {
+    // The members that are down are listed below it.
+    let reason = (!is_about_member).then_some(reason);
+    let (class, symbol) = match state {
+        State::Bad => ("notice bad", Symbol::Down),
+        State::Good => ("notice good", Symbol::Up),
+        State::Warning => ("notice warning", Symbol::Warning),
+        State::Off | State::Waiting => ("notice site-waiting", Symbol::Checking),
+    };
+    view! { <div class=class><Icon symbol /><div><strong>{text}</strong><p>{reason}</p></div></div> }.into_any()
+}
+
+#[component]
+fn Outcome(form: SiteForm, made: Made, state: Memo<Option<SiteState>>) -> impl IntoView {
+    let live = Live::here();
+    let Made { name, server, pool, resources, ordered, protocol, host, .. } = made;
+    let links = resources.into_iter().map(|ResourceRef { kind, name }| {
+        let (href, text) = (kind::path(kind, &name), sentence(&kind::title(kind, &name)));
+        view! { <li><A href attr:class="object">{text}</A></li> }
+    });
     let report = RwSignal::new(None::<IssuanceReport>);
     let is_ordered = ordered.is_some();
     // Before the certificate is issued, a test request could only fail.
@@ -98,33 +186,28 @@ pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
                 .status
                 .with(|status| Reports::new(status.as_ref()).members(&found.name, &found.spec));
             let down = members.iter().filter_map(|row| Some((row.name.clone(), down_reason(row)?)));
-            Some((counts(&members), down.take(DOWN_MAX_COUNT).collect::<Vec<_>>()))
+            Some(down.take(DOWN_MAX_COUNT).collect::<Vec<_>>())
         })
     });
     let health = move || {
-        let (counts, down) = members.get()?;
+        let down = members.get()?;
         let line = |(name, diagnostic): (String, Diagnostic)| {
             view! { <li><strong>{name}</strong> " " <Said diagnostic /></li> }
         };
-        let down = (!down.is_empty()).then(|| {
+        (!down.is_empty()).then(|| {
             let label = either("Members that are down", "故障成员");
             view! { <ul class="problems" aria-label=label>{down.into_iter().map(line).collect_view()}</ul> }
-        });
-        Some(view! { <HealthBar counts /> {down} })
+        })
     };
+    let waiting = || SiteState::new(State::Waiting, texts().checking, String::new());
     let title = say!("Site {name} created", "站点 {name} 已创建");
     view! {
         <section class="card stack" aria-labelledby="made-head">
             <h2 id="made-head">{title}</h2>
-            <ul class="objects">{links.collect_view()}</ul>
+            <div class="site-verdict" role="status">{move || verdict(state.get().unwrap_or_else(waiting))}</div>
             {health}
-            <div class="button-row start">
-                <Button
-                    symbol=Symbol::Add
-                    text=either("Create another site", "再建一个站点")
-                    press=move || form.made.set(None)
-                />
-            </div>
+            <ul class="objects">{links.collect_view()}</ul>
+            {next_steps(form)}
         </section>
         {ordered.map(|name| view! { <Order name report /> })}
         <Show when=move || is_testable.get()>
@@ -154,7 +237,7 @@ fn Order(name: String, report: RwSignal<Option<IssuanceReport>>) -> impl IntoVie
             <div class="card-head">
                 <h2 id="order-head">{either("Certificate", "证书")}</h2>
                 <Show when=move || state.get() == Some(IssuanceState::Failed)>
-                    <RenewButton name=renewed.clone() />
+                    <RenewButton name=renewed.clone() is_first=true />
                 </Show>
             </div>
             <p role="status">{text}</p>

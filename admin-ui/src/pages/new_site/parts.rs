@@ -3,14 +3,14 @@
 use ballast_model::Kind;
 use leptos::prelude::*;
 
-use super::sharing::SharingNotice;
+use super::sharing::{SharingNotice, TakeoverWarning};
 use super::{Checks, HTTP_CHECK, NEW, NO_CHECK, OTHER_ADDRESS, SiteForm, TCP_CHECK};
 use crate::components::{Fault, SelectField, TextField, TextOrFiles, fresh_id};
 use crate::declared::Declared;
 use crate::i18n::{either, say, texts, words};
 use crate::live::Live;
 use crate::pages::servers::{PastedServers, appended};
-use crate::site::Part;
+use crate::site::{Part, redirect_port};
 
 words! {
     /// What stands at the fields.
@@ -18,6 +18,7 @@ words! {
         address: "Address", "地址";
         address_hint: "For example, 192.0.2.10.", "例如 192.0.2.10。";
         check: "Health check", "健康检查";
+        check_hint: "The check uses the site's first domain as Host. On /, any status below 500 is healthy; on other paths, 2xx, 3xx, 401 and 403 are.", "健康检查以站点的第一个域名作为 Host。路径为 / 时，状态码小于 500 即为正常；其他路径则须为 2xx、3xx、401 或 403。";
         check_path: "Health check path", "健康检查路径";
         choose_pool: "Pool", "服务器池";
         domains: "Domains", "域名";
@@ -28,7 +29,7 @@ words! {
         redirect: "Redirect HTTP to HTTPS", "将 HTTP 重定向到 HTTPS";
         server_port: "Default port", "默认端口";
         servers: "Servers", "服务器";
-        servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste HAProxy or nginx server lines, or a table.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 HAProxy、nginx 的配置或表格。";
+        servers_hint: "Enter one server per line, such as 10.0.0.1:8080. You can also paste a table, or server lines from HAProxy, nginx, keepalived or ipvsadm.", "每行一台，例如 10.0.0.1:8080。也可以粘贴 表格，或 HAProxy、nginx、keepalived、ipvsadm 中的服务器行。";
         site_name: "Use letters, digits, “.”, “-” and “_”.", "可使用字母、数字、“.”、“-”和“_”。";
         verify: "Verify the servers' certificates", "验证服务器证书";
         where_to: "Domains and listener", "域名与监听";
@@ -52,6 +53,21 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
             follow(form.check, default_check);
         }
         protocol
+    });
+    // If port 80 only redirects, the next site belongs on the port that it redirects to.
+    Effect::new(move |is_done: Option<bool>| {
+        if is_done == Some(true) {
+            return true;
+        }
+        let is_loaded = live.declared.with(Option::is_some);
+        untrack(|| {
+            let port = checks.shared.get().and_then(|server| redirect_port(&server.spec));
+            if let Some(port) = port.filter(|_| form.name.with(String::is_empty)) {
+                form.port.set(port.to_string());
+                form.protocol.set("https".to_owned());
+            }
+        });
+        is_loaded
     });
     let places = Memo::new(move |_| live.declared.with(|declared| places(declared.as_ref())));
     let place = move || {
@@ -109,6 +125,7 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
                 </p>
             </Show>
             <SharingNotice checks />
+            <TakeoverWarning checks />
         </section>
     }
 }
@@ -119,10 +136,20 @@ fn Redirect(form: SiteForm, checks: Checks) -> impl IntoView {
     let words = Words::chosen();
     move || match checks.http_server.get() {
         Some(name) => {
-            let text = say!(
-                "Virtual server {name} already handles port 80 on this address, so it determines whether HTTP is redirected to HTTPS.",
-                "该地址的 80 端口已由虚拟服务器 {name} 处理，是否将 HTTP 重定向到 HTTPS 取决于它的设置。"
-            );
+            let redirects = checks.live.declared.with(|declared| {
+                let mut servers = declared.iter().flat_map(|it| &it.virtual_servers);
+                servers.any(|it| it.name == name && redirect_port(&it.spec).is_some())
+            });
+            let text = match redirects {
+                true => say!(
+                    "Virtual server {name} already redirects HTTP to HTTPS on this address.",
+                    "虚拟服务器 {name} 已将该地址的 HTTP 请求重定向到 HTTPS。"
+                ),
+                false => say!(
+                    "Virtual server {name} handles port 80 on this address, and is not set to redirect all requests to HTTPS.",
+                    "该地址的 80 端口由虚拟服务器 {name} 处理，它未设置为将所有请求重定向到 HTTPS。"
+                ),
+            };
             view! { <p class="quiet small">{text}</p> }.into_any()
         }
         None => checkbox(words.redirect, form.is_redirected, checks.error(Part::Redirect)),
@@ -241,6 +268,9 @@ pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
                         />
                     </Show>
                 </div>
+                <Show when=move || by_path.get()>
+                    <p class="quiet small">{words.check_hint}</p>
+                </Show>
             </Show>
         </section>
     }

@@ -6,9 +6,10 @@ use leptos::prelude::*;
 use serde_json::Value;
 
 use super::Checks;
+use crate::components::{Fault, Icon, Symbol, fresh_id};
 use crate::i18n::{either, say};
 use crate::session::{explain, unreachable};
-use crate::site::hosts::{self, Hosts};
+use crate::site::hosts::{self, Hosts, shown_all};
 use crate::site::sharing::{Shared, sites_policy};
 use crate::site::{Part, Site};
 
@@ -86,6 +87,19 @@ impl Checks {
         })
     }
 
+    /// The default site of the shared virtual server, and those of its domains that the new site would take.
+    fn takeover(self) -> Option<(String, Vec<String>)> {
+        let (server, sites) = (self.shared.get()?.name, self.sites.read());
+        let default = sites.iter().find(|it| it.policy.is_none() && it.name == server)?;
+        let mut moved = self.site.with(|site| site.domains.clone());
+        moved.retain(|domain| default.domains.contains(domain));
+        (!moved.is_empty()).then_some((server, moved))
+    }
+
+    pub(super) fn is_takeover_confirmed(self) -> bool {
+        self.takeover().is_none_or(|(_, moved)| moved == self.taken_over.get())
+    }
+
     /// A headline and details about sharing the port; nothing if the port is free.
     fn sharing_texts(self) -> Option<(String, Vec<String>)> {
         let server = self.shared.get()?;
@@ -104,7 +118,7 @@ impl Checks {
         if self.conflict.with(|it| matches!(it, Some((Part::Address, _)))) {
             return None;
         }
-        let list = domains.join(", ");
+        let list = shown_all(&domains);
         let mut details = vec![say!(
             "A host rule will send requests for {list} to this site. Other requests are handled as before. The site shares the virtual server's TLS settings and limits.",
             "主机规则会将 {list} 的请求转发到此站点，其他请求不受影响。此站点沿用该虚拟服务器的 TLS 设置和限制。"
@@ -117,15 +131,6 @@ impl Checks {
             details.push(say!(
                 "These policies will not apply to the new site: {skipped}.",
                 "以下策略不会应用于新站点：{skipped}。"
-            ));
-        }
-        let known = self.hosts.with(|hosts| hosts.of_server(&server));
-        let moved: Vec<_> = domains.into_iter().filter(|domain| known.contains(domain)).collect();
-        if !moved.is_empty() && self.conflict.with(Option::is_none) {
-            let moved = moved.join(", ");
-            details.push(say!(
-                "Warning: {name} is already set up for {moved}. That traffic will move to the new site.",
-                "注意：{name} 已配置了 {moved}，这部分流量将转到新站点。"
             ));
         }
         let title = say!(
@@ -147,6 +152,47 @@ pub(super) fn SharingNotice(checks: Checks) -> impl IntoView {
             <div class="site-sharing">
                 <p role="status"><strong>{title}</strong></p>
                 {details}
+            </div>
+        })
+    }
+}
+
+/// Asks for confirmation before the site takes domains from an existing one.
+#[component]
+pub(super) fn TakeoverWarning(checks: Checks) -> impl IntoView {
+    let takeover = Memo::new(move |_| checks.takeover());
+    move || {
+        let (site, moved) = takeover.get()?;
+        let domains = shown_all(&moved);
+        let text = say!(
+            "Site {site} already serves {domains}. That traffic will move to the new site.",
+            "站点 {site} 已在使用 {domains}，这部分流量将转到新站点。"
+        );
+        let confirm = move |event| {
+            checks.taken_over.set(if event_target_checked(&event) {
+                moved.clone()
+            } else {
+                Vec::new()
+            });
+            checks
+                .conflict
+                .update(|it| *it = it.take().filter(|(part, _)| *part != Part::Takeover));
+        };
+        Some(view! {
+            <div class="notice warning">
+                <Icon symbol=Symbol::Warning />
+                <div class="stack">
+                    <p role="alert">{text}</p>
+                    <label class="check">
+                        <input
+                            type="checkbox"
+                            prop:checked=move || checks.is_takeover_confirmed()
+                            on:change=confirm
+                        />
+                        <span>{either("Move it anyway", "仍然转移")}</span>
+                    </label>
+                    <Fault id=fresh_id() error=checks.error(Part::Takeover) takes_focus=true />
+                </div>
             </div>
         })
     }

@@ -79,11 +79,12 @@ fn since(answers: Memo<Answers>) -> AnyView {
     let notice = move || {
         let (since_ms, causes) = began.get()?;
         let at = clock_to_s(since_ms);
-        let title = say!("Requests have been failing since {at}", "请求自 {at} 起持续失败");
+        let title =
+            say!("Requests have been failing since about {at}", "请求自 {at} 左右起持续失败");
         let before = (!causes.is_empty()).then(|| {
             let lines = happenings(&causes).into_iter().map(cause).collect_view();
             view! {
-                <p>{either("Just before that:", "此前不久：")}</p>
+                <p>{either("Around that time:", "同一时段的事件：")}</p>
                 <ul>{lines}</ul>
             }
         });
@@ -155,7 +156,7 @@ fn classes(site: Site, answers: Memo<Answers>) -> AnyView {
             let name = name.clone();
             move || {
                 let (count, all) = answers.with(|it| (it.of_class(&name), it.requests));
-                format!("{} · {}", percent(count, all), format::count(count))
+                format!("{} ({})", format::count(count), percent(count, all))
             }
         };
         let tone = format!("legend {}", tone(&name).class());
@@ -218,7 +219,7 @@ fn failures(site: Site, answers: Memo<Answers>) -> AnyView {
                     let found = answers.reasons.iter().find(|(known, _)| *known == code);
                     (found.map_or(0, |found| found.1), answers.requests)
                 });
-                format!("{} · {}", format::count(count), percent(count, all))
+                format!("{} ({})", format::count(count), percent(count, all))
             }
         };
         let told = {

@@ -10,12 +10,14 @@ use crate::format;
 use crate::i18n::{either, say, texts, words};
 use crate::measured::panels::{ErrorsLately, errors_lately};
 use crate::rates::Subject;
+use crate::site::hosts::is_host_specific;
 use crate::summary::{self, ServerState, server_state};
 use crate::virtual_server::problems::about;
 
 words! {
     /// How a virtual server is, in a sentence.
     Words {
+        degraded: "Degraded: some sites are unavailable", "部分故障：部分站点不可用";
         disabled: "Disabled: clients cannot connect", "已停用：客户端无法连接";
         fails: "High error rate", "错误率高";
         refuses: "Service unavailable", "服务不可用";
@@ -29,6 +31,8 @@ words! {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     Refuses,
+    /// Only certain host names are not served.
+    Degraded,
     /// Many answers are errors, of members or of the node itself.
     Fails,
     ServesSomehow,
@@ -43,10 +47,13 @@ impl Verdict {
             site.seen.with(|seen| server.as_ref().map(|it| server_state(&it.spec, &seen.listeners)))
         });
         let has = |severity| problems.iter().any(|it| it.severity == severity);
+        let is_general_outage =
+            |it: &Diagnostic| it.severity == Severity::Critical && !is_host_specific(it);
         match state {
             Some(ServerState::Disabled) => Self::Disabled,
             Some(ServerState::NotListening) => Self::Refuses,
-            _ if has(Severity::Critical) => Self::Refuses,
+            _ if problems.iter().any(is_general_outage) => Self::Refuses,
+            _ if has(Severity::Critical) => Self::Degraded,
             Some(ServerState::Starting) | None => Self::Starting,
             Some(ServerState::Listening) => match errors {
                 Some(errors) if errors.is_grave => Self::Fails,
@@ -59,6 +66,7 @@ impl Verdict {
     fn look(self) -> (&'static str, Symbol, &'static str) {
         let words = Words::chosen();
         match self {
+            Self::Degraded => ("verdict bad", Symbol::Partial, words.degraded),
             Self::Disabled => ("verdict", Symbol::Disabled, words.disabled),
             Self::Fails => ("verdict bad", Symbol::Down, words.fails),
             Self::Refuses => ("verdict bad", Symbol::Down, words.refuses),
@@ -81,7 +89,10 @@ pub(super) fn draw(site: Site) -> AnyView {
     });
     let icon = move || view! { <Icon symbol=verdict.get().look().1 /> };
     let list = move || {
-        let line = |diagnostic: Diagnostic| view! { <li><Said diagnostic /></li> };
+        let line = |diagnostic: Diagnostic| {
+            let is_minor = diagnostic.severity != Severity::Critical;
+            view! { <li class:minor=is_minor><Said diagnostic /></li> }
+        };
         let errors = errors.get().map(|ErrorsLately { share, .. }| {
             let text =
                 say!("{share} of recent requests returned an error", "最近 {share} 的请求返回错误");

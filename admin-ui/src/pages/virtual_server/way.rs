@@ -127,7 +127,10 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
     };
     let end = match end {
         End::Answer(status) => {
-            let text = say!("Direct response: {status}", "直接响应：{status}");
+            let text = match status {
+                301..=303 | 307 | 308 => say!("Redirect: {status}", "重定向：{status}"),
+                _ => say!("Direct response: {status}", "直接响应：{status}"),
+            };
             view! { <div class="way-stop">{text}</div> }.into_any()
         }
         End::Closed => view! { <div class="way-stop">{words.closed}</div> }.into_any(),
@@ -192,9 +195,8 @@ fn rule(rule: Rule) -> AnyView {
     let when = if when.is_empty() { Words::chosen().all.to_owned() } else { when };
     view! {
         <li>
-            {title}
-            {percent}
-            <p class="quiet small">{when}</p>
+            <p>{when}</p>
+            <p class="quiet small">{title} {percent}</p>
             {never}
         </li>
     }

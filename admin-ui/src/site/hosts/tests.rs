@@ -34,3 +34,18 @@ fn a_wildcard_matches_subdomains_only() {
         assert!(!is_subdomain("*.a.test", host), "{host}");
     }
 }
+
+#[test]
+fn internationalized_names_are_shown_in_both_forms() {
+    assert_eq!(shown("xn--bcher-kva.test"), "bücher.test (xn--bcher-kva.test)");
+    assert_eq!(shown("*.xn--czru2d.xn--fiqs8s"), "*.商城.中国 (*.xn--czru2d.xn--fiqs8s)");
+    for plain in ["shop.test", "xn--.test", "xn--99999999999999.test", "xn--a.test"] {
+        assert_eq!(shown(plain), plain);
+    }
+}
+
+#[test]
+fn a_url_is_searched_by_its_host() {
+    assert_eq!(searched("https://www.shop.test:8443/cart?id=1"), "www.shop.test");
+    assert_eq!(searched("10.0.0.0/8"), "10.0.0.0/8");
+}

@@ -1,0 +1,163 @@
+//! The state of one site, which depends on its own pools and certificates and not on those of its neighbors.
+
+use std::collections::BTreeMap;
+
+use ballast_model::status::ClusterStatus;
+use ballast_model::{Diagnostic, Kind, Resource};
+
+use crate::declared::{Declared, PoolView, ServerView};
+use crate::i18n::{either, say, sentence, texts};
+use crate::list::{Cell, State};
+use crate::pages::member::down_reason;
+use crate::site::hosts::{Hosts, shown_all};
+use crate::site::listing::Listed;
+use crate::summary::{Condition, Reports, ServerState, server_state};
+
+/// How a site is, and why.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct SiteState {
+    pub(crate) state: State,
+    pub(crate) text: String,
+    pub(crate) reason: String,
+    /// Whether the reason is that of a member that is down.
+    pub(crate) is_about_member: bool,
+}
+
+/// What is known about all sites.
+pub(crate) struct Observed<'a> {
+    servers: BTreeMap<&'a str, &'a Resource<ServerView>>,
+    pools: BTreeMap<&'a str, &'a PoolView>,
+    problems: BTreeMap<&'a str, Vec<&'a Diagnostic>>,
+    reports: Reports<'a>,
+    hosts: &'a Hosts,
+    now_ms: u64,
+}
+
+impl SiteState {
+    pub(crate) fn new(state: State, text: &str, reason: String) -> Self {
+        Self { state, text: text.to_owned(), reason, is_about_member: false }
+    }
+
+    /// The worse, the smaller.
+    pub(crate) fn rank(&self) -> u8 {
+        match self.state {
+            State::Bad => 0,
+            State::Warning => 1,
+            State::Waiting => 2,
+            State::Good => 3,
+            State::Off => 4,
+        }
+    }
+}
+
+impl<'a> Observed<'a> {
+    pub(crate) fn new(
+        declared: &'a Declared,
+        status: Option<&'a ClusterStatus>,
+        hosts: &'a Hosts,
+        now_ms: u64,
+    ) -> Self {
+        let mut problems = BTreeMap::<&str, Vec<&Diagnostic>>::new();
+        for diagnostic in status.iter().flat_map(|status| &status.diagnostics) {
+            let subject = diagnostic.resource.as_ref();
+            if let Some(it) = subject.filter(|it| it.kind == Kind::Certificate.singular()) {
+                problems.entry(&it.name).or_default().push(diagnostic);
+            }
+        }
+        Self {
+            servers: declared.virtual_servers.iter().map(|it| (it.name.as_str(), it)).collect(),
+            pools: declared.pools.iter().map(|it| (it.name.as_str(), &it.spec)).collect(),
+            problems,
+            reports: Reports::new(status),
+            hosts,
+            now_ms,
+        }
+    }
+
+    /// The worst of what is known about the site's listeners, pools and certificates.
+    pub(crate) fn state(&self, site: &Listed) -> SiteState {
+        let servers = site.servers.iter().filter_map(|name| self.servers.get(name.as_str()));
+        let enabled: Vec<_> = servers.filter(|server| server.spec.enabled).collect();
+        if enabled.is_empty() {
+            return SiteState::new(State::Off, texts().disabled, String::new());
+        }
+        let uncovered = (!site.uncovered.is_empty()).then(|| {
+            let domains = shown_all(&site.uncovered);
+            let why = say!("No certificate covers {domains}", "没有证书包含 {domains}");
+            SiteState::new(State::Bad, either("Certificate error", "证书错误"), why)
+        });
+        let listeners = enabled.into_iter().filter_map(|server| self.of_server(server));
+        let pools = site.pools.iter().filter_map(|name| self.of_pool(name, site.pools.len() == 1));
+        let certificates = site.certificates.iter().filter_map(|name| self.of_certificate(name));
+        let worst =
+            listeners.chain(pools).chain(certificates).chain(uncovered).min_by_key(SiteState::rank);
+        worst
+            .unwrap_or_else(|| SiteState::new(State::Good, either("Online", "正常"), String::new()))
+    }
+
+    fn of_server(&self, server: &Resource<ServerView>) -> Option<SiteState> {
+        let (t, listeners) = (texts(), self.reports.listeners(server));
+        match server_state(&server.spec, &listeners) {
+            ServerState::NotListening => {
+                let (node, why) = listeners.iter().flat_map(|it| &it.faults).next()?;
+                Some(SiteState::new(State::Bad, t.not_listening, format!("{node}: {why}")))
+            }
+            ServerState::Starting => {
+                Some(SiteState::new(State::Waiting, t.starting, String::new()))
+            }
+            ServerState::Disabled | ServerState::Listening => None,
+        }
+    }
+
+    fn of_pool(&self, name: &str, is_only: bool) -> Option<SiteState> {
+        let spec = self.pools.get(name)?;
+        let members = self.reports.members(name, spec);
+        let has = |wanted| members.iter().any(|member| member.condition == wanted);
+        let is_up = has(Condition::Up) || has(Condition::Partial);
+        if !is_up && has(Condition::Checking) {
+            return Some(SiteState::new(State::Waiting, texts().checking, String::new()));
+        }
+        let down = members.iter().find_map(|member| {
+            let (name, why) = (&member.name, sentence(&down_reason(member)?));
+            Some(say!("{name} is down. {why}", "{name} 故障。{why}"))
+        });
+        if is_up && down.is_none() {
+            return None;
+        }
+        let serves = is_up || !is_only || (spec.fail_open && down.is_some());
+        let is_about_member = down.is_some();
+        let why = down.unwrap_or_else(|| {
+            say!("Pool {name} has no enabled members", "服务器池 {name} 没有已启用的成员")
+        });
+        let state = match serves {
+            true => SiteState::new(State::Warning, either("Degraded", "部分故障"), why),
+            false => SiteState::new(State::Bad, either("Unavailable", "服务不可用"), why),
+        };
+        Some(SiteState { is_about_member, ..state })
+    }
+
+    fn of_certificate(&self, name: &str) -> Option<SiteState> {
+        let problems = self.problems.get(name).map(Vec::as_slice).unwrap_or_default();
+        let validity = self.hosts.validities.get(name)?;
+        let Cell::State { state, text, reason, .. } = validity.state(problems, self.now_ms) else {
+            return None;
+        };
+        let dates = validity.facts.as_ref().map(|it| it.not_before_ms..it.not_after_ms);
+        let is_usable = dates.is_some_and(|dates| dates.contains(&self.now_ms));
+        let (state, title) = match state {
+            State::Good | State::Off => return None,
+            State::Waiting => (state, either("Ordering certificate", "正在申请证书")),
+            _ if is_usable => (State::Warning, either("Needs attention", "需要处理")),
+            _ => (State::Bad, either("Certificate error", "证书错误")),
+        };
+        let why = match reason.is_empty() {
+            true => say!("Certificate {name}: {text}", "证书 {name}：{text}"),
+            false => say!("Certificate {name}: {text}. {reason}", "证书 {name}：{text}。{reason}"),
+        };
+        Some(SiteState::new(
+            state,
+            title,
+            if state == State::Waiting { String::new() } else { why },
+        ))
+    }
+}

@@ -26,7 +26,7 @@ pub(crate) fn listed(texts: impl ExactSizeIterator<Item = String>) -> String {
     let shown = texts.take(LISTED_MAX_COUNT).collect::<Vec<_>>().join(", ");
     match more {
         0 => shown,
-        more => say!("{shown} and {more} more", "{shown} 等另外 {more} 项"),
+        more => say!("{shown} and {more} more", "{shown} 及另外 {more} 项"),
     }
 }
 

@@ -88,6 +88,24 @@ pub(crate) fn sentence(text: &str) -> String {
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }
 
+/// Whether Chinese typography puts a space between these characters: one is Chinese, the other a Latin letter or digit.
+pub(crate) fn needs_space(a: char, b: char) -> bool {
+    let is_chinese = |c| ('\u{4e00}'..='\u{9fff}').contains(&c);
+    (is_chinese(a) && b.is_ascii_alphanumeric()) || (a.is_ascii_alphanumeric() && is_chinese(b))
+}
+
+/// The text with those spaces. Not for text that users wrote, which must stay as it is.
+pub(crate) fn spaced(text: &str) -> String {
+    let mut spaced = String::with_capacity(text.len());
+    for c in text.chars() {
+        if spaced.chars().next_back().is_some_and(|last| needs_space(last, c)) {
+            spaced.push(' ');
+        }
+        spaced.push(c);
+    }
+    spaced
+}
+
 /// A counter as a float; it stays exact up to 2^53.
 #[expect(clippy::cast_precision_loss, reason = "what is shown has three digits")]
 pub(crate) fn f64_of(number: u64) -> f64 {

@@ -345,6 +345,18 @@ pub(crate) fn left(
     preview
 }
 
+/// As `preview`, without its warning about the quorum. That assumes that the node has failed, whereas a node that is
+/// offline or a witness keeps its vote, and a removed one no longer counts as a voter.
+pub(crate) fn with_quorum(mut preview: Preview) -> Preview {
+    let warnings = preview.warning_messages();
+    preview.warnings.clear();
+    preview.warning_keys.clear();
+    for warning in warnings.into_iter().filter(|it| it.id() != Some("preview.no_quorum")) {
+        preview.warn(warning);
+    }
+    preview
+}
+
 /// Client connections of the virtual servers on a group's addresses, on all nodes.
 pub(crate) fn connections(
     spec: &TrafficGroupSpec,

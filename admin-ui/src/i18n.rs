@@ -128,6 +128,19 @@ pub(crate) fn translated(key: Option<&MessageKey>) -> Option<String> {
     catalog::translate(key.filter(|_| language() == Language::Chinese))
 }
 
+/// The title of errors with this code in the chosen language. `None` in English, and for unknown codes.
+pub(crate) fn code_title(code: &str) -> Option<&'static str> {
+    catalog::title(code).filter(|_| language() == Language::Chinese)
+}
+
+/// The name of a plane, such as `proxy`, in the chosen language.
+pub(crate) fn plane_name(plane: &str) -> &str {
+    match language() {
+        Language::English => plane,
+        Language::Chinese => zh::plane_name(plane),
+    }
+}
+
 /// A status problem or a reason as a sentence: in the chosen language if its code is known, otherwise in English.
 pub(crate) fn sentence(diagnostic: &Diagnostic) -> String {
     let translated = (texts().diagnostic)(diagnostic);

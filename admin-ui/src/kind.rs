@@ -81,7 +81,7 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
             ["Regions", "地区"],
             [
                 "A region is a named IP list that policies can match.",
-                "地区是可供策略匹配的具名 IP 列表。",
+                "地区是一组 IP 网段（IP 地址组），供策略匹配。",
             ],
         ),
         Kind::Token => (
@@ -134,7 +134,7 @@ pub(crate) fn purpose(kind: Kind) -> &'static str {
 /// What the button says that makes one.
 pub(crate) fn new_text(kind: Kind) -> String {
     let one = one(kind);
-    say!("New {one}", "新建{one}")
+    crate::format::spaced(&say!("New {one}", "新建{one}"))
 }
 
 /// A resource by kind and name.

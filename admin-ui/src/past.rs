@@ -6,7 +6,7 @@ use ballast_model::history::{AuditEntry, HistoryEntry, Refusal};
 use ballast_model::measurements::Mark;
 use ballast_model::{AdminState, Diagnostic, Kind, ResourceRef};
 
-use crate::i18n::{self, either, say, texts};
+use crate::i18n::{self, Language, either, say, texts};
 use crate::kind;
 use crate::measured::marks::{self, Happening, happenings};
 use digest::Digest;
@@ -149,6 +149,13 @@ impl Line {
         let is_of_regions = self.resources.first().is_some_and(|it| it.kind == Kind::Region);
         match action.as_str() {
             _ if !is_node(&self.actor) || self.note.is_empty() => None,
+            "create_join_token" => Some(either(
+                "Rejoining after the cluster continued alone",
+                "集群以单节点运行后重新加入",
+            )),
+            "create_replacement_token" => {
+                Some(either("Rejoining after store corruption", "存储损坏后重新加入"))
+            }
             "undo" => Some(either("Not confirmed in time", "未在时限内确认")),
             "edit" if is_of_regions => Some(either("Temporary networks expired", "临时网段已到期")),
             _ => None,
@@ -342,8 +349,13 @@ fn deed(action: &str, subject: &str) -> String {
         "end_sessions" => {
             return say!("Ended all sessions of {subject}", "结束了 {subject} 的所有会话");
         }
-        "fail_over" => return say!("Failed over {subject}", "切换了 {subject}"),
-        "go_on_alone" => either("Continued alone", "单独继续运行"),
+        "fail_over" => {
+            return match i18n::language() {
+                Language::English => format!("Failed over {subject}"),
+                Language::Chinese => format!("切换了流量组 {}", moves(subject)),
+            };
+        }
+        "go_on_alone" => either("Continued alone", "以单节点运行"),
         "join" => either("Joined the cluster", "加入了集群"),
         "make_cluster" => return say!("Created cluster {subject}", "创建了集群 {subject}"),
         "move_node" => return say!("Moved to {subject}", "迁移到 {subject}"),
@@ -393,9 +405,26 @@ fn operation(subject: &str) -> String {
     match more {
         None => say!("{member}: {state}", "{member}：{state}"),
         Some(more) => {
-            say!("{member} and {more} more: {state}", "{member} 等另外 {more} 个成员：{state}")
+            say!("{member} and {more} more: {state}", "{member} 及另外 {more} 个成员：{state}")
         }
     }
+}
+
+/// Moved traffic groups in Chinese. Each is `GROUP [from NODE] to NODE`, the last maybe with ` and N more`.
+fn moves(subject: &str) -> String {
+    let one = |text: &str| {
+        let words: Vec<_> = text.split(' ').collect();
+        match words[..] {
+            [group, _, to] => format!("{group}（→ {to}）"),
+            [group, _, from, _, to] => format!("{group}（{from} → {to}）"),
+            [group, _, to, _, more, _] => format!("{group}（→ {to}）及另外 {more} 个"),
+            [group, _, from, _, to, _, more, _] => {
+                format!("{group}（{from} → {to}）及另外 {more} 个")
+            }
+            _ => text.to_owned(),
+        }
+    };
+    subject.split(", ").map(one).collect::<Vec<_>>().join("、")
 }
 
 /// Why a try was refused, by the code of the problem.
@@ -411,7 +440,10 @@ fn refusal(code: &str) -> String {
         }
         "second_factor_required" => either("Denied: 2FA not set up", "已拒绝：未启用双因素认证"),
         "too_many_attempts" => either("Denied: too many attempts", "已拒绝：尝试次数过多"),
-        _ => return say!("Denied: {code}", "已拒绝：{code}"),
+        _ => {
+            let why = i18n::code_title(code).unwrap_or(code);
+            return say!("Denied: {why}", "已拒绝：{why}");
+        }
     };
     text.to_owned()
 }

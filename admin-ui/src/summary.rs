@@ -59,7 +59,7 @@ pub(crate) struct Reports<'a> {
     /// The traffic of all nodes together, by virtual server.
     traffic: BTreeMap<&'a str, VirtualServerStatus>,
     /// By virtual server: a node whose kernel should forward its packets, and why it does not where nobody serves it.
-    forwarding: BTreeMap<&'a str, Vec<(&'a str, Option<&'a str>)>>,
+    forwarding: BTreeMap<&'a str, Vec<(&'a str, Option<String>)>>,
 }
 
 impl<'a> Reports<'a> {
@@ -99,7 +99,10 @@ impl<'a> Reports<'a> {
             sum.requests_total += server.flows;
             sum.failures_total += packets::failures(server);
             let why = server.reason.as_deref().or(kernel.problem.as_deref());
-            let fault = (server.served_by == ServedBy::Nobody).then(|| why.unwrap_or_default());
+            let fault = (server.served_by == ServedBy::Nobody).then(|| {
+                translated(server.reason_key.as_deref())
+                    .unwrap_or_else(|| why.unwrap_or_default().to_owned())
+            });
             self.forwarding.entry(&server.name).or_default().push((node, fault));
         }
     }
@@ -145,7 +148,7 @@ impl<'a> Reports<'a> {
     fn forwarded(&self, server: &Resource<ServerView>) -> Vec<Listener> {
         let told = self.forwarding.get(server.name.as_str()).map(Vec::as_slice).unwrap_or_default();
         let fault =
-            |(node, fault): &(&str, Option<&str>)| Some(((*node).to_owned(), (*fault)?.to_owned()));
+            |(node, fault): &(&str, Option<String>)| Some(((*node).to_owned(), fault.clone()?));
         let faults: Vec<_> = told.iter().filter_map(fault).collect();
         let listener = |span: ListenerSpan| Listener {
             address: span.to_string(),

@@ -110,6 +110,73 @@ test("a restore names the checkbox instead of the API's option", async ({ page }
   await shot(page, "zh-restore");
 });
 
+test("a file that is not JSON", async ({ page }) => {
+  await open(page, "/settings");
+  const card = page.getByRole("region", { name: "导入与导出" });
+  for (const [buffer, why] of [
+    [Buffer.from('{"pools": [],}'), "最后一项后面多了逗号"],
+    [Buffer.from('{"pools": []，"policies": []}'), "此处应为半角"],
+    [Buffer.from([0x7b, 0x22, 0xc9, 0xcc, 0x22]), "字节 0xc9 不是有效的 UTF-8"],
+  ] as const) {
+    await card.getByLabel("配置文件（JSON）").setInputFiles({ name: "ballast.json", mimeType: "application/json", buffer });
+    await card.getByRole("button", { name: "预览更改…" }).click();
+    await expect(card).toContainText(why);
+  }
+});
+
+test("the history and the audit trail", async ({ page }) => {
+  await api.put("monitors/slow", { spec: { type: "tcp", interval_ms: 5_000 } });
+  await api.put("monitors/slow", { spec: { type: "tcp", interval_ms: 6_000 } });
+  await open(page, "/changes");
+  const lines = page.locator(".past > li").filter({ hasText: "slow" });
+  await expect(lines.first()).toContainText("检查间隔 5000 → 6000");
+  await page.getByRole("navigation").getByRole("link", { name: "审计日志" }).click();
+  await expect(page.getByRole("heading", { name: "审计日志", exact: true })).toBeVisible();
+  await expect(lines.last()).toContainText("创建了");
+});
+
+test("the leader, and names and addresses on a phone", async ({ page }) => {
+  await api.put("pools/payments", { spec: { members: [{ address: "127.0.0.1", port: origin.port }] } });
+  await open(page, "/nodes");
+  await page.setViewportSize({ width: 390, height: 844 });
+  await expect(page.getByRole("rowheader")).toContainText("Leader");
+  await expect(page.getByRole("button", { name: /^移除/ })).toBeInViewport({ ratio: 1 });
+  await expectAccessible(page);
+  await shot(page, "zh-phone-nodes");
+  await page.goto(`${appliance.url}/pools`);
+  await expect.poll(() => lineCount(page.locator(".row-name", { hasText: "payments" }))).toBe(1);
+  await shot(page, "zh-phone-pools");
+  await page.goto(`${appliance.url}/virtual-servers`);
+  await expect.poll(() => lineCount(page.locator("td.address"))).toBe(1);
+  await expectAccessible(page);
+  await shot(page, "zh-phone-servers");
+});
+
+test("a port that is in use, and keys that cannot be fetched", async ({ page }) => {
+  await api.put("virtual-servers/taken", { spec: { protocol: "http", addresses: ["127.0.0.1"], ports: [await freePort()], pool: "web" } });
+  await api.put("jwt-providers/sso", { spec: { jwks_url: `http://127.0.0.1:${await freePort()}/keys` } });
+  await open(page, "/virtual-servers/taken");
+  await page.getByRole("button", { name: "编辑", exact: true }).click();
+  await page.getByRole("dialog").getByLabel("端口", { exact: true }).fill(`${origin.port}`);
+  await page.getByRole("dialog").getByRole("button", { name: "保存" }).click();
+  await expect(page.locator(".toast.bad")).toContainText("应用失败，原因见概览");
+  await page.getByRole("link", { name: "节点", exact: true }).click();
+  await expect(page.getByRole("table")).toContainText(`虚拟服务器 taken：127.0.0.1:${origin.port} 已被其他进程占用`);
+  await page.getByRole("link", { name: "概览" }).click();
+  await expect(page.getByLabel("集群健康状况")).toContainText("代理模块无法应用配置：虚拟服务器 taken：");
+  await page.goto(`${appliance.url}/jwt-providers/sso`);
+  await expect(page.locator("#main .notice")).toContainText("无法连接：连接被拒绝");
+  await shot(page, "zh-jwks");
+});
+
+function lineCount(text: Locator): Promise<number> {
+  return text.evaluate((element) => {
+    const range = document.createRange();
+    range.selectNodeContents(element);
+    return new Set([...range.getClientRects()].map((line) => Math.round(line.top))).size;
+  });
+}
+
 async function open(page: Page, path: string): Promise<void> {
   await signIn(page, appliance.url + path);
   await page.getByRole("button", { name: "简体中文" }).click();

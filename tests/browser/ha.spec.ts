@@ -291,10 +291,11 @@ test("the death of an owner is seen as it happens, with the gap and why", async 
 
   lab.kill("node-2");
   await expect(cell(page, "blue", "node-1")).toContainText("Active");
-  await expect(newest(page, "blue")).toContainText(/The owner stopped advertising|The owner's process exited/);
+  await expect(newest(page, "blue")).toContainText(/The previous owner stopped advertising|The previous owner's process exited/);
   await expect(newest(page, "blue")).toContainText(/silence \d+ ms/);
   await expect(cell(page, "blue", "node-2")).toContainText("Not responding");
   await expect(nodeCard(page, "node-2")).toContainText("Not responding");
+  await expect(nodeCard(page, "node-2")).not.toContainText("In service");
   await expect(page.getByText("Incomplete: no response from node-2")).toBeVisible();
   await expectAccessible(page);
   await shot(page, "ha-death");
@@ -305,6 +306,8 @@ test("addresses that nobody owns are cried out on both pages", async ({ page }) 
   await page.getByRole("button", { name: "Take offline node-1" }).click();
   const dialog = page.getByRole("dialog", { name: "Take offline: node-1" });
   await expect(dialog.getByText("node-1 → no owner")).toHaveCount(2);
+  await expect(dialog).toContainText("would have no owner");
+  await expect(dialog, "an offline node keeps its vote").not.toContainText("quorum");
   await expectAccessible(page);
   await dialog.getByRole("button", { name: "Take offline" }).click();
   await expect(page.getByText("No node owns blue")).toBeVisible();

@@ -13,7 +13,7 @@ use leptos_router::components::A;
 use web_sys::{Element, HtmlInputElement};
 
 use super::recall::recalled;
-use super::state::monitor_link;
+use super::state::{monitor_link, with_code};
 use super::{
     Badge, Button, ConditionBadge, Finder, HealthBar, Icon, Look, Sparkline, Symbol, Tone,
 };
@@ -54,6 +54,8 @@ pub(crate) struct BulkAction {
     pub(crate) symbol: Symbol,
     pub(crate) look: Look,
     pub(crate) run: Callback<Vec<String>>,
+    /// Whether the user may do it to the row of that name; `None` allows every row. Other rows cannot be selected.
+    pub(crate) allows: Option<Callback<String, bool>>,
 }
 
 /// What can be done with each row, where it has no page of its own.
@@ -78,6 +80,8 @@ struct View {
     place: RwSignal<(usize, usize)>,
     /// The names of the rows that the search leaves, in order.
     order: Memo<Vec<String>>,
+    /// The names of the rows that an action does not allow.
+    locked: Memo<HashSet<String>>,
 }
 
 /// The rows that are part of the page.
@@ -90,7 +94,12 @@ struct Drawn {
 }
 
 impl View {
-    fn new(rows: Signal<Arc<Vec<Row>>>, sort: Sort) -> Self {
+    fn new(rows: Signal<Arc<Vec<Row>>>, sort: Sort, actions: &[BulkAction]) -> Self {
+        let checks: Vec<_> = actions.iter().filter_map(|action| action.allows).collect();
+        let locked = Memo::new(move |_| {
+            let is_locked = |row: &&Row| checks.iter().any(|allows| !allows.run(row.name.clone()));
+            rows.with(|rows| rows.iter().filter(is_locked).map(|row| row.name.clone()).collect())
+        });
         let search = recalled();
         let sort = RwSignal::new(sort);
         let order = Memo::new(move |_| {
@@ -107,7 +116,12 @@ impl View {
             anchor: StoredValue::new(String::new()),
             place: RwSignal::new((0, view_height())),
             order,
+            locked,
         }
+    }
+
+    fn can_select(self, name: &str) -> bool {
+        self.locked.with(|locked| !locked.contains(name))
     }
 
     fn is_long(self) -> bool {
@@ -143,11 +157,12 @@ impl View {
         drawn
     }
 
-    /// Those of the selected rows that are still there.
+    /// Those of the selected rows that are still there and not locked. A range or "Select all" may include others.
     fn chosen(self) -> Vec<String> {
-        let is_there =
-            |name: &&String| self.rows.with_untracked(|rows| list::row(rows, name).is_some());
-        self.selected.with_untracked(|names| names.iter().filter(is_there).cloned().collect())
+        let is_there = |name: &&String| {
+            self.can_select(name) && self.rows.with(|rows| list::row(rows, name).is_some())
+        };
+        self.selected.with(|names| names.iter().filter(is_there).cloned().collect())
     }
 }
 
@@ -165,7 +180,7 @@ pub(crate) fn List(
     #[prop(optional)]
     row_actions: Option<RowActions>,
 ) -> impl IntoView {
-    let view = View::new(rows, Sort { column: first, is_descending: false });
+    let view = View::new(rows, Sort { column: first, is_descending: false }, &actions);
     let can_select = !actions.is_empty();
     let has_buttons = row_actions.is_some();
     let width = columns.len() + 1 + usize::from(can_select) + usize::from(has_buttons);
@@ -269,12 +284,14 @@ fn Heads(view: View, columns: Vec<Column>, can_select: bool, has_buttons: bool) 
     let others = columns.into_iter().enumerate();
     let others = others.map(|(i, column)| head(Some(i), column.title, column.class)).collect_view();
     let all = move || {
-        let count = view.order.with(Vec::len);
-        count > 0
-            && view.selected.with(|names| {
-                view.order.with(|order| order.iter().all(|name| names.contains(name)))
+        view.selected.with(|names| {
+            view.order.with(|order| {
+                let mut open = order.iter().filter(|name| view.can_select(name)).peekable();
+                open.peek().is_some() && open.all(|name| names.contains(name))
             })
+        })
     };
+    let is_all_locked = move || view.locked.with(HashSet::len) == view.rows.with(|rows| rows.len());
     let toggle = move |event| {
         let names =
             if event_target_checked(&event) { view.order.get_untracked() } else { Vec::new() };
@@ -291,6 +308,7 @@ fn Heads(view: View, columns: Vec<Column>, can_select: bool, has_buttons: bool) 
                                     type="checkbox"
                                     aria-label=Words::chosen().select_all
                                     prop:checked=all
+                                    hidden=is_all_locked
                                     on:change=toggle
                                 />
                             </td>
@@ -387,7 +405,13 @@ fn Pick(view: View, name: String) -> impl IntoView {
     };
     view! {
         <td class="pick">
-            <input type="checkbox" aria-label=label prop:checked=is_chosen on:click=toggle />
+            <input
+                type="checkbox"
+                aria-label=label
+                prop:checked=is_chosen
+                hidden=move || !view.can_select(&name.read_value())
+                on:click=toggle
+            />
         </td>
     }
 }
@@ -429,8 +453,8 @@ fn draw(cell: &Cell, class: &'static str) -> AnyView {
         }
         Cell::State { state, text, reason, .. } => {
             let (tone, symbol) = look(*state);
-            let reason =
-                (!reason.is_empty()).then(|| view! { <p class="reason note">{reason.clone()}</p> });
+            let reason = (!reason.is_empty())
+                .then(|| view! { <p class="reason note">{with_code(reason)}</p> });
             view! {
                 <td class=class>
                     <Badge tone symbol text=text.clone() />
@@ -455,14 +479,11 @@ fn look(state: State) -> (Tone, Symbol) {
 /// What can be done to all that is selected; there while something is.
 #[component]
 fn Selection(view: View, actions: Vec<BulkAction>) -> impl IntoView {
-    let count = Memo::new(move |_| {
-        let is_there = |row: &&Row| view.selected.with(|names| names.contains(&row.name));
-        view.rows.with(|rows| rows.iter().filter(is_there).count())
-    });
+    let count = Memo::new(move |_| view.chosen().len());
     let buttons = move || {
         let button = |action: BulkAction| {
             let press = move || {
-                let chosen = view.chosen();
+                let chosen = untrack(|| view.chosen());
                 if !chosen.is_empty() {
                     action.run.run(chosen);
                 }

@@ -65,7 +65,7 @@ fn links(resources: Vec<ResourceRef>) -> AnyView {
     let link = |resource: ResourceRef| view! { <li><ObjectLink resource /></li> };
     let more = resources.len().saturating_sub(LINK_MAX_COUNT);
     let more = (more > 0).then(|| {
-        let more = say!("and {more} more", "等另外 {more} 项");
+        let more = say!("and {more} more", "及另外 {more} 项");
         view! { <li class="quiet">{more}</li> }
     });
     let links = resources.into_iter().take(LINK_MAX_COUNT).map(link).collect_view();

@@ -66,7 +66,7 @@ pub(crate) fn Failure(#[prop(into)] title: String, problem: Problem) -> impl Int
 pub(crate) fn Why(told: Told) -> impl IntoView {
     let Told { text, foreign } = told;
     let foreign = (!foreign.is_empty()).then(|| view! { <span lang="en">{foreign}</span> });
-    view! { <p>{text} " " {foreign}</p> }
+    view! { <p>{with_code(&text)} " " {foreign}</p> }
 }
 
 /// Text from the cluster. It is translated if it is a message with a key, and otherwise marked as English.
@@ -80,7 +80,7 @@ pub(crate) fn Foreign(#[prop(into)] text: Message) -> impl IntoView {
 }
 
 /// Shows what is between backticks as code.
-fn with_code(text: &str) -> AnyView {
+pub(super) fn with_code(text: &str) -> AnyView {
     if !text.matches('`').count().is_multiple_of(2) {
         return text.to_owned().into_any();
     }

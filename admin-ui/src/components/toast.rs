@@ -62,7 +62,8 @@ impl Toasts {
 
     /// A change was taken, and `undo` takes it back; these nodes don't carry it out yet.
     pub(crate) fn undoable(self, title: impl Into<String>, not_applied: &[String], undo: Undo) {
-        let key = self.push(true, title.into(), not_yet_on(not_applied), Some(undo));
+        let is_good = !not_applied.iter().any(|entry| has_failed(entry));
+        let key = self.push(is_good, title.into(), not_yet_on(not_applied), Some(undo));
         self.dismiss_after(key, UNDOABLE_MS);
     }
 
@@ -71,7 +72,8 @@ impl Toasts {
         match not_applied {
             [] => self.good(title),
             nodes => {
-                self.push(true, title.into(), not_yet_on(nodes), None);
+                let is_good = !nodes.iter().any(|entry| has_failed(entry));
+                self.push(is_good, title.into(), not_yet_on(nodes), None);
             }
         }
     }
@@ -106,10 +108,19 @@ impl Toasts {
     }
 }
 
+/// Whether an entry of `not_applied` names a node that tried to apply the change and failed, so that waiting is no use.
+fn has_failed(entry: &str) -> bool {
+    matches!(entry.split_once('='), Some((_, "disk_full" | "error")))
+}
+
 /// Says which nodes don't carry a change out yet.
 fn not_yet_on(nodes: &[String]) -> Told {
     let named = |entry: &String| match entry.split_once('=') {
         Some((node, "unreachable")) => say!("{node} (unreachable)", "{node}（无法访问）"),
+        Some((node, "disk_full")) => say!("{node} (disk full)", "{node}（磁盘已满）"),
+        Some((node, "error")) => {
+            say!("{node} (failed; see Overview)", "{node}（应用失败，原因见概览）")
+        }
         Some((node, _)) => node.to_owned(),
         None => entry.clone(),
     };

@@ -59,3 +59,10 @@ fn sizes_have_the_digits_that_matter() {
     let sizes = [0, 999, 1_234, 999_499, 5_000_000, 340_000_000_000, 2_000_000_000_000].map(size);
     assert_eq!(sizes, ["0 B", "999 B", "1.2 kB", "999 kB", "5.0 MB", "340 GB", "2.0 TB"]);
 }
+
+#[test]
+fn latin_words_are_set_off_from_chinese_ones() {
+    assert_eq!(spaced("新建ACME 账户"), "新建 ACME 账户");
+    assert_eq!(spaced("lb1，200 ms前"), "lb1，200 ms 前");
+    assert_eq!(spaced("New ACME account"), "New ACME account");
+}

@@ -373,3 +373,12 @@ fn connections_of_a_group_are_those_on_its_addresses() {
     }
     assert_eq!(connections(&group("blue").spec, &servers, Some(&status)), 7);
 }
+
+#[test]
+fn a_node_that_keeps_running_does_not_cost_the_quorum() {
+    let no_owner = ballast_model::message!("preview.no_owner", "no owner");
+    let mut preview = Preview::default();
+    preview.warn(ballast_model::message!("preview.no_quorum", "no quorum"));
+    preview.warn(no_owner.clone());
+    assert_eq!(with_quorum(preview).warning_messages(), [no_owner]);
+}

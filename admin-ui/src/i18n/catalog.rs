@@ -64,18 +64,28 @@ fn fill(template: &str, mut parameter: impl FnMut(&str) -> Option<String>) -> Op
     let mut filled = String::new();
     let mut rest = template;
     while let Some(at) = rest.find(['{', '}']) {
-        filled.push_str(&rest[..at]);
+        append(&mut filled, &rest[..at]);
         rest = &rest[at..];
         if rest.starts_with("{{") || rest.starts_with("}}") {
             filled.push_str(&rest[..1]);
             rest = &rest[2..];
         } else {
             let (name, after) = rest.strip_prefix('{')?.split_once('}')?;
-            filled.push_str(&parameter(name)?);
+            append(&mut filled, &parameter(name)?);
             rest = after;
         }
     }
-    Some(filled + rest)
+    append(&mut filled, rest);
+    Some(filled)
+}
+
+/// Appends a piece, after a space where Chinese and Latin text would touch.
+fn append(text: &mut String, piece: &str) {
+    let seam = text.chars().next_back().zip(piece.chars().next());
+    if seam.is_some_and(|(last, first)| crate::format::needs_space(last, first)) {
+        text.push(' ');
+    }
+    text.push_str(piece);
 }
 
 #[cfg(test)]

@@ -95,3 +95,29 @@ fn problems_of_newer_nodes_are_told_in_the_clusters_words() {
     assert_eq!((Language::Chinese.texts().diagnostic)(&newer), None);
     assert_eq!((Language::English.texts().diagnostic)(&newer).as_deref(), Some("disk is full"));
 }
+
+#[test]
+fn the_raft_leader_is_not_called_a_master_in_chinese() {
+    use ballast_model::diagnostic::samples;
+    let t = Language::Chinese.texts();
+    let mut all: Vec<_> = samples::all().iter().filter_map(t.diagnostic).collect();
+    all.extend([t.leader, t.raft_leader].map(str::to_owned));
+    all.extend(include_str!("../../assets/messages.txt").lines().map(str::to_owned));
+    all.retain(|text| text.contains("主节点"));
+    assert_eq!(all, [""; 0], "it would read as the VRRP master");
+}
+
+#[test]
+fn a_total_outage_does_not_read_as_a_partial_one() {
+    use ballast_model::diagnostic::{Clients, IssuanceProblem, ServingProblem};
+    let problem = Diagnostic::from(ServingProblem::Unserved {
+        virtual_servers: vec!["shop".to_owned()],
+        clients: Clients::All,
+        hosts: Vec::new(),
+        answers_http: false,
+        nodes: Vec::new(),
+        cause: IssuanceProblem::Awaited { certificate: "shop".to_owned() }.into(),
+    });
+    let text = (Language::Chinese.texts().diagnostic)(&problem).unwrap();
+    assert!(text.contains("无法为任何客户端提供服务"), "{text}");
+}

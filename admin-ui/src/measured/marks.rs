@@ -4,7 +4,7 @@ use ballast_model::measurements::{Mark, MarkBody};
 use ballast_model::status::Health;
 use ballast_model::{Diagnostic, Kind, ResourceRef};
 
-use crate::format::f64_of;
+use crate::format::{f64_of, spaced};
 use crate::i18n::{Language, language, say};
 use crate::index::reference;
 use crate::kind;
@@ -69,7 +69,7 @@ impl Tick {
     pub(crate) fn title(&self) -> String {
         let mut lines: Vec<_> = self.texts.iter().take(TOOLTIP_MAX_COUNT).cloned().collect();
         let more = self.texts.len() - lines.len();
-        lines.extend((more > 0).then(|| say!("and {more} more", "等另外 {more} 项")));
+        lines.extend((more > 0).then(|| say!("and {more} more", "及另外 {more} 项")));
         lines.join("\n")
     }
 }
@@ -129,20 +129,20 @@ fn happening(mark: &Mark) -> Happening {
             let names: Vec<_> = names.map(|it| kind::title(it.kind, &it.name)).collect();
             let names = names.join(", ");
             let text = match changed.len().saturating_sub(NAMED_MAX_COUNT) {
-                0 => say!("{actor} changed {names}", "{actor} 更改了 {names}"),
+                0 => say!("{actor} changed {names}", "{actor} 更改了{names}"),
                 more if changed.len() >= LISTED_MAX_COUNT => say!(
                     "{actor} changed {names} and at least {more} more",
-                    "{actor} 更改了 {names} 及另外至少 {more} 项"
+                    "{actor} 更改了{names} 及另外至少 {more} 项"
                 ),
                 more => say!(
                     "{actor} changed {names} and {more} more",
-                    "{actor} 更改了 {names} 等另外 {more} 项"
+                    "{actor} 更改了{names} 及另外 {more} 项"
                 ),
             };
             // A node's own comment is in English; the change's page has it translated.
             let is_readable = !is_node(actor) || language() == Language::English;
             let note = note.clone().filter(|_| is_readable).unwrap_or_default();
-            (What::Changed, text, note, None, About::Change(*index).path())
+            (What::Changed, spaced(&text), note, None, About::Change(*index).path())
         }
         MarkBody::Ha { node, group, .. } => {
             let text = say!("{node} took over {group}", "{node} 接管了 {group}");
@@ -175,6 +175,9 @@ fn cause(mark: &Mark) -> Option<Diagnostic> {
     let (MarkBody::Ha { reason, .. } | MarkBody::Health { reason, .. }) = &mark.body else {
         return None;
     };
-    let of_text = || (!reason.is_empty()).then(|| Diagnostic::text_only(reason));
+    // The details of a passed check exist in English only, and add little to "recovered".
+    let is_recovery = matches!(mark.body, MarkBody::Health { health: Health::Up, .. });
+    let is_shown = !reason.is_empty() && (!is_recovery || language() == Language::English);
+    let of_text = || is_shown.then(|| Diagnostic::text_only(reason));
     mark.diagnostic.as_deref().cloned().or_else(of_text)
 }

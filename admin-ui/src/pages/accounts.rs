@@ -121,12 +121,14 @@ pub(crate) fn Users() -> impl IntoView {
             symbol: Symbol::SignOut,
             look: Look::Plain,
             run: end,
+            allows: None,
         });
         actions.push(BulkAction {
             text: either("Reset 2FA…", "重置双因素认证…"),
             symbol: Symbol::Remove,
             look: Look::Plain,
             run: reset,
+            allows: None,
         });
     }
     view! {

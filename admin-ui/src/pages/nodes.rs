@@ -14,7 +14,7 @@ use leptos::task::spawn_local;
 use super::{name_page, role_text};
 use crate::components::{Badge, Button, Foreign, Icon, Loading, Look, Symbol, Table, Tone};
 use crate::format;
-use crate::i18n::{either, say, texts, words};
+use crate::i18n::{either, plane_name, say, texts, words};
 use crate::live::Live;
 use crate::session::Session;
 use alone::{ContinueAlone, Dropped};
@@ -121,7 +121,7 @@ pub(crate) fn Nodes() -> impl IntoView {
         <ContinueAlone desk is_admin />
         <Dropped desk is_admin />
         <Steps desk />
-        <section class="card">
+        <section class="card node-table">
             <Show when=move || loaded.get() fallback=|| view! { <Loading /> }>
                 <Table caption=t.nodes heads=heads.clone()>
                     <For each=move || names.get() key=String::clone children=row />
@@ -181,7 +181,7 @@ fn step_text(step: &ClusterStep) -> String {
         }
         ClusterStep::Leaving { node_id } => say!(
             "Node ID {node_id} was removed but remains a voter until the other nodes can form a quorum without it",
-            "ID 为 {node_id} 的节点已移除，但在其余节点能够达到法定人数之前仍是投票节点"
+            "ID 为 {node_id} 的节点已移除，但在其余节点能够构成多数派之前仍是投票节点"
         ),
     }
 }
@@ -279,15 +279,15 @@ fn draw(live: Live, report: &NodeReport, leader: Option<&str>, index: u64) -> An
             <Badge tone symbol text />
             {error.map(|text| view! { <p class="reason"><Foreign text /></p> })}
         </td>
-        <td>{status.map(replication)}</td>
-        <td class="number">{status.map(|status| applied(status, index))}</td>
-        <td>{status.map(|s| s.planes.iter().map(plane).collect_view())}</td>
-        <td>{addresses(live, &name)}</td>
-        <td>
+        <td class="nowrap" data-label=t.replication>{status.map(replication)}</td>
+        <td class="number" data-label=t.applied>{status.map(|status| applied(status, index))}</td>
+        <td class="broad" data-label=t.planes>{status.map(|s| s.planes.iter().map(|it| plane(s, it)).collect_view())}</td>
+        <td class="broad" data-label=t.addresses>{addresses(live, &name)}</td>
+        <td data-label=t.version>
             {status.map_or_else(unknown, |status| status.version.clone())}
             {status.map(|status| status.old_processes.iter().map(old_process).collect_view())}
         </td>
-        <td class="number nowrap">{uptime.unwrap_or_else(unknown)}</td>
+        <td class="number nowrap" data-label=t.uptime>{uptime.unwrap_or_else(unknown)}</td>
     }
     .into_any()
 }
@@ -346,11 +346,11 @@ fn applied(status: &NodeStatus, index: u64) -> AnyView {
     .into_any()
 }
 
-fn plane(plane: &PlaneStatus) -> AnyView {
-    let error = plane.error.clone();
+fn plane(status: &NodeStatus, plane: &PlaneStatus) -> AnyView {
+    let error = plane.error_message(&status.listeners);
     view! {
         <div class="nowrap">
-            {plane.plane.clone()} " "
+            {plane_name(&plane.plane).to_owned()} " "
             <span class="quiet">{format::count(plane.applied_index)}</span>
         </div>
         {error.map(|text| view! { <p class="reason"><Foreign text /></p> })}

@@ -2,7 +2,8 @@
 
 mod tabs;
 
-use ballast_model::{Kind, Problem};
+use ballast_model::diagnostic::Subject;
+use ballast_model::{Diagnostic, Kind, Problem};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use leptos_router::components::A;
@@ -13,7 +14,7 @@ use super::certificate::CertificateCard;
 use super::objects::named;
 use super::{NotFound, name_page};
 use crate::components::{
-    Button, Empty, Failure, Icon, Loading, Snippets, Symbol, UsedBy, Uses, symbol_of,
+    Button, Empty, Failure, Icon, Loading, Said, Snippets, Symbol, UsedBy, Uses, symbol_of,
 };
 use crate::editor::{Editor, PolicyRules, forms};
 use crate::facts;
@@ -83,23 +84,46 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         }
         (Some(Read::Gone), _) => {
             let title = kind::title(kind, &wanted);
-            let title = say!("Could not find {title}", "找不到{title}");
+            let title = crate::format::spaced(&say!("Could not find {title}", "找不到{title}"));
             view! { <Empty symbol=symbol_of(kind) title /> }.into_any()
         }
         (Some(Read::There(document)), Some(forms)) => summary(kind, &wanted, forms, &document),
         _ => view! { <Loading /> }.into_any(),
     };
     let own = (kind == Kind::Certificate).then(|| certificate_of(&name, read));
+    let problems = (kind == Kind::JwtProvider).then(|| problems_of(kind, name.clone()));
     let rules = (kind == Kind::Policy).then(|| view! { <PolicyRules name=name.clone() /> });
     view! {
         <BackToAll kind />
         <ObjectHead kind name=name.clone() />
         <ObjectTabs kind name>
+            {problems}
             {rules}
             {own}
             {content}
         </ObjectTabs>
     }
+}
+
+/// The status problems that are about this resource.
+fn problems_of(kind: Kind, name: String) -> AnyView {
+    let live = Live::here();
+    let problems = Memo::new(move |_| {
+        let is_it = |it: &Subject| it.kind == kind.singular() && it.name == name;
+        live.status.with(|status| {
+            let all = status.iter().flat_map(|status| &status.diagnostics);
+            all.filter(|it| it.resource.as_ref().is_some_and(is_it)).cloned().collect::<Vec<_>>()
+        })
+    });
+    let notice = |diagnostic: Diagnostic| {
+        view! {
+            <div class="notice warning" role="status">
+                <Icon symbol=Symbol::Warning />
+                <p><Said diagnostic /></p>
+            </div>
+        }
+    };
+    (move || problems.get().into_iter().map(notice).collect_view()).into_any()
 }
 
 /// What clients see of a certificate, once that is known.
@@ -231,12 +255,16 @@ fn summary(kind: Kind, name: &str, forms: &'static Forms, document: &Value) -> A
         (!text.is_empty()).then(|| pair(field.label.chosen(), text.into_any()))
     });
     let told = told.collect_view();
+    let http = spec.get("http").filter(|_| kind == Kind::Monitor && spec["type"] == "http");
+    let path = http.and_then(|http| Some(http.get("path")?.as_str()?.to_owned()));
+    let path = path.map(|path| pair(either("Path", "路径"), path.into_any()));
     let changed = document.get("updated_at_ms").and_then(Value::as_u64);
     let changed = changed.map(|at_ms| pair(Words::chosen().changed, clock(at_ms).into_any()));
     view! {
         <section class="card" aria-label=texts().summary>
             <dl class="facts-list">
                 {told}
+                {path}
                 {pair(Words::chosen().uses, view! { <Uses kind name=name /> }.into_any())}
                 {pair(texts().used_by, view! { <UsedBy kind name=name /> }.into_any())}
                 {changed}

@@ -17,7 +17,7 @@ use crate::editor::forms;
 use crate::facts;
 use crate::forms::{Field, Forms};
 use crate::heed::heed;
-use crate::i18n::{either, texts};
+use crate::i18n::{say, texts};
 use crate::index::Index;
 use crate::kind;
 use crate::list::{Cell, Row};
@@ -90,7 +90,8 @@ fn OfKind(kind: Kind) -> impl IntoView {
             };
         }
         if is_empty.get() {
-            let title = either("None yet", "尚无");
+            let one = kind::one(kind);
+            let title = crate::format::spaced(&say!("None yet", "尚无{one}"));
             return view! { <Empty symbol=symbol_of(kind) title hint=kind::purpose(kind) /> }
                 .into_any();
         }

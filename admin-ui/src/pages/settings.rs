@@ -8,7 +8,7 @@ mod restore;
 use std::sync::Arc;
 
 use ballast_client::{ClientError, ExportOptions};
-use ballast_model::{Problem, Role, json};
+use ballast_model::{Message, Problem, Role, json};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde_json::Value;
@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::changes::ReviewDialog;
 use super::name_page;
 use crate::components::{Button, Empty, Failure, Symbol};
-use crate::i18n::{say, words};
+use crate::i18n::{say, translated, words};
 use crate::session::{Session, explain};
 use crate::writing::Wanted;
 use backup::BackupCard;
@@ -167,11 +167,13 @@ fn WholeCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
 
 /// The declaration in a file, or why there is none.
 fn read(content: &[u8]) -> Result<Value, String> {
-    json::read(content).map_err(|error| {
-        let (why, line, column) = (error.why, error.line, error.column);
+    let read = json::decode_keyed(content).and_then(|text| json::parse_keyed(&text));
+    read.map_err(|error| {
+        let error = Message::from(error);
+        let why = translated(error.key.as_deref()).unwrap_or(error.text);
         say!(
-            "Invalid JSON at line {line}, column {column}: {why}. For YAML, use `ballastctl apply -f`",
-            "不是有效的 JSON：第 {line} 行第 {column} 列：{why}。YAML 请使用 `ballastctl apply -f`"
+            "Invalid JSON at {why}. For YAML, use ballastctl apply -f",
+            "不是有效的 JSON：{why}。YAML 文件请使用 ballastctl apply -f"
         )
     })
 }

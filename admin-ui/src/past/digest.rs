@@ -5,6 +5,8 @@ use ballast_model::plan::{PlanAction, PlanItem};
 use serde_json::Value;
 
 use crate::facts::listed;
+use crate::format::spaced;
+use crate::forms::Forms;
 use crate::i18n::{either, say};
 
 /// Longer values are left to the change's own page.
@@ -38,7 +40,8 @@ enum Edit {
 }
 
 impl Digest {
-    pub(crate) fn new(items: &[PlanItem]) -> Self {
+    /// Without `labels`, fields have the API's names.
+    pub(crate) fn new(items: &[PlanItem], labels: Option<&Forms>) -> Self {
         let count = |action| items.iter().filter(|item| item.action == action).count();
         let [created, changed, deleted] =
             [PlanAction::Create, PlanAction::Update, PlanAction::Delete].map(count);
@@ -48,7 +51,7 @@ impl Digest {
             _ => None,
         };
         let summary = match items {
-            [item] => fields(&item.fields),
+            [item] => fields(item, labels),
             _ if verb.is_some() => {
                 let count = created + deleted;
                 say!("{count} resources", "{count} 项资源")
@@ -81,7 +84,7 @@ impl Entries {
 }
 
 impl Edit {
-    fn of(diff: &FieldDiff) -> Self {
+    fn of(diff: &FieldDiff, label: Option<&str>) -> Self {
         let pointer = diff.pointer.strip_prefix("/spec").unwrap_or(&diff.pointer);
         let segments: Vec<_> = pointer.split('/').skip(1).collect();
         let (entries, rest) = match segments.as_slice() {
@@ -95,13 +98,16 @@ impl Edit {
             None => {}
         }
         let names = rest.iter().copied().filter(|it| it.parse::<usize>().is_err());
-        let name = names.collect::<Vec<_>>().join(".");
+        let name = match label {
+            Some(label) => without_positions(label, entries.is_some()),
+            None => names.collect::<Vec<_>>().join("."),
+        };
         let is_reordered = diff.elements.last().is_some_and(|last| last == "order")
             && diff.after.as_ref().is_some_and(Value::is_array);
         let text = match (short(diff.before.as_ref()), short(diff.after.as_ref())) {
-            _ if is_reordered => say!("{name} reordered", "{name} 已重新排序"),
+            _ if is_reordered => spaced(&say!("{name} reordered", "{name}已重新排序")),
             (Some(before), Some(after)) => format!("{name} {before} → {after}"),
-            _ => say!("{name} changed", "{name} 已更改"),
+            _ => spaced(&say!("{name} changed", "{name}已更改")),
         };
         Self::Field(entries, text)
     }
@@ -118,7 +124,7 @@ impl Edit {
             }
             Self::Field(Some(entries), text) => {
                 let entries = entries.counted(count);
-                say!("{text} for {entries}", "{entries}的 {text}")
+                say!("{text} for {entries}", "{entries}：{text}")
             }
             Self::Field(None, text) => text.clone(),
         }
@@ -126,15 +132,26 @@ impl Edit {
 }
 
 /// The differences in one resource, with identical ones counted.
-fn fields(diffs: &[FieldDiff]) -> String {
+fn fields(item: &PlanItem, labels: Option<&Forms>) -> String {
     let mut counts = Vec::<(Edit, usize)>::new();
-    for edit in diffs.iter().map(Edit::of) {
+    for diff in &item.fields {
+        let label = labels.and_then(|forms| forms.name_of(item.resource.kind, &diff.pointer));
+        let edit = Edit::of(diff, label.as_deref());
         match counts.iter_mut().find(|(known, _)| *known == edit) {
             Some((_, count)) => *count += 1,
             None => counts.push((edit, 1)),
         }
     }
     listed(counts.iter().map(|(edit, count)| edit.describe(*count)))
+}
+
+/// A label such as "Members 2, Port" without the positions, and without the list if that `is_counted`.
+fn without_positions(label: &str, is_counted: bool) -> String {
+    let parts = label.split(", ").skip(usize::from(is_counted)).map(|part| {
+        let numbered = part.rsplit_once(' ').filter(|(_, last)| last.parse::<usize>().is_ok());
+        numbered.map_or(part, |(name, _)| name)
+    });
+    parts.collect::<Vec<_>>().join(" / ")
 }
 
 /// A value that fits into a summary.
@@ -146,6 +163,8 @@ fn short(value: Option<&Value>) -> Option<String> {
         Some(Value::String(text)) => {
             (text != SECRET && text.chars().count() <= VALUE_MAX_CHARS).then(|| text.clone())
         }
+        Some(Value::Bool(true)) => Some(either("true", "是").to_owned()),
+        Some(Value::Bool(false)) => Some(either("false", "否").to_owned()),
         Some(Value::Array(_) | Value::Object(_)) => None,
         Some(other) => Some(other.to_string()),
     }

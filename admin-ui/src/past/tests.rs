@@ -192,7 +192,7 @@ fn a_digest_counts_identical_differences() {
     let summary = |before: serde_json::Value, after: serde_json::Value| {
         let fields = ballast_model::diff::diff(&json!({"spec": before}), &json!({"spec": after}));
         let resource = reference(Kind::Pool, "web");
-        Digest::new(&[PlanItem { action: PlanAction::Update, resource, fields }]).summary
+        Digest::new(&[PlanItem { action: PlanAction::Update, resource, fields }], None).summary
     };
     let pool = |count: u16, weight: u32| {
         let member = |port| json!({"address": "192.0.2.1", "port": port, "weight": weight});
@@ -213,7 +213,7 @@ fn a_search_covers_resources_that_only_the_details_list() {
         resource: reference(Kind::Pool, name),
         fields: Vec::new(),
     };
-    let digest = Digest::new(&[item("first"), item("last")]);
+    let digest = Digest::new(&[item("first"), item("last")], None);
     assert_eq!((digest.verb, digest.summary.as_str()), (Some("Created"), "2 resources"));
     let line = Line::of_change(&change(7, "edit", &[(Kind::Pool, "first")]));
     assert!(!line.holds_with("ada last", None));
@@ -230,4 +230,13 @@ fn an_automatic_rollback_is_explained_by_the_console() {
     };
     assert_eq!(note("node/lb1"), "Not confirmed in time");
     assert_eq!(note("user/ada"), "as stored");
+}
+
+#[test]
+fn moved_groups_are_told_in_chinese() {
+    assert_eq!(moves("vip from lb1 to lb2"), "vip（lb1 → lb2）");
+    assert_eq!(
+        moves("a to lb2, b from lb1 to lb2 and 3 more"),
+        "a（→ lb2）、b（lb1 → lb2）及另外 3 个"
+    );
 }

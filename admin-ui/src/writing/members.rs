@@ -149,7 +149,7 @@ fn done_text(done: &[Step]) -> String {
     };
     match is_alike {
         true => (texts().member_changed)(&who, state_text(first.action)),
-        false => say!("{who} reverted", "{who}已恢复原状"),
+        false => crate::format::spaced(&say!("{who} reverted", "{who}已恢复原状")),
     }
 }
 

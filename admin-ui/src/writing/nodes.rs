@@ -40,7 +40,7 @@ impl Writer {
         let report = self.session.client().continue_alone(cluster_name).await;
         self.live.refresh();
         report.map_err(|error| explain_write(&error))?;
-        self.toasts.good(either("This node is continuing alone", "本节点已单独继续运行"));
+        self.toasts.good(either("This node is continuing alone", "本节点已以单节点运行"));
         Ok(())
     }
 

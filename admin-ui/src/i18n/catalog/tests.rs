@@ -30,7 +30,7 @@ fn nested_messages_are_translated_and_values_stay_text() {
         message!("used", "{name}: {users}", name = "{users}", users = Message::list(users));
     assert_eq!(
         translated(&catalog, &message).unwrap(),
-        "{{users}} 正被虚拟服务器 shop、a newer thing使用"
+        "{{users}} 正被虚拟服务器 shop、a newer thing 使用"
     );
     assert_eq!(translated(&catalog, &message!("used", "{name}", name = 1)), None);
 }

@@ -17,6 +17,7 @@ use ballast_model::diagnostic::{
     ServingProblem, Shortage, Withheld, short,
 };
 
+use super::plane_name;
 use crate::i18n::catalog;
 
 /// Most virtual servers that a sentence names.
@@ -92,10 +93,12 @@ fn span(s: i64) -> String {
 
 fn quorum_cause(cause: &QuorumCause<'_>) -> Option<String> {
     Some(match cause {
-        QuorumCause::NoLeader => "尚未选出主节点".to_owned(),
+        QuorumCause::NoLeader => "尚未选出 Leader".to_owned(),
         QuorumCause::Missing(nodes) => format!("缺少：{}", nodes.join("、")),
         QuorumCause::PeerMissing(peer) => {
-            format!("缺少：{peer}。仍可排空成员；若 {peer} 无法恢复，请在“节点”页面选择“单独继续”")
+            format!(
+                "缺少：{peer}。仍可排空成员；若 {peer} 无法恢复，请在“节点”页面选择“以单节点运行”"
+            )
         }
         QuorumCause::DiskFull(node) => format!("{node} 的磁盘已满，无法投票"),
         QuorumCause::Advertising(node) => {
@@ -122,22 +125,22 @@ fn cluster(problem: &ClusterProblem) -> String {
             let causes = QuorumCause::all(*voter_count, missing, disk_full, advertising);
             let which = causes.iter().filter_map(quorum_cause).collect::<Vec<_>>().join("；");
             format!(
-                "未达法定人数，配置只读（流量不受影响）：{voter_count} 个投票节点中有 {answering_count} 个响应，需要 {needed_count} 个；{which}"
+                "失去多数派，配置只读（流量不受影响）：{voter_count} 个投票节点中有 {answering_count} 个响应，需要 {needed_count} 个；{which}"
             )
         }
-        ClusterProblem::NoLeader {} => "正在选举主节点，配置更改需等待选举完成".to_owned(),
+        ClusterProblem::NoLeader {} => "正在选举 Leader，配置更改需等待选举完成".to_owned(),
         ClusterProblem::OutsideMajority { writable_nodes } => format!(
-            "本节点收不到主节点的消息或无法保存更改，但集群具备法定人数：请将更改发往 {}",
+            "本节点收不到 Leader 的消息或无法保存更改，但集群具备多数派：请将更改发往 {}",
             writable_nodes.join(" 或 ")
         ),
         ClusterProblem::NodeStale { node, applied_index, missing_index } => format!(
-            "节点 {node} 的配置已过时（索引 {applied_index}，已提交 {missing_index}），其流量组将交给配置最新的节点：请检查其磁盘及其与主节点之间的链路"
+            "节点 {node} 的配置已过时（索引 {applied_index}，已提交 {missing_index}），其流量组将交给配置最新的节点：请检查其磁盘及其与 Leader 之间的链路"
         ),
         ClusterProblem::NodeDropped { node } => format!(
-            "集群单独继续运行时已剔除节点 {node}：请在该节点上执行 `ballastd rejoin`，或用 `ballastctl node remove {node}` 将其彻底移除"
+            "集群以单节点运行时已剔除节点 {node}：请在该节点上执行 `ballastd rejoin`，或用 `ballastctl node remove {node}` 将其彻底移除"
         ),
         ClusterProblem::MemberChangePending { node, pool, member, admin_state, actor } => format!(
-            "服务器池 {pool}：{actor} 在未达法定人数时将成员 {member} 设为“{}”；该更改尚待合并，法定人数恢复前仅在 {node} 上生效",
+            "服务器池 {pool}：{actor} 在失去多数派时将成员 {member} 设为“{}”；该更改尚待合并，多数派恢复前仅在 {node} 上生效",
             member_state(admin_state)
         ),
         ClusterProblem::DiskFull { node } => {
@@ -153,7 +156,7 @@ fn cluster(problem: &ClusterProblem) -> String {
             called(node, node_id)
         ),
         ClusterProblem::VoterLagging { node, node_id } => format!(
-            "{} 已有数秒未收到最新的 Raft 日志条目：其网络或磁盘较慢，或无法连接主节点",
+            "{} 已有数秒未收到最新的 Raft 日志条目：其网络或磁盘较慢，或无法连接 Leader",
             called(node, node_id)
         ),
         ClusterProblem::NodeSilent { node, error } => {
@@ -163,11 +166,13 @@ fn cluster(problem: &ClusterProblem) -> String {
             format!("节点 {node} 的 Raft 日志落后 {entry_count} 条")
         }
         ClusterProblem::PlaneFailed { node, plane, error } => {
-            format!("节点 {node}：{plane} 平面无法应用配置：{error}")
+            let plane = plane_name(plane);
+            format!("节点 {node}：{plane}模块无法应用配置：{error}")
         }
         ClusterProblem::PlaneBehind { node, plane, applied_index, newest_index } => {
+            let plane = plane_name(plane);
             format!(
-                "节点 {node}：{plane} 平面已应用到索引 {applied_index}，最新索引为 {newest_index}"
+                "节点 {node}：{plane}模块已应用到配置版本 {applied_index}，最新版本为 {newest_index}"
             )
         }
         ClusterProblem::ClocksApart { fast_node, slow_node, apart_ms } => {
@@ -221,10 +226,23 @@ fn cluster(problem: &ClusterProblem) -> String {
 
 fn serving(problem: &ServingProblem) -> String {
     match problem {
-        ServingProblem::Unserved { virtual_servers, clients, answers_http, nodes, cause: why } => {
+        ServingProblem::Unserved {
+            virtual_servers,
+            clients,
+            hosts,
+            answers_http,
+            nodes,
+            cause: why,
+        } => {
+            let is_total = *clients == Clients::All && hosts.is_empty();
             let (names, clients) = (some_of(virtual_servers), whom(clients));
+            let clients = match hosts.as_slice() {
+                [] => clients,
+                hosts => format!("发往 {} 的请求", some_of(hosts)),
+            };
             let turned_away = match answers_http {
                 true => format!("对{clients}返回 503"),
+                false if is_total => "无法为任何客户端提供服务".to_owned(),
                 false => format!("无法为{clients}提供服务"),
             };
             format!("虚拟服务器 {names} {turned_away}{}：{}", on(nodes), cause(why))
@@ -270,10 +288,10 @@ fn serving(problem: &ServingProblem) -> String {
         }
         ServingProblem::JwtKeysNotFetched { provider, node, key_count, error } => {
             let meanwhile = match key_count {
-                0 => "请确认该节点能访问其 jwks_url",
+                0 => "请确认该节点能访问其 JWKS 地址",
                 _ => "继续使用上次的密钥",
             };
-            format!("JWT 提供方 {provider}：节点 {node} 无法获取其密钥：{error}；{meanwhile}")
+            format!("JWT 签发方 {provider}：节点 {node} 无法获取其密钥：{error}；{meanwhile}")
         }
         ServingProblem::HostNotResolved { pool, node, host, address_count, error } => {
             let stays = match address_count {
@@ -292,7 +310,7 @@ fn whom(clients: &Clients) -> String {
     match clients {
         Clients::All => "所有客户端".to_owned(),
         Clients::New => "没有会话保持记录的客户端".to_owned(),
-        Clients::Policy(policy) => format!("由策略 {policy} 处理的请求"),
+        Clients::Policy(policy) => format!("由策略 {policy} 处理的部分请求"),
         Clients::Route(name) => format!("路由 {name} 的客户端"),
         Clients::Region(name) => format!("地区 {name} 的客户端"),
         Clients::Rest => "未匹配任何规则或路由的流量".to_owned(),
@@ -318,7 +336,7 @@ fn shortage(shortage: &Shortage) -> String {
             format!("服务器池 {pool} 的成员全部{}{agent}；{remedy}", states.join("或"))
         }
         Shortage::JwtKeysMissing { provider } => {
-            format!("JWT 提供方 {provider} 没有可用于验证令牌的密钥")
+            format!("JWT 签发方 {provider} 没有可用于验证令牌的密钥")
         }
     }
 }

@@ -1,5 +1,6 @@
 //! High availability in Simplified Chinese.
 
+use crate::format::spaced;
 use crate::ha::Concern;
 use crate::i18n::HaTexts;
 
@@ -69,17 +70,17 @@ pub(super) static TEXTS: HaTexts = HaTexts {
     decided_late: "决策延迟",
     own_priority: "本节点优先级",
     second_path: "第二路径",
-    silence: "静默",
+    silence: "通告中断",
     heard: "最近收到通告",
     in_full: "完整说明",
-    ago: |span| format!("{span}前"),
+    ago: |span| spaced(&format!("{span}前")),
     action_done: |node, state| format!("{node}：{state}"),
     action_title: |node, action| format!("{}：{node}", action.trim_end_matches('…')),
-    adverts: |ms| format!("每 {ms} 毫秒"),
+    adverts: |ms| format!("通告间隔 {ms} 毫秒"),
     carries: |load, capacity| format!("{load} / {capacity}"),
     concern,
     failback_after: |span| format!("{span}后自动回切"),
-    heard_from: |node, ago| format!("{node}，{ago}前"),
+    heard_from: |node, ago| spaced(&format!("{node}，{ago}前")),
     has_it_already: |group, node| format!("{node} 已持有 {group}"),
     move_title: |group| format!("切换流量组 {group}"),
     moved_in: |group, path, time| format!("{group}：{path}，用时 {time}"),
@@ -108,7 +109,7 @@ fn concern(concern: &Concern) -> String {
         }
         Concern::Elsewhere { group, heard } => format!("{group} 由 {heard} 持有，但它无响应"),
         Concern::NoStandby { group, owner } => {
-            format!("{group} 没有备用节点：若 {owner} 故障，其地址将无人持有")
+            format!("{group} 没有备用节点：若 {owner} 故障，其地址将无法访问")
         }
         Concern::Degraded { group, node } => format!("{group}：{node} 降级"),
         Concern::Out { group, node } => format!("{group}：{node} 无法接管"),
@@ -117,25 +118,25 @@ fn concern(concern: &Concern) -> String {
 
 fn reason(code: &str) -> Option<&'static str> {
     Some(match code {
-        "able" => "已就绪并在监听",
+        "able" => "已就绪，可随时接管",
         "nobody_heard" => "未收到其他节点的通告",
-        "silence" => "持有者停止发送通告",
-        "released" => "持有者已释放",
-        "peer_process_gone" => "持有者进程已终止",
-        "peer_degraded" => "持有者已降级，而本节点状态正常",
-        "peer_leaving" => "持有者已移交流量组",
+        "silence" => "接管原因：原持有者停止发送通告",
+        "released" => "接管原因：原持有者释放了流量组",
+        "peer_process_gone" => "接管原因：原持有者的进程退出",
+        "peer_degraded" => "接管原因：原持有者降级，而本节点状态正常",
+        "peer_leaving" => "接管原因：原持有者移交了流量组",
         "failback" => "回切到首选节点",
         "taken_over" => "计划内切换到本节点",
         "resumed" => "升级后从旧进程接管",
         "higher_priority" => "由优先级更高的节点持有",
         "cut_off" => "曾与集群失去联系，现由另一节点持有",
         "tie_lost" => "由优先级相同但地址更大的节点持有",
-        "late_tick" => "本地定时器触发延迟",
+        "late_tick" => "本节点曾卡顿，暂时转为备用",
         "healthier_peer_active" => "本节点已降级，由状态正常的节点持有",
         "stepped_down" => "计划内切换到其他节点",
         "link_down" => "接口无链路",
         "no_source" => "接口没有自己的地址",
-        "reconfigured" => "配置已变更",
+        "reconfigured" => "配置已更改",
         "shutdown" => "进程正在退出",
         "starting" => "正在启动",
         "offline" => "已离线",

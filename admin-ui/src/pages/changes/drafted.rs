@@ -19,7 +19,7 @@ words! {
         changed: "Changed", "已更改";
         changed_since: "Also changed by someone else; the changes will be merged", "他人也做了更改，双方的更改将被合并";
         discard: "Discard", "放弃";
-        hint: "Drafts take effect only when you apply them. Until then, they are kept in this browser tab, and are lost if you sign out.", "草稿应用后才会生效。在此之前，草稿保存在此浏览器标签页中，退出登录后将丢失。";
+        hint: "Drafts take effect only when you apply them. Until then, they are kept in this browser tab, and are lost if you reload or close it, or sign out.", "草稿应用后才会生效。在此之前，草稿保存在此浏览器标签页中，刷新、关闭标签页或退出登录后将丢失。";
         make: "Review and apply…", "查看并应用…";
         new: "New", "新建";
         title: "Drafts", "草稿";
@@ -83,8 +83,8 @@ fn DraftRow(resource: ResourceRef, revision: Option<u64>) -> impl IntoView {
         editor.edit(resource.kind, &resource.name);
     };
     let labels = [
-        say!("Edit {title}", "编辑{title}"),
-        say!("Discard draft of {title}", "放弃{title}的草稿"),
+        crate::format::spaced(&say!("Edit {title}", "编辑{title}")),
+        crate::format::spaced(&say!("Discard draft of {title}", "放弃{title}的草稿")),
     ];
     let [edit_label, discard_label] = labels;
     view! {
@@ -114,7 +114,7 @@ fn DraftRow(resource: ResourceRef, revision: Option<u64>) -> impl IntoView {
 fn discard(drafts: Drafts, toasts: Toasts, resource: ResourceRef) {
     let Some(drafted) = drafts.remove(&resource) else { return };
     let title = kind::title(resource.kind, &resource.name);
-    let title = say!("Draft of {title} discarded", "{title}的草稿已放弃");
+    let title = crate::format::spaced(&say!("Draft of {title} discarded", "{title}的草稿已放弃"));
     let undo = move || drafts.put(resource.clone(), None, drafted.clone());
     toasts.undoable(title, &[], Arc::new(undo));
 }

@@ -26,8 +26,8 @@ words! {
     Words {
         after: "After", "更改后";
         before: "Before", "更改前";
-        changed: "Changed", "已更改";
-        deleted: "Deleted", "已删除";
+        changed: "Changed", "更改";
+        deleted: "Deleted", "删除";
         field: "Field", "字段";
         new: "New", "新建";
         no_difference: "No differences", "没有差异";

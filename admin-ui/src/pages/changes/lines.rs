@@ -214,7 +214,7 @@ pub(super) fn links(resources: &[ResourceRef], count: usize) -> AnyView {
     }
     let more = count.saturating_sub(links.len());
     let more = (more > 0).then(|| {
-        let text = say!("and {more} more", "等另外 {more} 项");
+        let text = say!("and {more} more", "及另外 {more} 项");
         view! { <li class="quiet">{text}</li> }
     });
     let label = either("Resources", "资源");

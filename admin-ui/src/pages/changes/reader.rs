@@ -10,7 +10,9 @@ use leptos_router::hooks::use_query_map;
 
 use super::times::{Days, Span};
 use crate::components::recalled;
+use crate::editor::forms;
 use crate::heed::heed;
+use crate::i18n::{Language, language};
 use crate::live::Live;
 use crate::past::digest::Digest;
 use crate::past::{Feed, Line, What, seen, together};
@@ -129,8 +131,8 @@ impl Reader {
         reader.follow();
         if source == Source::Changes {
             reader.look_at_nodes();
-            reader.load_digests();
         }
+        reader.load_digests();
         reader
     }
 
@@ -269,8 +271,13 @@ impl Reader {
             is_loading.set(true);
             let client = self.session.client();
             spawn_local(async move {
+                // The API's field names are English words; other languages use the labels of the forms.
+                let labels = match language() {
+                    Language::English => None,
+                    Language::Chinese => forms(&client).await.ok(),
+                };
                 let digest = match client.change(index).await {
-                    Ok(detail) => Digest::new(&detail.items),
+                    Ok(detail) => Digest::new(&detail.items, labels),
                     // The line is shown without a summary; its own page reports the error.
                     Err(_) => Digest::default(),
                 };

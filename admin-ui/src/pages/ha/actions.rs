@@ -178,7 +178,7 @@ fn Emptied(desk: Desk, node: String, action: NodeAction) -> impl IntoView {
     answer.ask(vec![node.clone()]);
     let adapt = move |preview: Preview| {
         if action == NodeAction::Set(Availability::Offline) {
-            return preview;
+            return ha::with_quorum(preview);
         }
         desk.groups.with(|groups| ha::left(&preview, &node, groups, |spec| desk.connections(spec)))
     };

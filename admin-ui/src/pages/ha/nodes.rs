@@ -89,15 +89,16 @@ pub(super) fn availability_text(availability: Availability) -> &'static str {
 fn badges(row: &NodeRow) -> AnyView {
     let t = texts();
     let (tone, symbol) = match row.availability {
-        Availability::Available if row.error.is_some() => (Tone::Neutral, Symbol::Up),
         Availability::Available => (Tone::Good, Symbol::Up),
         Availability::Maintenance => (Tone::Warning, Symbol::Disabled),
         Availability::Offline => (Tone::Warning, Symbol::Offline),
     };
     let not_yet = row.says.as_ref().is_some_and(|says| says.availability != row.availability);
     let silent = row.error.is_some();
+    // A node that does not respond is not in service, whatever its configuration says.
+    let is_shown = !silent || row.availability != Availability::Available;
     view! {
-        <Badge tone symbol text=availability_text(row.availability) />
+        {is_shown.then(|| view! { <Badge tone symbol text=availability_text(row.availability) /> })}
         {silent.then(|| view! { <Badge tone=Tone::Bad symbol=Symbol::Down text=t.not_answering /> })}
         {not_yet.then(|| view! { <span class="pending small">{(t.not_yet_on)(&row.name)}</span> })}
     }

@@ -16,11 +16,11 @@ words! {
     /// What the notice and the dialog say.
     Words {
         afterwards: "Traffic is not interrupted. When a dropped node comes back, run this command on it to restore its place in the traffic groups:", "流量不会中断。被剔除的节点恢复后，在其上执行以下命令即可恢复其在流量组中的位置：";
-        confirm: "Continue alone", "单独继续";
+        confirm: "Continue alone", "以单节点运行";
         may_be_done: "The operation may have succeeded", "无法确认操作结果";
         no_quorum: "No other node is responding, so the configuration is read-only. Members can still be drained, disabled and enabled.", "其他节点均无响应，配置当前只读。仍可排空、停用和启用成员。";
         not_done: "Nothing was changed", "未做任何更改";
-        offer: "Continue alone…", "单独继续…";
+        offer: "Continue alone…", "以单节点运行…";
         rejoin: "To bring a node back, run these commands on it:", "如需恢复某个节点，请在该节点上执行以下命令：";
         title: "Continue with this node alone?", "仅用本节点继续运行？";
         warning: "Make sure that they are down, not just unreachable: a node that is still running keeps serving its old configuration and may hold the same addresses.", "请确认这些节点确已停机，而不只是无法访问：仍在运行的节点会继续使用旧配置，并可能持有相同的地址。";
@@ -51,7 +51,7 @@ pub(super) fn ContinueAlone(desk: Desk, is_admin: Memo<bool>) -> impl IntoView {
                 <div class="stack">
                     <p>{words.no_quorum}</p>
                     <Show when=move || is_admin.get()>
-                        <div class="button-row">
+                        <div class="button-row start">
                             <Button text=words.offer press=move || asking.set(true) />
                         </div>
                     </Show>
@@ -73,7 +73,7 @@ pub(super) fn Dropped(desk: Desk, is_admin: Memo<bool>) -> impl IntoView {
     let line = move |node: String| {
         let text = say!(
             "{node} was dropped when the cluster continued alone",
-            "集群单独继续运行时已剔除 {node}"
+            "集群以单节点运行时已剔除 {node}"
         );
         let label = say!("Remove {node}", "移除 {node}");
         let remove = move || desk.changing.set(Some(Change::Forget(node.clone())));

@@ -7,6 +7,7 @@ use leptos::task::spawn_local;
 
 use super::Desk;
 use crate::components::{Button, Copyable, Dialog, Failure, Look};
+use crate::ha::with_quorum;
 use crate::i18n::{either, say, texts, words};
 use crate::pages::ha::{Answer, PreviewPane};
 use crate::session::may_be_done;
@@ -115,7 +116,7 @@ fn Asking(desk: Desk, change: Change) -> impl IntoView {
     let emptied = change.emptied().map(|node| {
         let answer = Answer::new(desk.session);
         answer.ask(vec![node.clone()]);
-        view! { <PreviewPane answer adapt=|preview: Preview| preview /> }
+        view! { <PreviewPane answer adapt=|preview: Preview| with_quorum(preview) /> }
     });
     let is_alive = match &change {
         Change::Remove(node) => desk.live.status.with_untracked(|status| {

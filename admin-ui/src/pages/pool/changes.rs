@@ -82,7 +82,7 @@ pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
     });
     let title = Signal::derive(move || {
         let who = told(members);
-        say!("Set weight for {who}", "设置{who}的权重")
+        crate::format::spaced(&say!("Set weight for {who}", "设置{who}的权重"))
     });
     let saved = Callback::new(move |()| weight.set(String::new()));
     view! {

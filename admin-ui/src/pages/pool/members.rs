@@ -52,18 +52,20 @@ pub(super) fn Members(
     let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
     let has_resolved = Memo::new(move |_| rows.with(|rows| rows.iter().any(|it| it.is_resolved)));
     let (pool, session) = (name.clone(), Session::here());
+    let is_own = is_in_scope(name.clone());
     let list = move || {
         if is_empty.get() {
             return view! { <Empty symbol=Symbol::Pools title=t.no_members hint=t.no_members_hint /> }
                 .into_any();
         }
-        let bulk = bulk_actions(rows, actions, weighed, removed);
+        let bulk =
+            if is_own.get() { bulk_actions(rows, actions, weighed, removed) } else { Vec::new() };
         view! { <MemberList pool=pool.clone() rows actions opened bulk /> }.into_any()
     };
     view! {
         <div class="card-head">
             <h2 id="members-head">{t.members}</h2>
-            <Show when=move || editor.may_write(Kind::Pool)>
+            <Show when=move || is_own.get() && editor.may_write(Kind::Pool)>
                 <Button symbol=Symbol::Add text=words.add press=move || adding.set(true) />
             </Show>
         </div>
@@ -76,6 +78,17 @@ pub(super) fn Members(
         <WeightDialog pool=name.clone() members=weighed />
         <RemoveDialog pool=name members=removed />
     }
+}
+
+/// Whether the pool is in the account's scope. A scoped account can see a shared pool but not change its members.
+fn is_in_scope(pool: String) -> Memo<bool> {
+    let live = Live::here();
+    Memo::new(move |_| {
+        live.index.with(|index| {
+            let item = index.find(Kind::Pool, &pool);
+            item.is_none_or(|item| live.scope.with(|scope| scope.owns(&item.labels)))
+        })
+    })
 }
 
 #[component]
@@ -94,6 +107,7 @@ fn MemberList(
         Column { title: t.requests, class: "number" },
         Column { title: t.failures, class: "number spare" },
     ];
+    let is_own = is_in_scope(pool.clone());
     let listed = Memo::new(move |_| {
         let now_ms = live.now_ms.get();
         let rows = rows.with(|rows| {
@@ -116,7 +130,8 @@ fn MemberList(
         });
         // What an operator wants is said of a host name, not of each of its addresses.
         let may_act = move || {
-            session.may(Role::Operator)
+            is_own.get()
+                && session.may(Role::Operator)
                 && row.with(|row| row.as_ref().is_some_and(|row| !row.is_resolved))
         };
         let buttons = move || view! { <ActionButtons name=name.clone() row actions /> };
@@ -192,13 +207,13 @@ fn bulk_actions(
                 actions.press(members, action);
             }
         });
-        BulkAction { text, symbol, look: Look::Plain, run }
+        BulkAction { text, symbol, look: Look::Plain, run, allows: None }
     };
     let change = |text, symbol, chosen: RwSignal<Vec<String>>| {
         let run = Callback::new(move |names| {
             chosen.set(declared(names).into_iter().map(|(name, _)| name).collect());
         });
-        BulkAction { text, symbol, look: Look::Plain, run }
+        BulkAction { text, symbol, look: Look::Plain, run, allows: None }
     };
     let mut bulk = Vec::new();
     if Session::here().may(Role::Operator) {

@@ -10,7 +10,7 @@ pub(super) fn problem(problem: &AuditProblem) -> String {
             "节点 {node} 无法将审计日志发送到 syslog 服务器 {receiver}：{error}；{pending_count} 条待发记录将在服务器恢复后补发"
         ),
         AuditProblem::ExportBehind { node, pending_count, lag_s } => format!(
-            "审计日志的 syslog 导出已落后 {}，有 {pending_count} 条待发；请检查 syslog 服务器，并确认主节点 {node} 的 node.toml 设置了 audit.syslog",
+            "审计日志的 syslog 导出已落后 {}，有 {pending_count} 条待发；请检查 syslog 服务器，并确认 Leader 节点 {node} 的 node.toml 设置了 audit.syslog",
             span(*lag_s)
         ),
         AuditProblem::EntriesLost { node, first_index, last_index } => format!(

@@ -22,7 +22,7 @@ fn outcome(failure: &CheckFailure) -> String {
             let awaited = match awaited {
                 Awaited::AgentLine => "未返回 agent 响应",
                 Awaited::Answer => "未响应",
-                Awaited::Connection => "未接受连接",
+                Awaited::Connection => "未建立连接",
                 Awaited::Response => "未返回完整响应",
                 Awaited::TlsHandshake => "未完成 TLS 握手",
             };
@@ -92,7 +92,7 @@ fn outcome(failure: &CheckFailure) -> String {
             format!("gRPC 状态 {grpc_status}（{name}），用时 {took_ms} 毫秒：{text:?}")
         }
         CheckFailure::UdpUnanswered { address, after_ms } => {
-            format!("{address} 在 {after_ms} 毫秒内未通过 UDP 响应")
+            format!("{after_ms} 毫秒内未收到 {address} 的 UDP 响应")
         }
         CheckFailure::UdpPortClosed { address, after_ms } => {
             format!("{address} 的 UDP 端口未开放：{after_ms} 毫秒后收到 ICMP 端口不可达")

@@ -25,7 +25,7 @@ pub(super) fn problem(problem: &IssuanceProblem) -> String {
 
 fn remedy(certificate: &str, next_try_in_s: i64) -> String {
     format!(
-        "请排除故障后运行 `ballastctl certificate renew {certificate}`，或等待 {}后自动重试",
+        "{}后将自动重试；排除故障后，也可在证书 {certificate} 的页面点击“立即续期”",
         span(next_try_in_s)
     )
 }

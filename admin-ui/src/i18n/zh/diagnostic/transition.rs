@@ -9,22 +9,22 @@ pub(super) fn reason(reason: &TransitionReason) -> String {
         }
         TransitionReason::NobodyHeard {} => "未收到其他节点的 VRRP 通告".to_owned(),
         TransitionReason::Silence { heard } => {
-            format!("持有者停止发送通告；最近一次通告：{}", who(heard))
+            format!("原持有者停止发送通告；最近一次通告：{}", who(heard))
         }
         TransitionReason::Released { heard } => {
-            format!("持有者已释放该组；最近一次通告：{}", who(heard))
+            format!("原持有者已释放该组；最近一次通告：{}", who(heard))
         }
         TransitionReason::PeerProcessGone { heard } => {
-            format!("持有者的进程已退出；最近一次通告：{}", who(heard))
+            format!("原持有者的进程已退出；最近一次通告：{}", who(heard))
         }
         TransitionReason::PeerDegraded { own_priority, heard } => {
             format!(
-                "持有者已降级，而本节点（优先级 {own_priority}）正常；最近一次通告：{}",
+                "原持有者已降级，而本节点（优先级 {own_priority}）正常；最近一次通告：{}",
                 who(heard)
             )
         }
         TransitionReason::PeerLeaving { heard } => {
-            format!("持有者正在停止或处于维护状态；最近一次通告：{}", who(heard))
+            format!("原持有者正在停止或处于维护状态；最近一次通告：{}", who(heard))
         }
         TransitionReason::Failback { own_priority, heard } => {
             format!("回切到首选节点（本节点，优先级 {own_priority}）；最近一次通告：{}", who(heard))

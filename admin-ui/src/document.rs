@@ -8,6 +8,8 @@ use std::net::{IpAddr, SocketAddr};
 use ballast_model::{FieldError, Kind};
 use serde_json::{Map, Value, json};
 
+use crate::forms::rules::merge::{Choices, Merge};
+use crate::forms::rules::{self, RULES};
 use crate::forms::{Field, Form, Forms, Shape};
 
 /// What the server alone sets: a copy of a resource begins without it.
@@ -103,6 +105,28 @@ pub(crate) fn merged(base: &Value, mine: &Value, theirs: &Value) -> (Value, Vec<
     let mut both = Vec::new();
     let merged = merge(Some(base), Some(mine), Some(theirs), &mut String::new(), &mut both);
     (merged.unwrap_or_default(), both)
+}
+
+/// The merge of a policy's rules alone. Their order matters, so [`merged`] must not be used for them.
+pub(crate) fn merged_rules(base: &Value, mine: &Value, theirs: &Value, choices: &Choices) -> Merge {
+    Merge::new(rules::of(base), rules::of(mine), rules::of(theirs), choices)
+}
+
+/// [`merged`] for a policy whose rules were merged into `rules`.
+pub(crate) fn merged_policy(
+    base: &Value,
+    mine: &Value,
+    theirs: &Value,
+    rules: Vec<Value>,
+) -> (Value, Vec<String>) {
+    let [base, mine, theirs] = [base, mine, theirs].map(|document| {
+        let mut document = document.clone();
+        write(&mut document, RULES, None);
+        document
+    });
+    let (mut document, both) = merged(&base, &mine, &theirs);
+    write(&mut document, RULES, Some(Value::Array(rules)));
+    (document, both)
 }
 
 fn merge(
@@ -262,6 +286,7 @@ pub(crate) fn faults(forms: &Forms, kind: Kind, document: &Value) -> Vec<FieldEr
     if name.is_empty() {
         faults.push(fault("/name", "required", "is required"));
     }
+    check(forms, &Shape::Map, &document["labels"], "/labels", &mut faults);
     let spec = document.get("spec").unwrap_or(&Value::Null);
     check_fields(forms, forms.spec(kind), spec, "/spec", &mut faults);
     faults
@@ -316,7 +341,8 @@ fn check(forms: &Forms, shape: &Shape, value: &Value, at: &str, faults: &mut Vec
             faults.push(fault(at, "invalid_json", "is not valid JSON"));
         }
         (Shape::Map, Value::String(_)) => {
-            faults.push(fault(at, "invalid_pairs", "needs “name = value” on each line"));
+            let message = "must have a name and a value on each line, and each name only once";
+            faults.push(fault(at, "invalid_pairs", message));
         }
         _ => {}
     }

@@ -11,8 +11,9 @@ use ballast_model::plan::{Plan, PlanAction};
 use ballast_model::{Kind, ResourceRef};
 use serde_json::{Map, Value};
 
-use crate::document::{merged, outgoing};
+use crate::document::{merged, merged_policy, merged_rules, outgoing};
 use crate::forms::Forms;
+use crate::forms::rules::merge::Choices;
 use crate::i18n::say;
 use crate::kind;
 
@@ -87,15 +88,28 @@ impl Collected {
         Some((resource, within))
     }
 
+    /// Whether the rules of a drafted policy conflict with `newest`. Only the editor can resolve that.
+    pub(crate) fn has_conflict(&self, resource: &ResourceRef, newest: &Value) -> bool {
+        self.0.get(resource).filter(|_| resource.kind == Kind::Policy).is_some_and(|it| {
+            !merged_rules(&it.base, &it.document, newest, &Choices::new()).conflicts.is_empty()
+        })
+    }
+
     /// Puts the changes of a resource over what is there by now; none where it is gone. Answers the pointers of what both
-    /// changed, which stays as it is drafted.
+    /// changed, which stays as it is drafted. Check [`Self::has_conflict`] first.
     pub(crate) fn follow(&mut self, resource: &ResourceRef, newest: Option<Value>) -> Vec<String> {
         let Some(drafted) = self.0.get_mut(resource) else { return Vec::new() };
         let Some(newest) = newest else {
             (drafted.base, drafted.revision) = (Value::Null, None);
             return Vec::new();
         };
-        let (document, both) = merged(&drafted.base, &drafted.document, &newest);
+        let (base, mine) = (&drafted.base, &drafted.document);
+        let (document, both) = if resource.kind == Kind::Policy {
+            let rules = merged_rules(base, mine, &newest, &Choices::new()).rules;
+            merged_policy(base, mine, &newest, rules)
+        } else {
+            merged(base, mine, &newest)
+        };
         drafted.revision = newest.get("revision").and_then(Value::as_u64);
         (drafted.document, drafted.base) = (document, newest);
         both

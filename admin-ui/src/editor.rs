@@ -3,6 +3,7 @@
 //! Its dialogs are part of the frame: going to another page loses nothing that was typed.
 
 mod claims;
+mod conflicts;
 mod deleting;
 mod dialog;
 mod fields;
@@ -16,9 +17,10 @@ mod state;
 use std::sync::OnceLock;
 
 use ballast_client::{Client, ClientError, Method, Request};
+use ballast_model::spec::scope::SHARED_LABEL;
 use ballast_model::{Kind, Problem, ResourceRef};
 use leptos::prelude::*;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::document::{begun, copied};
 use crate::drafts::{Drafted, Drafts};
@@ -51,6 +53,8 @@ pub(crate) struct Editor {
     related: StoredValue<Option<Editor>>,
     /// Whether its form is part of a page, and so stays open after saving.
     is_inline: bool,
+    /// Called before a resource is opened, so that a form on the page can hand its edits over.
+    before_edit: StoredValue<Option<Callback<ResourceRef>>>,
 }
 
 /// What was opened.
@@ -89,8 +93,11 @@ struct Subject {
 enum Origin {
     /// What the user fills in from the beginning.
     Blank,
-    /// The same, with the name filled in.
-    Named(String),
+    /// The same, with a name and the labels of the resource that will refer to it.
+    Related {
+        name: String,
+        labels: Value,
+    },
     Copy(String),
     There(String),
 }
@@ -113,6 +120,7 @@ impl Editor {
             secret: RwSignal::new(None),
             related: StoredValue::new(related),
             is_inline: false,
+            before_edit: StoredValue::new(None),
         }
     }
 
@@ -142,8 +150,15 @@ impl Editor {
 
     /// Changes a resource.
     pub(crate) fn edit(self, kind: Kind, name: &str) {
+        if let Some(before_edit) = self.before_edit.get_value() {
+            before_edit.try_run(reference(kind, name));
+        }
         let title = kind::title(kind, name);
-        self.open(kind, say!("Edit {title}", "编辑{title}"), Origin::There(name.to_owned()));
+        self.open(
+            kind,
+            crate::format::spaced(&say!("Edit {title}", "编辑{title}")),
+            Origin::There(name.to_owned()),
+        );
     }
 
     /// Makes a new resource that begins as a copy.
@@ -161,9 +176,9 @@ impl Editor {
     }
 
     /// Creates a resource in a second dialog, leaving the current form as it is.
-    fn create_related(self, kind: Kind, name: String, created: Callback<String>) {
+    fn create_related(self, kind: Kind, name: String, labels: Value, created: Callback<String>) {
         let Some(editor) = self.related.get_value() else { return };
-        let (title, origin) = (kind::new_text(kind), Origin::Named(name));
+        let (title, origin) = (kind::new_text(kind), Origin::Related { name, labels });
         editor.opened.set(Some(Opened { kind, title, origin, editor, created: Some(created) }));
     }
 
@@ -189,12 +204,12 @@ impl Editor {
                     let groups = declared.iter().flat_map(|declared| &declared.traffic_groups);
                     groups.map(|group| group.spec.virtual_router_id).collect::<Vec<_>>()
                 });
-                (begun(kind, &taken), None)
+                (self.labeled(kind, begun(kind, &taken), Value::Null), None)
             }
-            Origin::Named(name) => {
+            Origin::Related { name, labels } => {
                 let mut document = begun(kind, &[]);
                 document["name"] = Value::from(name);
-                (document, None)
+                (self.labeled(kind, document, labels), None)
             }
             Origin::Copy(name) => (copied(&client.get_value(kind, &name).await?), None),
             Origin::There(name) => {
@@ -209,6 +224,23 @@ impl Editor {
             }
         };
         Ok(Subject { forms, base: document.clone(), document, revision, draft: None })
+    }
+
+    /// Gives a new resource `labels`, except `shared`, or else the only label of the account's scope.
+    fn labeled(self, kind: Kind, mut document: Value, mut labels: Value) -> Value {
+        if let Some(labels) = labels.as_object_mut() {
+            labels.remove(SHARED_LABEL);
+        }
+        let scope = self.live.scope.try_get_untracked().unwrap_or_default();
+        if labels.as_object().is_some_and(|labels| !labels.is_empty()) {
+            document["labels"] = labels;
+        } else if let [only] = scope.selectors()
+            && let Some((key, value)) = only.to_string().split_once('=')
+            && kind.is_declarable()
+        {
+            document["labels"] = json!({ key: value });
+        }
+        document
     }
 
     /// Closes the form, after asking where something would be lost.

@@ -198,12 +198,14 @@ fn lines(entry: Entry, typed: &str) -> Vec<Value> {
     found.map(value).collect()
 }
 
-/// None where a line has no separator.
+/// None if a line has no separator or repeats a name.
 fn pairs(typed: &str, separators: &[char]) -> Option<Value> {
     let mut pairs = Map::new();
     for line in typed.lines().filter(|line| !line.trim().is_empty()) {
         let (name, value) = line.split_once(separators)?;
-        pairs.insert(name.trim().to_owned(), Value::from(value.trim()));
+        if pairs.insert(name.trim().to_owned(), Value::from(value.trim())).is_some() {
+            return None;
+        }
     }
     Some(Value::Object(pairs))
 }

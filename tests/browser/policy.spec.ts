@@ -168,24 +168,191 @@ test("a new order survives leaving the page and a concurrent change", async ({ p
   await open(page, "shared", ["/a", "/b"].map(forward));
   await button(page, "Move rule 2").press("ArrowUp");
   await page.getByRole("link", { name: "Overview" }).click();
-  await expect(page.getByText("saved as a draft")).toBeVisible();
+  await expect(page.getByText("kept as a draft")).toBeVisible();
   await page.goBack();
   await expect(page.getByText("Draft, not applied yet")).toBeVisible();
   await api.put("policies/shared", { spec: { rules: ["/a", "/b", "/c"].map(forward) } });
   await button(page, "Save").click();
   await expect(page.getByText("Someone else changed this resource")).toBeVisible();
-  await expect(names(page)).toHaveText(["b", "c", "a"]);
+  await expect(names(page)).toHaveText(["b", "a", "c"]);
   await button(page, "Save").click();
-  await expect.poll(() => stored("shared")).toEqual(["b", "c", "a"]);
+  await expect.poll(() => stored("shared")).toEqual(["b", "a", "c"]);
   await expect(button(page, "Save")).toBeHidden();
 
   await button(page, "Delete: rule 1").click();
   await button(page, "Discard").click();
-  await expect(names(page)).toHaveText(["b", "c", "a"]);
+  await expect(names(page)).toHaveText(["b", "a", "c"]);
 
   await button(page, "Delete").click();
   await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
   await expect(page.getByRole("region", { name: "Rules" })).toBeHidden();
+});
+
+test("an open rule stays the same rule while others change the policy", async ({ page }) => {
+  await open(page, "shift", five());
+  await button(page, "Edit rule 3: c").click();
+  await api.put("policies/shift", { spec: { rules: five().slice(1) } });
+  await expect(page.getByText("Close the rule to see their changes")).toBeVisible();
+  await input(page, "Pool").fill("canary");
+  await button(page, "Save").click();
+  await expect(page.getByText("Their changes to rules: Deleted: a")).toBeVisible();
+  await button(page, "Save").click();
+  await expect.poll(() => routes("shift")).toEqual(["b>web", "c>canary", "d>web", "e>web"]);
+  await expect(button(page, "Save")).toBeHidden();
+
+  await button(page, "Move rule 2").focus();
+  await api.put("policies/shift", { spec: { rules: five() } });
+  await expect(button(page, "Move rule 3")).toBeFocused();
+});
+
+test("rules with the same default name both survive, and a rename keeps a new JWT requirement", async ({ page }) => {
+  await open(page, "both", ["/a", "/b"].map(forward));
+  await button(page, "Edit rule 2: b").click();
+  await input(page, "Name").fill("b2");
+  await addRule(page, "Forward", "/bob");
+  await input(page, "Pool").fill("canary");
+  const guarded = { ...forward("/b"), require_jwt: { provider: "sso" } };
+  await api.put("policies/both", { spec: { rules: [forward("/a"), guarded, { ...forward("/alice"), name: "forward" }] } });
+  await button(page, "Save").click();
+  await expect(page.getByText("your rule was renamed to forward-2")).toBeVisible();
+  await expect(page.getByText("last change by admin")).toBeVisible();
+  await shot(page, "policy-merged");
+  await button(page, "Save").click();
+  await expect.poll(() => routes("both")).toEqual(["a>web", "b2>web", "forward>web", "forward-2>canary"]);
+  expect((await api.get("policies/both")).spec.rules[1].require_jwt.provider).toBe("sso");
+});
+
+test("conflicting changes show both versions, and nothing is saved without a choice", async ({ page }) => {
+  await open(page, "clash", five());
+  await button(page, "Move rule 3").press("End");
+  await button(page, "Edit rule 2: b").click();
+  await input(page, "Pool").fill("canary");
+  const theirs = [forward("/a"), respond("/b"), ...["/c", "/d/admin", "/d", "/e"].map(forward)];
+  await api.put("policies/clash", { spec: { rules: theirs } });
+  const { revision } = await api.get("policies/clash");
+  await button(page, "Save").click();
+  const dialog = page.getByRole("dialog", { name: "Resolve conflicts" });
+  await button(dialog, "Cancel").click();
+  await button(page, "Keep as draft").click();
+  await page.getByRole("link", { name: "Review" }).click();
+  await page.getByRole("button", { name: "Review and apply…" }).click();
+  await expect(page.getByText("Your draft of policy clash conflicts with")).toBeVisible();
+  await page.keyboard.press("Escape");
+  await button(page, "Edit policy clash").click();
+  const form = await editor(page, "Edit policy clash");
+  await button(form, "Save").click();
+
+  const [rule, order] = ["Rule b", "Rule order"].map((name) => dialog.getByRole("group", { name }));
+  await expect(rule.locator("label")).toContainText(["Forward to canary", "Respond with 200"]);
+  await rule.getByLabel("Keep their version").check();
+  await expect(button(dialog, "Merge")).toBeDisabled();
+  await order.getByLabel("Keep my version").check();
+  await expectAccessible(page);
+  await shot(page, "policy-conflicts");
+  await page.setViewportSize({ width: 390, height: 900 });
+  await page.emulateMedia({ colorScheme: "dark" });
+  await shot(page, "policy-conflicts-phone");
+  await button(dialog, "Merge").click();
+  await expect(form.getByText("but not saved yet")).toBeFocused();
+  expect((await api.get("policies/clash")).revision).toBe(revision);
+  await button(form, "Save").click();
+  await expect.poll(() => routes("clash")).toEqual(["a>web", "b>-", "d-admin>web", "d>web", "e>web", "c>web"]);
+});
+
+test("Edit continues with the table's unsaved edits", async ({ page }) => {
+  await open(page, "once", five());
+  await button(page, "Move rule 5").press("Home");
+  await button(page, "Edit").click();
+  const dialog = await editor(page, "Edit policy once");
+  await expect(dialog.locator("tbody .rule-name")).toHaveText(["e", "a", "b", "c", "d"]);
+  await input(dialog, "Description").fill("Reordered");
+  await button(dialog, "Edit rule 1: e").click();
+  await page.keyboard.press("Escape");
+  await expect(dialog.locator(".rule-form")).toBeHidden();
+  await page.keyboard.press("Control+s");
+  await expect.poll(() => stored("once")).toEqual(["e", "a", "b", "c", "d"]);
+  await expect(button(page, "Save")).toHaveCount(0);
+  await expect(names(page)).toHaveText(["e", "a", "b", "c", "d"]);
+});
+
+test("a typed position, path or header line is never dropped", async ({ page }) => {
+  await open(page, "typed", five());
+  await button(page, "Edit rule 5: e").click();
+  await input(page, "Position").fill("first");
+  await button(page, "Save").click();
+  await expect(input(page, "Position")).toBeFocused();
+  await input(page, "Position").fill("2");
+  await button(page, "Done").click();
+  await expect(button(page, "Edit rule 2: e")).toBeFocused();
+
+  await button(page, "Edit rule 5: d").click();
+  const selects = page.locator(".rule-match select");
+  await selects.nth(1).selectOption("prefix_ignore_case");
+  await selects.first().selectOption("not");
+  await expect(page.locator("td.rule-when").last()).toHaveText("NOT (Path starts with /d (case-insensitive))");
+  await button(page, "Modify response headers").click();
+  await input(page, "Add").fill("Set-Cookie: a=1\nSet-Cookie: b=2");
+  await button(page, "Save").click();
+  await expect(page.getByText("each name only once")).toBeVisible();
+  await input(page, "Add").fill("Set-Cookie: a=1");
+  await input(page, "Position").fill("1");
+  await button(page, "Save").click();
+  await expect.poll(() => stored("typed")).toEqual(["d", "a", "e", "b", "c"]);
+});
+
+test("edits are marked, undone one by one, and saved by keyboard", async ({ page }) => {
+  await open(page, "undone", five());
+  await button(page, "Move rule 5").press("Home");
+  await button(page, "Delete: rule 3").click();
+  await expect(page.locator(".rule .badge")).toHaveText(["Moved"]);
+  await expect(page.getByText("Deleted: b")).toBeVisible();
+  await shot(page, "policy-marks");
+  await page.keyboard.press("Control+z");
+  await expect(names(page)).toHaveText(["e", "a", "b", "c", "d"]);
+  await button(page, "Edit rule 2: a").click();
+  await button(page, "Add condition").click();
+  await expect(input(page, "Hosts")).toBeFocused();
+  await button(page, "Undo edit").click();
+  await expect(page.locator(".rule .badge")).toHaveText(["Moved"]);
+  await button(page, "Discard").click();
+  await expect(names(page)).toHaveText(["a", "b", "c", "d", "e"]);
+  await button(page, "Undo").click();
+  await expect(names(page)).toHaveText(["e", "a", "b", "c", "d"]);
+  await page.keyboard.press("Control+s");
+  await expect.poll(() => stored("undone")).toEqual(["e", "a", "b", "c", "d"]);
+});
+
+test("a bypassed guard is marked, and its warning outlasts Save", async ({ page }) => {
+  await open(page, "guarded", [{ name: "guard", when: prefix("/admin"), require_jwt: { provider: "sso" } }, ...hosts(1)]);
+  await button(page, "Move rule 2").press("Home");
+  await page.keyboard.press("Control+s");
+  await expect(page.locator(".toaster")).toContainText("rule guard does not protect");
+  await expect(page.locator(".rule .badge")).toHaveText(["Bypassed by rule site-0"]);
+  await shot(page, "policy-bypassed");
+});
+
+test("a pool that is created in a rule gets the policy's labels, and errors scroll into view", async ({ page }) => {
+  await api.put("policies/team", { labels: { team: "api" }, spec: { rules: [respond("/a")] } });
+  await api.put("users/sam", { spec: { role: "editor", password: PASSWORD, scope: ["team=api"] } });
+  await signIn(page, `${appliance.url}/policies/team`, "sam");
+  await addRule(page, "Forward", "/b");
+  await input(page, "Pool").fill("orders");
+  await button(page, "New pool").click();
+  const pool = await editor(page, "New pool");
+  await input(pool, "Address").fill("127.0.0.1");
+  await input(pool, "Port").fill("9");
+  await pool.locator("summary").last().click();
+  await expect(input(pool, "Labels")).toHaveValue("team = api");
+  await input(pool, "Labels").fill("");
+  await input(pool, "Name").first().focus();
+  await button(pool, "Save").click();
+  await expect(input(pool, "Labels")).toBeFocused();
+  const bottom = (box: { y: number; height: number } | null) => box!.y + box!.height;
+  const footer = await pool.locator(".editor-foot").boundingBox();
+  await expect.poll(async () => bottom(await pool.locator(".fault").boundingBox())).toBeLessThanOrEqual(footer!.y);
+  await input(pool, "Labels").fill("team = api");
+  await button(pool, "Save").click();
+  await expect(pool).toBeHidden();
 });
 
 test("fifty rules fit on two screens, and hundreds are paged", async ({ page }) => {
@@ -371,6 +538,16 @@ async function open(page: Page, name: string, rules: object[]): Promise<void> {
 
 async function stored(name: string): Promise<string[]> {
   return (await api.get(`policies/${name}`)).spec.rules.map((rule: { name: string }) => rule.name);
+}
+
+/** Each stored rule as `name>pool`. */
+async function routes(name: string): Promise<string[]> {
+  const rules: { name: string; action: { pool?: string } }[] = (await api.get(`policies/${name}`)).spec.rules;
+  return rules.map((rule) => `${rule.name}>${rule.action.pool ?? "-"}`);
+}
+
+function five(): object[] {
+  return ["/a", "/b", "/c", "/d", "/e"].map(forward);
 }
 
 function prefix(path: string): object {

@@ -73,3 +73,18 @@ fn a_name_that_is_taken_meanwhile_is_told() {
     let taken = collected().taken(&plan(PlanAction::Update));
     assert_eq!(taken, ["pool new already exists and will be replaced by your draft"]);
 }
+
+#[test]
+fn a_drafted_policy_keeps_its_order_or_reports_a_conflict() {
+    let policy = |names: &str| {
+        let rule = |name: &str| json!({ "name": name, "when": { "host": [name] } });
+        json!({ "name": "p", "spec": { "rules": names.split(' ').map(rule).collect::<Vec<_>>() } })
+    };
+    let (mut all, resource) = (Collected::default(), reference(Kind::Policy, "p"));
+    let drafted = Drafted { document: policy("b a c"), base: policy("a b c"), revision: Some(1) };
+    all.put(resource.clone(), drafted);
+    assert!(all.has_conflict(&resource, &policy("c a b")));
+    assert!(!all.has_conflict(&resource, &policy("a b c n")));
+    all.follow(&resource, Some(policy("a b c n")));
+    assert_eq!(all.find(&resource).unwrap().document, policy("b a c n"));
+}

@@ -1,10 +1,11 @@
 //! The dialogs of the editor: the form, the question before something is thrown away, a new token's secret.
 
 use ballast_model::{FieldError, Kind};
-use leptos::ev::SubmitEvent;
+use leptos::ev::{KeyboardEvent, SubmitEvent};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
+use super::conflicts::{changed_by, conflict_dialog};
 use super::deleting::DeleteDialog;
 use super::fields::fields;
 use super::policy::InlineRules;
@@ -26,7 +27,7 @@ words! {
         gone: "Someone else deleted this resource while you were editing. Saving will create it again.", "在您编辑期间，该资源已被他人删除。保存后将重新创建。";
         keep: "Keep editing", "继续编辑";
         maybe_saved: "Your changes may have been saved", "无法确认是否已保存";
-        merged: "Someone else changed this resource while you were editing. Your changes have been merged into the latest version.", "在您编辑期间，该资源已被他人更改。您的更改已合并到最新版本。";
+        merged: "Your changes are merged with theirs, but not saved yet. Review the result, then click Save.", "双方的更改已合并，但尚未保存。请检查结果，然后点击“保存”。";
         not_opened: "Could not open the editor", "无法打开编辑器";
         save_anyway: "Save anyway", "仍然保存";
         secret_hint: "Copy the secret now. It will not be shown again.", "请立即复制密钥，它不会再次显示。";
@@ -99,13 +100,34 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject) -> impl IntoView {
         event.prevent_default();
         state.save();
     };
+    let on_key = move |event: KeyboardEvent| save_by_key(state, &event);
     let (whole, spec) = (Signal::derive(String::new), Signal::derive(|| "/spec".to_owned()));
     view! {
-        <form class="editor" novalidate=true on:submit=save>
+        <form class="editor" novalidate=true on:submit=save on:keydown=on_key>
             {fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)])}
             {foot(state, view! { <Button text=texts().cancel press=move || editor.leave() /> }.into_any())}
         </form>
+        {(kind == Kind::Policy).then(|| conflict_dialog(state))}
     }
+}
+
+/// Saves on Ctrl-S or Ctrl-Enter.
+pub(super) fn save_by_key(state: FormState, event: &KeyboardEvent) {
+    if is_shortcut(event, "s") || is_shortcut(event, "Enter") {
+        event.prevent_default();
+        // A key that is held down must not confirm a warning or a merge.
+        if !event.repeat() && (!state.editor.is_inline || untrack(|| state.is_unsaved())) {
+            state.save();
+        }
+    }
+}
+
+/// Whether this is `key` with Ctrl or Command alone.
+pub(super) fn is_shortcut(event: &KeyboardEvent, key: &str) -> bool {
+    (event.ctrl_key() || event.meta_key())
+        && !event.alt_key()
+        && !event.shift_key()
+        && event.key().eq_ignore_ascii_case(key)
 }
 
 /// The impact of the change, any errors, and the buttons that save it, after `cancel`.
@@ -142,21 +164,35 @@ pub(super) fn foot(state: FormState, cancel: AnyView) -> AnyView {
 
 /// What became of somebody else's changes.
 fn merged(state: FormState) -> Option<AnyView> {
-    let (text, both) = match state.merged.get()? {
-        Merged::Gone => (Words::chosen().gone, Vec::new()),
-        Merged::Over(both) => (Words::chosen().merged, both),
+    let Merged::Over { author, both, rule_changes, renamed } = state.merged.get()? else {
+        return Some(notice("notice warning", view! { <p>{Words::chosen().gone}</p> }.into_any()));
     };
+    let mut lines = Vec::new();
+    if !rule_changes.is_empty() {
+        let changes = rule_changes.join(" · ");
+        lines.push(say!("Their changes to rules: {changes}", "对方对规则的更改：{changes}"));
+    }
+    lines.extend(renamed.iter().map(|(old, new)| {
+        say!(
+            "The name {old} is now taken, so your rule was renamed to {new}.",
+            "名称 {old} 已被占用，您的规则已重命名为 {new}。"
+        )
+    }));
     let names: Vec<_> =
         both.iter().filter_map(|pointer| state.forms.name_of(state.kind, pointer)).collect();
-    let both = (!names.is_empty()).then(|| {
+    if !names.is_empty() {
         let names = names.join("; ");
-        let text = say!(
-            "You both changed these fields, and your values were kept: {names}",
-            "以下字段双方都做了更改，已保留您的值：{names}"
-        );
-        view! { <p>{text}</p> }
-    });
-    Some(notice("notice warning", view! { <p>{text}</p> {both} }.into_any()))
+        lines.push(say!(
+            "You both changed these fields. Saving overwrites their values with yours: {names}",
+            "以下字段双方都做了更改，保存后您的值将覆盖对方的值：{names}"
+        ));
+    }
+    let lines = lines.into_iter().map(|line| view! { <p>{line}</p> }).collect_view();
+    let text = view! {
+        <p class="merged" tabindex="-1">{changed_by(author.as_deref())} " " {Words::chosen().merged}</p>
+        {lines}
+    };
+    Some(notice("notice warning", text.into_any()))
 }
 
 /// What is wrong where the form has no place for it.

@@ -15,6 +15,7 @@ use super::rule_table::rule_table;
 use super::state::FormState;
 use crate::components::{Fault, fresh_id};
 use crate::document::escaped;
+use crate::forms::rules::conditions;
 use crate::forms::{Field, Form, Shape, Variant, split_help};
 use crate::i18n::{say, words};
 use crate::typed::Manner;
@@ -168,12 +169,18 @@ pub(super) fn one_of(place: Place, variants: &'static [Variant]) -> AnyView {
     let kept = StoredValue::new(BTreeMap::<String, Value>::new());
     let choose = Callback::new(move |word: String| {
         let before = untrack(|| state.read(at, |value| value.cloned()));
-        kept.update_value(|kept| {
+        let typed = before.as_ref().filter(|_| state.kind == Kind::Policy);
+        if let Some(converted) = typed.and_then(|it| conditions::converted(it, &word)) {
+            return state.write(at, Some(converted));
+        }
+        let wrapped = typed.and_then(|it| conditions::wrapped(it, &word));
+        let restored = kept.try_update_value(|kept| {
             kept.extend(before.map(|before| (chosen.get_untracked(), before)));
+            kept.remove(&word)
         });
         let begin =
             || variants.iter().find(|it| it.word.value == word).map(|it| state.forms.begin(it));
-        state.write(at, kept.with_value(|kept| kept.get(&word).cloned()).or_else(begin));
+        state.write(at, restored.flatten().or(wrapped).or_else(begin));
     });
     let inner = move || {
         let word = chosen.get();

@@ -140,7 +140,9 @@ fn create_button(place: Place) -> Option<AnyView> {
     let press = move || {
         let name = untrack(|| state.read(at, |value| Manner::Word.write(value)));
         let exists = state.editor.live.index.with_untracked(|it| it.find(kind, &name).is_some());
-        state.editor.create_related(kind, if exists { String::new() } else { name }, created);
+        let name = if exists { String::new() } else { name };
+        let labels = state.document.with_untracked(|it| it["labels"].clone());
+        state.editor.create_related(kind, name, labels, created);
     };
     Some(view! { <Button symbol=Symbol::Add text=kind::new_text(kind) press /> }.into_any())
 }

@@ -107,7 +107,7 @@ pub(super) fn names(place: Place, kind: Kind) -> AnyView {
         state.edit_list(at, |list| list.push(Value::from(name)));
     };
     let one = kind::one(kind);
-    let title = say!("Add {one}…", "添加{one}…");
+    let title = crate::format::spaced(&say!("Add {one}…", "添加{one}…"));
     let label = format!("{}: {title}", field.label.chosen());
     let content = view! {
         <ol class="names">{items}</ol>

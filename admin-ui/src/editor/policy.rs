@@ -1,18 +1,23 @@
 //! The rule table on a policy's page. Edits are collected and then saved as one change.
 //!
-//! Invariant: unsaved edits are never replaced by a newer version, and become a draft when the page is left.
+//! Invariant: a newer version never replaces unsaved edits, an open rule or a rule that is being dragged. Unsaved edits
+//! become a draft when the page is left or the policy is opened in the editor.
 
-use ballast_model::Kind;
+use ballast_model::{Kind, ResourceRef};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use super::dialog::foot;
+use super::conflicts::conflict_dialog;
+use super::dialog::{foot, save_by_key};
 use super::rule_table::rule_table;
 use super::state::FormState;
 use super::{Content, Editor, Opened, Origin, Subject};
 use crate::components::{Button, focus_first, is_focus_lost};
+use crate::facts::listed;
+use crate::forms::rules;
+use crate::forms::rules::changes::{Changes, origins};
 use crate::heed::heed;
-use crate::i18n::words;
+use crate::i18n::{say, words};
 use crate::index::reference;
 use crate::parts::{Later, Piece, Tool};
 
@@ -21,7 +26,9 @@ words! {
     Words {
         discard: "Discard", "放弃";
         draft: "Draft, not applied yet", "草稿，尚未应用";
+        outdated: "Someone else has changed this policy. Close the rule to see their changes.", "该策略已被他人更改。关闭此规则即可看到对方的更改。";
         rules: "Rules", "规则";
+        undo: "Undo edit", "撤销上一步";
         unsaved: "Unsaved changes", "有未保存的更改";
     }
 }
@@ -56,7 +63,31 @@ pub(super) fn InlineRules(editor: Editor, subject: Subject) -> impl IntoView {
     let state = FormState::new(editor, Kind::Policy, subject);
     follow(state, name.clone());
     editor.form.set_value(Some(state));
+    let resource = StoredValue::new(reference(Kind::Policy, &name));
+    Editor::here().before_edit.set_value(Some(Callback::new(move |opened: ResourceRef| {
+        if opened != resource.get_value() {
+            return;
+        }
+        match untrack(|| state.is_changed()) {
+            true => state.hand_over(opened),
+            false => state.close_rule(),
+        }
+    })));
+    let keys = window_event_listener(leptos::ev::keydown, move |event| {
+        let finds = |selector: &str| document().query_selector(selector).ok().flatten().is_some();
+        if (event.ctrl_key() || event.meta_key()) && !finds("dialog[open], [hidden] .policy-rules")
+        {
+            save_by_key(state, &event);
+        }
+    });
+    let is_outdated = Memo::new(move |_| {
+        let stored = editor.live.index.with(|index| {
+            index.find(Kind::Policy, &resource.read_value().name).map(|item| item.revision)
+        });
+        state.open_rule.get().is_some() && stored > state.revision.get() && !state.is_unsaved()
+    });
     on_cleanup(move || {
+        keys.remove();
         editor.form.try_set_value(None);
         let exists = || editor.live.index.with(|index| index.find(Kind::Policy, &name).is_some());
         if untrack(|| state.is_changed() && editor.may_write(Kind::Policy) && exists()) {
@@ -76,38 +107,55 @@ pub(super) fn InlineRules(editor: Editor, subject: Subject) -> impl IntoView {
         }
         is_unsaved
     });
+    let changes = Memo::new(move |_| {
+        Changes::new(rules::of(&state.base.read()), rules::of(&state.document.read()))
+    });
+    let deleted = move || {
+        let names = Some(changes.get().deleted).filter(|names| !names.is_empty())?;
+        let names = listed(names.into_iter());
+        Some(view! { <span class="small">{say!("Deleted: {names}", "已删除：{names}")}</span> })
+    };
     let cancel = move || {
+        let cannot_undo = Signal::derive(move || state.busy.get() || !state.can_undo());
+        let undo = move || {
+            state.undo();
+        };
         view! {
-            <strong>{move || if state.is_changed() { words.unsaved } else { words.draft }}</strong>
-            <Button text=words.discard disabled=state.busy press=move || state.discard() />
+            <strong>{move || if state.is_changed() { words.unsaved } else { words.draft }} {deleted}</strong>
+            <Button text=words.undo disabled=cannot_undo press=undo />
+            <Button text=words.discard disabled=state.busy press=move || state.discard(resource.get_value()) />
         }
         .into_any()
     };
     view! {
         {rule_table(state)}
+        <p class="hint" role="status">{move || is_outdated.get().then_some(words.outdated)}</p>
         <Show when=move || is_unsaved.get()>{foot(state, cancel())}</Show>
+        {conflict_dialog(state)}
     }
 }
 
-/// Shows the latest version of the policy, or its draft, whenever there are no edits.
+/// Shows the latest version of the policy, or its draft, unless the user is working on it.
 fn follow(state: FormState, name: String) {
     let editor = state.editor;
     let resource = reference(Kind::Policy, &name);
+    let is_in_use =
+        move || state.is_changed() || state.open_rule.get().is_some() || state.drag.get().is_some();
     let version = Memo::new(move |_| {
         let revision = editor
             .live
             .index
             .with(|index| index.find(Kind::Policy, &resource.name).map(|item| item.revision));
         let draft = editor.drafts.all().find(&resource).map(|draft| draft.document.clone());
-        (revision, draft, state.is_changed())
+        (revision, draft, is_in_use())
     });
     let latest = StoredValue::new(0_u64);
     Effect::new(move |_| {
         heed(version);
         let request = latest.get_value() + 1;
         latest.set_value(request);
-        // The form has only just been read, or has edits.
-        if request == 1 || untrack(|| state.is_changed()) {
+        // The form has only just been read, or is in use.
+        if request == 1 || untrack(is_in_use) {
             return;
         }
         let origin = Origin::There(name.clone());
@@ -116,9 +164,31 @@ fn follow(state: FormState, name: String) {
             // The page reports a policy that can't be read.
             if let Content::Ready(subject) = content
                 && latest.try_get_value() == Some(request)
+                && !untrack(is_in_use)
+                && !state.shows(&subject)
             {
+                keep_focus(state, &subject);
                 state.reset(subject);
             }
         });
     });
+}
+
+/// Moves the focus along with its rule, so that the next key does not act on the rule that takes its row.
+fn keep_focus(state: FormState, next: &Subject) {
+    let row = document().query_selector(".policy-rules [data-rule]:focus-within").ok().flatten();
+    let Some(row) = row else { return };
+    let from = row.get_attribute("data-rule").and_then(|at| at.parse::<usize>().ok());
+    let origins = origins(rules::of(&state.document.read_untracked()), rules::of(&next.document));
+    let to = origins.iter().position(|origin| *origin == from);
+    if to == from {
+        return;
+    }
+    let is_on_handle = row.query_selector(".rule-handle:focus").ok().flatten().is_some();
+    let control = if is_on_handle { ".rule-handle" } else { ".rule-name button" };
+    focus_first("#policy-rules");
+    if let Some(to) = to {
+        let selector = format!(".policy-rules [data-rule='{to}'] {control}");
+        request_animation_frame(move || focus_first(&selector));
+    }
 }

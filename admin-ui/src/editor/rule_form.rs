@@ -19,16 +19,17 @@ words! {
         add_condition: "Add condition", "添加条件";
         add_setting: "Add setting", "添加设置";
         done: "Done", "完成";
+        invalid_position: "must be a whole number, 1 or greater", "必须是大于或等于 1 的整数";
         move_rule: "Move", "移动";
         position: "Position", "位置";
     }
 }
 
-/// The form for the rule at `index`. `move_to` receives a new index.
+/// The form for the rule at `index`. `apply` moves it to the typed position.
 pub(super) fn rule_form(
     state: FormState,
     index: usize,
-    move_to: Callback<usize>,
+    apply: Callback<()>,
     done: Callback<()>,
 ) -> AnyView {
     let (words, number) = (Words::chosen(), index + 1);
@@ -37,10 +38,14 @@ pub(super) fn rule_form(
     let place =
         move |field: &'static Field| Place { state, at: below(rule, field), field, is_bare: false };
     let [when, action, name] = MAIN.map(|name| fields.iter().find(|it| it.name == name).map(place));
+    let id = StoredValue::new(fresh_id());
     let add_condition = when.map(|Place { at, .. }| {
         let press = move || {
             let when = untrack(|| state.read(at, |value| value.cloned())).unwrap_or_default();
             state.write(at, Some(rules::and_another(&when)));
+            let selector =
+                format!("#{} .rows > li:last-child :is(input, textarea)", id.get_value());
+            request_animation_frame(move || focus_first(&selector));
         };
         // A list of conditions has its own button.
         let is_list = move || state.read(at, |when| when.is_some_and(|it| it.get("all").is_some()));
@@ -55,7 +60,7 @@ pub(super) fn rule_form(
     view! {
         <div class="rule-form" role="group" aria-label=say!("Rule {number}", "规则 {number}")>
             <Fault id=fresh_id() error=state.error(rule, false) takes_focus=true />
-            <div class="rule-part rule-match">{when.map(control)} {add_condition}</div>
+            <div class="rule-part rule-match" id=id.get_value()>{when.map(control)} {add_condition}</div>
             <div class="rule-part">{action.map(control)}</div>
             {settings}
             <div class="rule-adders" role="group" aria-label=words.add_setting>
@@ -64,7 +69,7 @@ pub(super) fn rule_form(
             </div>
             <div class="rule-end">
                 {name.map(control)}
-                {position(index, move_to)}
+                {position(state, index, apply)}
                 <Button look=Look::Primary text=words.done press=done />
             </div>
         </div>
@@ -110,27 +115,38 @@ fn setting(place: Place) -> (AnyView, AnyView) {
 }
 
 /// Moves the rule without dragging: on a touch screen, or over a long distance.
-fn position(index: usize, move_to: Callback<usize>) -> AnyView {
+fn position(state: FormState, index: usize, apply: Callback<()>) -> AnyView {
     let (words, id) = (Words::chosen(), fresh_id());
-    let typed = RwSignal::new((index + 1).to_string());
-    let wanted = move || typed.with(|typed| typed.trim().parse::<usize>().ok()?.checked_sub(1));
-    let press = move || {
-        if let Some(to) = untrack(wanted) {
-            move_to.run(to);
-        }
+    let current = move || (index + 1).to_string();
+    let on_input = move |event: leptos::ev::Event| {
+        state.typed_position.set(Some(event_target_value(&event)).filter(|it| *it != current()));
     };
     let on_key = move |event: leptos::ev::KeyboardEvent| {
-        if event.key() == "Enter" {
+        if event.key() == "Enter" && !event.ctrl_key() && !event.meta_key() {
             event.prevent_default();
-            press();
+            apply.run(());
         }
     };
-    let disabled = Signal::derive(move || wanted().is_none_or(|to| to == index));
+    let disabled = Signal::derive(move || state.typed_move().is_none());
+    let error = Signal::derive(move || {
+        (state.has_typed_position() && disabled.get()).then(|| words.invalid_position.to_owned())
+    });
+    let error_id = StoredValue::new(format!("{id}-error"));
     view! {
         <div class="field rule-position">
             <label for=id.clone()>{words.position}</label>
-            <input id=id type="text" inputmode="numeric" bind:value=typed on:keydown=on_key />
-            <Button text=words.move_rule disabled press />
+            <input
+                id=id
+                type="text"
+                inputmode="numeric"
+                aria-invalid=move || error.get().map(|_| "true")
+                aria-describedby=move || error.get().map(|_| error_id.get_value())
+                prop:value=move || state.typed_position.get().unwrap_or_else(current)
+                on:input=on_input
+                on:keydown=on_key
+            />
+            <Button text=words.move_rule disabled press=apply />
+            <Fault id=error_id.get_value() error />
         </div>
     }
     .into_any()

@@ -10,10 +10,13 @@ use ballast_model::{Kind, Scope};
 use leptos::ev::{DragEvent, KeyboardEvent};
 use leptos::prelude::*;
 use serde_json::Value;
+use web_sys::Element;
 
+use super::dialog::is_shortcut;
 use super::rule_form::rule_form;
 use super::state::FormState;
 use crate::components::{Badge, Button, Fault, Look, Symbol, Tone, focus_first, fresh_id};
+use crate::forms::rules::changes::{Change, Changes};
 use crate::forms::rules::hits::Hits;
 use crate::forms::rules::shadows::Shadows;
 use crate::forms::rules::{self, Preset, RULES, Span};
@@ -21,6 +24,8 @@ use crate::i18n::{say, texts, words};
 
 /// Rules per page of the table. A policy can have 20,000.
 const PAGE_RULE_COUNT: usize = 200;
+/// Unlike the key's name, its code is not reported while an input method is composing.
+const ESCAPE_KEY_CODE: u32 = 27;
 
 words! {
     /// Labels of the table.
@@ -33,15 +38,17 @@ words! {
         empty: "No rules. All requests go to the virtual server's pool.", "没有规则。所有请求都转发到虚拟服务器的服务器池。";
         hits: "Hits", "命中次数";
         hits_hint: "Requests that matched the rule since the nodes started", "自节点启动以来匹配该规则的请求数";
+        hits_reset: "A node's hit counts return to zero when it restarts, so 0 does not prove that a rule is unused.", "节点重启后，其命中次数会清零，因此 0 并不表示规则未被使用。";
         hits_scoped: "Hit counts include only the virtual servers that you can see.", "命中次数仅包含你可以查看的虚拟服务器。";
         insert: "Insert above", "在上方插入";
         invalid: "Invalid", "有错误";
         move_hint: "Drag to reorder, or press the up and down arrow keys, Home or End.", "拖动以调整顺序，或按上下方向键、Home 或 End。";
         name: "Name", "名称";
         next: "Next", "下一页";
-        order: "Rules are evaluated from top to bottom. The first match that forwards, redirects or responds is final.", "规则自上而下求值，遇到第一条匹配且执行转发、重定向或响应的规则即停止。";
+        order: "Rules are evaluated from top to bottom. Evaluation stops at the first matching rule that forwards, redirects or responds.", "规则自上而下求值，遇到第一条匹配且执行转发、重定向或响应的规则即停止。";
         previous: "Previous", "上一页";
         rules: "Rules", "规则";
+        undone: "Last edit undone", "已撤销上一步";
     }
 }
 
@@ -58,8 +65,9 @@ struct Table {
     shadowed: Option<Memo<BTreeMap<usize, Shadows>>>,
     hits: Option<Memo<Option<Hits>>>,
     faulty: Memo<BTreeSet<usize>>,
-    /// The row that is being dragged, and the row that it is over.
-    drag: RwSignal<Option<(usize, usize)>>,
+    bypassed: Memo<BTreeMap<String, String>>,
+    /// The unsaved changes to a stored policy.
+    changes: Memo<Changes>,
     /// The last change, for screen readers.
     announced: RwSignal<String>,
 }
@@ -93,7 +101,11 @@ fn draw(state: FormState, name: &str, may_write: bool) -> AnyView {
         shadowed: is_page.then(|| usage::shadowed(state, name.to_owned())),
         hits: is_page.then(|| usage::hits(state.editor, name.to_owned())),
         faulty: Memo::new(move |_| state.faulty_rules()),
-        drag: RwSignal::new(None),
+        bypassed: Memo::new(move |_| document.with(|it| rules::bypassed(rules::of(it)))),
+        changes: Memo::new(move |_| match state.revision.get() {
+            Some(_) => Changes::new(rules::of(&state.base.read()), rules::of(&document.read())),
+            None => Changes::default(),
+        }),
         announced: RwSignal::new(String::new()),
     };
     Effect::new(move |_| {
@@ -110,7 +122,7 @@ fn draw(state: FormState, name: &str, may_write: bool) -> AnyView {
         view! { <th scope="col" class="rule-hits" title=words.hits_hint>{words.hits}</th> }
     });
     view! {
-        <div class="rule-list" class:editable=table.may_write id=table.id.get_value()>
+        <div class="rule-list" class:editable=table.may_write id=table.id.get_value() on:keydown=move |event| table.on_key(&event)>
             <p class="hint">{move || if is_empty() { words.empty } else { words.order }}</p>
             <Fault id=fresh_id() error=state.error(table.at, false) takes_focus=true />
             <Show when=is_paged>{table.pager()}</Show>
@@ -183,6 +195,7 @@ impl Table {
     /// Says which hits the counts leave out.
     fn hit_notes(self) -> Option<AnyView> {
         let mut notes = self.hits?.with(|hits| hits.as_ref().map(Hits::notes))?;
+        notes.push(Words::chosen().hits_reset.to_owned());
         if !self.state.editor.live.scope.with(Scope::is_unlimited) {
             notes.push(Words::chosen().hits_scoped.to_owned());
         }
@@ -198,13 +211,7 @@ impl Table {
         let name = Memo::new(move |_| rule.with(|rule| rules::name(rule).to_owned()));
         let is_open = Memo::new(move |_| state.open_rule.get() == Some(index));
         let shadowed_by = Memo::new(move |_| self.unreachable.with(|it| it.get(&index).copied()));
-        let toggle = move || {
-            if self.may_write {
-                state.open_rule.set((!is_open.get_untracked()).then_some(index));
-                // Closing a form further up shifts this row, possibly out of view.
-                self.focus(index, ".rule-name button");
-            }
-        };
+        let toggle = move || self.toggle(index);
         let title = if self.may_write {
             let label = move || {
                 let name = name.get();
@@ -217,12 +224,16 @@ impl Table {
             view! { <span>{name}</span> }.into_any()
         };
         let is_target = move |is_above: bool| {
-            let drag = self.drag.get();
+            let drag = self.state.drag.get();
             drag.is_some_and(|(from, to)| to == index && from != to && (to < from) == is_above)
         };
-        let form = move || {
-            let move_to = Callback::new(move |to: usize| self.reorder(index, to));
-            rule_form(state, index, move_to, Callback::new(move |()| toggle()))
+        let form = move |_: usize| {
+            let apply = Callback::new(move |()| {
+                if let Some((from, to)) = untrack(|| state.typed_move()) {
+                    self.reorder(from, to);
+                }
+            });
+            rule_form(state, index, apply, Callback::new(move |()| toggle()))
         };
         let hits = self.hits.map(|hits| {
             let text = move || hits.with(|hits| hits.as_ref().map(|it| it.text(&name.read())));
@@ -242,7 +253,7 @@ impl Table {
                 on:dragenter=move |event| self.drag_over(index, &event)
                 on:dragover=move |event| self.drag_over(index, &event)
                 on:drop=move |event| self.drop_on(index, &event)
-                on:dragend=move |_| self.drag.set(None)
+                on:dragend=move |_| self.state.drag.set(None)
             >
                 <td class="rule-number">{self.handle(index)}</td>
                 <th scope="row" class="rule-name" on:click=move |_| toggle()>{title}</th>
@@ -251,16 +262,20 @@ impl Table {
                 </td>
                 <td class="rule-action" on:click=move |_| toggle()>
                     {move || spans(rule.with(rules::action))}
-                    {self.badges(index, is_open, shadowed_by)}
+                    {self.badges(index, name, is_open, shadowed_by)}
                 </td>
                 {hits}
                 {self.may_write.then(|| self.controls(index))}
             </tr>
-            <Show when=move || is_open.get()>
-                <tr class="rule-editor">
-                    <td colspan=column_count.to_string()>{form()}</td>
-                </tr>
-            </Show>
+            <For
+                each=move || is_open.get().then(|| state.arrangement.get())
+                key=|arrangement| *arrangement
+                children=move |arrangement| view! {
+                    <tr class="rule-editor">
+                        <td colspan=column_count.to_string()>{form(arrangement)}</td>
+                    </tr>
+                }
+            />
         }
         .into_any()
     }
@@ -268,6 +283,7 @@ impl Table {
     fn badges(
         self,
         index: usize,
+        name: Memo<String>,
         is_open: Memo<bool>,
         shadowed_by: Memo<Option<usize>>,
     ) -> AnyView {
@@ -289,7 +305,60 @@ impl Table {
                 view! { " " <Badge tone=Tone::Bad symbol=Symbol::Warning text=Words::chosen().invalid /> }
             })
         };
-        view! { {unreachable} {shadowed} {invalid} }.into_any()
+        let bypassed = move || {
+            let by = self.bypassed.with(|it| it.get(&name.get()).cloned())?;
+            let text = say!("Bypassed by rule {by}", "被规则 {by} 绕过");
+            Some(view! { " " <Badge tone=Tone::Warning symbol=Symbol::Warning text /> })
+        };
+        let marks = Memo::new(move |_| self.changes.with(|it| it.marks.get(&index).cloned()));
+        let changes = move || {
+            let badge =
+                |change: Change| view! { " " <Badge tone=Tone::Accent text=change.label() /> };
+            marks.get().unwrap_or_default().into_iter().map(badge).collect_view()
+        };
+        view! { {unreachable} {shadowed} {bypassed} {invalid} {changes} }.into_any()
+    }
+
+    /// Opens or closes a rule. An invalid position keeps the open rule open.
+    fn toggle(self, index: usize) {
+        if !self.may_write {
+            return;
+        }
+        let (state, open) = (self.state, self.state.open_rule.get_untracked());
+        if untrack(|| state.has_typed_position() && state.typed_move().is_none()) {
+            return focus_first(&format!("#{} .rule-position input", self.id.get_value()));
+        }
+        let [moved] = self.settle([index]);
+        state.open_rule.set((open != Some(index)).then_some(moved));
+        // Closing a form further up shifts this row, possibly out of view.
+        self.focus(moved, ".rule-name button");
+    }
+
+    /// Applies the typed position, and returns where the rules at `positions` are afterwards.
+    fn settle<const N: usize>(self, positions: [usize; N]) -> [usize; N] {
+        let Some((from, to)) = untrack(|| self.state.typed_move()) else { return positions };
+        self.state.apply_position();
+        positions.map(|at| rules::after_move(at, from, to))
+    }
+
+    /// Escape closes the open rule, and Ctrl-Z undoes an edit, except in text inputs, which have their own undo.
+    fn on_key(self, event: &KeyboardEvent) {
+        let is_in_text = || {
+            event_target::<Element>(event).matches("input[type=text], textarea").unwrap_or(false)
+        };
+        if event.key_code() == ESCAPE_KEY_CODE
+            && let Some(open) = self.state.open_rule.get_untracked()
+        {
+            // It would also close the dialog around the table.
+            event.prevent_default();
+            self.toggle(open);
+        } else if is_shortcut(event, "z") && !is_in_text() {
+            event.prevent_default();
+            if let Some(at) = self.state.undo() {
+                self.announced.set(Words::chosen().undone.to_owned());
+                self.focus_near(at);
+            }
+        }
     }
 
     /// The rule's number, which is also the handle that moves it.
@@ -299,15 +368,16 @@ impl Table {
             return number.to_string().into_any();
         }
         let on_key = move |event: KeyboardEvent| {
-            let to = match event.key().as_str() {
-                "ArrowUp" => index.saturating_sub(1),
-                "ArrowDown" => index + 1,
-                "Home" => 0,
-                "End" => usize::MAX,
+            let target: fn(usize) -> usize = match event.key().as_str() {
+                "ArrowUp" => |at| at.saturating_sub(1),
+                "ArrowDown" => |at| at + 1,
+                "Home" => |_| 0,
+                "End" => |_| usize::MAX,
                 _ => return,
             };
             event.prevent_default();
-            self.reorder(index, to);
+            let [from] = self.settle([index]);
+            self.reorder(from, target(from));
         };
         view! {
             <button
@@ -352,22 +422,23 @@ impl Table {
             // Some browsers start no drag without data. This only fails outside `dragstart`.
             let _ = transfer.set_data("application/x-ballast-rule", &index.to_string());
         }
-        self.drag.set(Some((index, index)));
+        self.state.drag.set(Some((index, index)));
     }
 
     fn drag_over(self, index: usize, event: &DragEvent) {
-        let Some((from, to)) = self.drag.get_untracked() else { return };
+        let Some((from, to)) = self.state.drag.get_untracked() else { return };
         event.prevent_default();
         if to != index {
-            self.drag.set(Some((from, index)));
+            self.state.drag.set(Some((from, index)));
         }
     }
 
     fn drop_on(self, index: usize, event: &DragEvent) {
-        let Some((from, _)) = self.drag.get_untracked() else { return };
+        let Some((from, _)) = self.state.drag.get_untracked() else { return };
         event.prevent_default();
-        self.drag.set(None);
-        self.reorder(from, index);
+        self.state.drag.set(None);
+        let [from, to] = self.settle([from, index]);
+        self.reorder(from, to);
     }
 
     fn reorder(self, from: usize, to: usize) {
@@ -385,6 +456,7 @@ impl Table {
     }
 
     fn insert(self, index: usize, preset: Preset) {
+        let [index] = self.settle([index]);
         self.edit(Some(index), |list| {
             let rule = preset.rule(list);
             list.insert(index, rule);
@@ -393,14 +465,21 @@ impl Table {
     }
 
     fn duplicate(self, index: usize) {
+        let [index] = self.settle([index]);
         self.edit(Some(index + 1), |list| rules::duplicate(list, index));
         self.focus(index + 1, ".rule-name button");
     }
 
     fn delete(self, index: usize) {
+        let [index] = self.settle([index]);
         self.edit(None, |list| drop(list.remove(index)));
         let number = index + 1;
         self.announced.set(say!("Rule {number} deleted", "已删除规则 {number}"));
+        self.focus_near(index);
+    }
+
+    /// Focuses the rule at `index`, or what is closest to it.
+    fn focus_near(self, index: usize) {
         match self.count.get_untracked().checked_sub(1) {
             Some(last) => self.focus(index.min(last), ".rule-name button"),
             None => focus_first(&format!("#{} .rule-presets button", self.id.get_value())),
@@ -409,15 +488,8 @@ impl Table {
 
     /// Changes the list, and then opens the rule at `open`.
     fn edit(self, open: Option<usize>, edit: impl FnOnce(&mut Vec<Value>)) {
-        let open_rule = self.state.open_rule;
-        open_rule.set(None);
-        self.state.edit_list(self.at, edit);
-        // In a later tick: a form that is open at that position holds the inputs of another rule.
-        if open.is_some() {
-            request_animation_frame(move || {
-                open_rule.try_set(open);
-            });
-        }
+        self.state.arrange_rules(edit);
+        self.state.open_rule.set(open);
     }
 
     /// Focuses an element of a row: at once if it exists, so that repeated keys follow the rule, and again after rendering.
@@ -429,7 +501,7 @@ impl Table {
     }
 }
 
-fn spans(spans: Vec<Span>) -> AnyView {
+pub(super) fn spans(spans: Vec<Span>) -> AnyView {
     let span = |span: Span| match span {
         Span::Text(text) => (!text.is_empty()).then_some(text).into_any(),
         Span::Value(value) => view! { <code>{value}</code> }.into_any(),

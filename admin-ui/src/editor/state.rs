@@ -2,7 +2,11 @@
 //!
 //! Invariant: what is typed leaves this place only when it is saved, or when its author throws it away.
 
+mod merging;
+mod rule_edits;
+
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ballast_model::{FieldError, Kind, Problem, ResourceRef};
 use gloo_timers::callback::Timeout;
@@ -10,32 +14,30 @@ use gloo_timers::future::TimeoutFuture;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde_json::{Value, json};
+use web_sys::{ScrollIntoViewOptions, ScrollLogicalPosition};
 
 use super::{Editor, Subject};
 use crate::components::{Toasts, focus_first_fault};
 use crate::document::{self, messages_at};
 use crate::drafts::Drafted;
+use crate::format::sentence;
+use crate::forms::rules::history::History;
 use crate::forms::{Forms, rules};
-use crate::i18n::say;
+use crate::i18n::{self, either, say};
 use crate::index::reference;
 use crate::kind;
 use crate::outlook::Outlook;
-use crate::session::{Session, explain};
+use crate::session::Session;
 use crate::writing::Writer;
+
+pub(super) use merging::{Merged, Newest};
 
 /// How long nothing must be typed before the cluster is asked what it thinks of it, in ms.
 const PAUSE_MS: u32 = 500;
 /// How long a warning must be seen before it can be passed over, in ms: a double click is no decision.
 const WARNED_MIN_MS: u32 = 1_000;
-
-/// What became of others' changes.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) enum Merged {
-    /// The own changes stand on the newest version; in these fields both had changed something.
-    Over(Vec<String>),
-    /// Somebody deleted the resource.
-    Gone,
-}
+/// The codes of the warnings that are repeated after saving, because nothing else makes the user stop for them.
+const RULE_WARNINGS: [&str; 2] = ["guard_bypassed", "rule_unreachable"];
 
 /// The editor's state; cheap to copy.
 #[derive(Clone, Copy)]
@@ -50,7 +52,7 @@ pub(super) struct FormState {
     /// The document as it was when the editor opened.
     begun: RwSignal<Value>,
     /// What the document was made from.
-    base: RwSignal<Value>,
+    pub(super) base: RwSignal<Value>,
     /// The revision of that; none for a resource that is not there.
     pub(super) revision: RwSignal<Option<u64>>,
     /// The draft that it was read from.
@@ -71,6 +73,15 @@ pub(super) struct FormState {
     pub(super) busy: RwSignal<bool>,
     /// The position of the policy rule that is being edited.
     pub(super) open_rule: RwSignal<Option<usize>>,
+    /// What is typed as that rule's new position, until it is applied.
+    pub(super) typed_position: RwSignal<Option<String>>,
+    /// Counts the times that positions got other rules. A rule's form does not outlive one.
+    pub(super) arrangement: RwSignal<usize>,
+    /// The position of the rule that is being dragged, and the position that it is over.
+    pub(super) drag: RwSignal<Option<(usize, usize)>>,
+    history: RwSignal<History>,
+    /// A newer version, while the user resolves its conflicts. Until then `revision` stays, so nothing can overwrite it.
+    pub(super) conflicting: RwSignal<Option<Newest>>,
 }
 
 impl FormState {
@@ -101,6 +112,11 @@ impl FormState {
             merged: RwSignal::new(None),
             busy: RwSignal::new(false),
             open_rule: RwSignal::new(None),
+            typed_position: RwSignal::new(None),
+            arrangement: RwSignal::new(0),
+            drag: RwSignal::new(None),
+            history: RwSignal::new(History::default()),
+            conflicting: RwSignal::new(None),
         };
         state.plan_in_pauses();
         let closing = window_event_listener(leptos::ev::beforeunload, move |event| {
@@ -115,6 +131,7 @@ impl FormState {
     /// Starts over with another version of the resource.
     pub(super) fn reset(self, subject: Subject) {
         let Subject { document, base, revision, draft, .. } = subject;
+        self.forget_positions();
         self.begun.set(document.clone());
         self.document.set(document);
         self.base.set(base);
@@ -130,24 +147,35 @@ impl FormState {
     }
 
     /// Starts over with a version that is stored in the cluster.
-    fn reset_to(self, stored: Value) {
+    fn reset_to(self, mut stored: Value) {
+        document::write(&mut stored, "/warnings", None);
         let revision = stored.get("revision").and_then(Value::as_u64);
         let (forms, document) = (self.forms, stored.clone());
-        self.open_rule.set(None);
         self.reset(Subject { forms, document, base: stored, revision, draft: None });
     }
 
-    /// Discards all changes, including the draft.
-    pub(super) fn discard(self) {
+    /// Whether the form already shows exactly this version.
+    pub(super) fn shows(self, subject: &Subject) -> bool {
+        self.document.with_untracked(|it| *it == subject.document)
+            && self.base.with_untracked(|it| *it == subject.base)
+            && self.draft.with_value(|it| *it == subject.draft)
+    }
+
+    /// Discards all changes, including the draft, and offers to bring them back as the draft of `resource`.
+    pub(super) fn discard(self, resource: ResourceRef) {
+        let (drafts, drafted) = (self.editor.drafts, self.drafted());
         if let Some(draft) = self.draft.get_value() {
-            self.editor.drafts.remove(&draft);
+            drafts.remove(&draft);
         }
         self.reset_to(self.base.get_untracked());
+        let undo = move || drafts.put(resource.clone(), None, drafted.clone());
+        self.toasts.undoable(either("Changes discarded", "已放弃更改"), &[], Arc::new(undo));
     }
 
     /// Whether the document differs from the stored version, by edits or as a draft.
     pub(super) fn is_unsaved(self) -> bool {
         self.document.with(|document| self.base.with(|base| document != base))
+            || self.has_typed_position()
     }
 
     /// The positions of the policy rules that have errors.
@@ -163,15 +191,26 @@ impl FormState {
         // The form may have been closed during a request.
         let Some(open) = self.open_rule.try_get_untracked() else { return };
         let faulty = untrack(|| self.faulty_rules());
-        if !faulty.is_empty() && !open.is_some_and(|open| faulty.contains(&open)) {
+        let stays = untrack(|| self.has_typed_position());
+        if !faulty.is_empty() && !stays && !open.is_some_and(|open| faulty.contains(&open)) {
             self.open_rule.set(faulty.first().copied());
         }
         focus_first_fault();
+        // Focusing does not scroll to an input that the footer covers.
+        request_animation_frame(|| {
+            let selector = ":is([aria-invalid=true], .fault):focus";
+            if let Some(focused) = document().query_selector(selector).ok().flatten() {
+                let options = ScrollIntoViewOptions::new();
+                options.set_block(ScrollLogicalPosition::Center);
+                focused.scroll_into_view_with_scroll_into_view_options(&options);
+            }
+        });
     }
 
     /// Whether something would be lost.
     pub(super) fn is_changed(self) -> bool {
         self.document.with(|document| self.begun.with(|begun| document != begun))
+            || self.has_typed_position()
     }
 
     /// Reads what stands at a place.
@@ -184,7 +223,7 @@ impl FormState {
     pub(super) fn write(self, at: Signal<String>, value: Option<Value>) {
         let at = at.get_untracked();
         self.forget_faults(&at);
-        self.document.update(|document| document::write(document, &at, value));
+        self.change(&at, true, |document| document::write(document, &at, value));
         self.touched.update(|touched| {
             touched.insert(at);
         });
@@ -194,7 +233,7 @@ impl FormState {
     pub(super) fn edit_list(self, at: Signal<String>, edit: impl FnOnce(&mut Vec<Value>)) {
         let at = at.get_untracked();
         self.forget_faults(&at);
-        self.document.update(|document| document::edit_list(document, &at, edit));
+        self.change(&at, false, |document| document::edit_list(document, &at, edit));
     }
 
     fn forget_faults(self, at: &str) {
@@ -286,7 +325,10 @@ impl FormState {
         }
         self.is_tried.set(true);
         let is_faulty = |faults: &Vec<FieldError>| !faults.is_empty();
-        if self.faults.with_untracked(is_faulty) || self.told.with_untracked(is_faulty) {
+        if !self.apply_position()
+            || self.faults.with_untracked(is_faulty)
+            || self.told.with_untracked(is_faulty)
+        {
             return self.show_faults();
         }
         let document = self.document.get_untracked();
@@ -301,18 +343,31 @@ impl FormState {
         self.editor.opened.set(None);
     }
 
-    /// Stores the document as the draft of `resource`, valid or not.
+    /// Stores the document as the draft of `resource`, valid or not, and says so.
     pub(super) fn store_draft(self, resource: ResourceRef) {
-        let (document, revision) = (self.document.get_untracked(), self.revision.get_untracked());
-        let before = self.draft.get_value();
-        self.begun.set(document.clone());
+        let title = sentence(&kind::title(self.kind, &resource.name));
+        self.toasts.good(say!(
+            "{title} kept as a draft until you reload or close this tab",
+            "{title} 已存为草稿，刷新或关闭此标签页后将丢失"
+        ));
+        self.hand_over(resource);
+    }
+
+    /// The same without a notification, for another form to continue with.
+    pub(super) fn hand_over(self, resource: ResourceRef) {
+        self.apply_position();
+        self.close_rule();
+        let (drafted, before) = (self.drafted(), self.draft.get_value());
+        self.begun.set(drafted.document.clone());
         self.draft.set_value(Some(resource.clone()));
+        self.editor.drafts.put(resource, before.as_ref(), drafted);
+    }
+
+    fn drafted(self) -> Drafted {
+        let (document, revision) = (self.document.get_untracked(), self.revision.get_untracked());
         // What is new was made from nothing that others could change.
         let base = revision.map(|_| self.base.get_untracked()).unwrap_or_default();
-        let drafted = Drafted { document, base, revision };
-        let title = kind::title(self.kind, &resource.name);
-        self.toasts.good(say!("{title} saved as a draft", "{title}已存为草稿"));
-        self.editor.drafts.put(resource, before.as_ref(), drafted);
+        Drafted { document, base, revision }
     }
 
     /// Whether what the document would lead to has been shown.
@@ -325,13 +380,13 @@ impl FormState {
 
     /// Saves it, unless clients would be turned away and that has not been said yet.
     pub(super) fn save(self) {
-        if self.busy.get_untracked() {
+        if self.busy.get_untracked() || self.conflicting.with_untracked(Option::is_some) {
             return;
         }
         self.is_tried.set(true);
         self.problem.set(None);
         self.merged.set(None);
-        if self.faults.with_untracked(|faults| !faults.is_empty()) {
+        if !self.apply_position() || self.faults.with_untracked(|faults| !faults.is_empty()) {
             return self.show_faults();
         }
         let is_warned = untrack(|| self.is_warned());
@@ -357,17 +412,28 @@ impl FormState {
         let Some(document) = self.document.try_get_untracked() else { return };
         let draft = self.draft.get_value();
         let sent = document::outgoing(self.forms, self.kind, &document);
+        let is_planned = self.planned.with_untracked(|it| it.as_ref() == Some(&document));
+        let outlook = is_planned.then(|| self.outlook.get_untracked());
         match self.writer.put(self.kind, &sent, self.revision.get_untracked()).await {
             // What is in the dialog's place by now may be another's.
             Ok(written) => {
+                self.repeat_warnings(outlook.as_ref(), &written);
                 if let Some(draft) = draft {
                     self.editor.drafts.remove(&draft);
                 }
                 let is_open = self.document.try_with_untracked(|_| ()).is_some();
                 self.editor.saved(&written, is_open);
                 let is_current = self.document.try_with_untracked(|now| *now == document);
-                if self.editor.is_inline && is_current == Some(true) {
-                    self.reset_to(written);
+                match is_current.filter(|_| self.editor.is_inline) {
+                    Some(true) => self.reset_to(written),
+                    // Edits made during the request continue from the saved version.
+                    Some(false) => {
+                        self.revision.set(written.get("revision").and_then(Value::as_u64));
+                        self.begun.set(document.clone());
+                        self.base.set(document);
+                        self.draft.set_value(None);
+                    }
+                    None => {}
                 }
             }
             Err(problem) if problem.status == 401 => self.session.expired(),
@@ -386,44 +452,29 @@ impl FormState {
         }
     }
 
-    /// Puts the own changes over what is there by now.
-    async fn take_newest(self) {
-        let Some(mine) = self.document.try_get_untracked() else { return };
-        let name = mine.get("name").and_then(Value::as_str).unwrap_or_default();
-        match self.session.client().get_value(self.kind, name).await {
-            Ok(newest) => {
-                let Some(base) = self.base.try_get_untracked() else { return };
-                let (mut merged, mut both) = document::merged(&base, &mine, &newest);
-                if self.kind == Kind::Policy {
-                    // The merge reports rules by a position that is about to change.
-                    let name_at =
-                        |at: usize| rules::of(&merged).get(at).map(|it| it["name"].clone());
-                    let names: Vec<_> =
-                        both.iter().map(|it| rules::position(it).and_then(name_at)).collect();
-                    let is_conflict = rules::merge_order(&base, &mine, &newest, &mut merged);
-                    for (pointer, name) in both.iter_mut().zip(names) {
-                        let is_it = |rule: &Value| Some(&rule["name"]) == name.as_ref();
-                        if let Some(at) = rules::of(&merged).iter().position(is_it) {
-                            *pointer = format!("{}/{at}", rules::RULES);
-                        }
-                    }
-                    both.dedup();
-                    both.extend(is_conflict.then(|| rules::RULES.to_owned()));
-                    self.open_rule.set(None);
-                }
-                self.revision.set(newest.get("revision").and_then(Value::as_u64));
-                self.base.set(newest);
-                self.document.set(merged);
-                self.merged.set(Some(Merged::Over(both)));
+    /// Shows the warnings about rules until they are dismissed: those of the plan, or else those of the response.
+    fn repeat_warnings(self, outlook: Option<&Outlook>, written: &Value) {
+        let warnings: Vec<String> = match outlook {
+            Some(outlook) => {
+                let about =
+                    |code: &'static str| outlook.concerns.iter().filter(move |it| it.code == code);
+                RULE_WARNINGS.into_iter().flat_map(about).map(i18n::sentence).collect()
             }
-            Err(error) if error.status() == Some(404) => {
-                self.revision.try_set(None);
-                self.merged.try_set(Some(Merged::Gone));
+            None if !matches!(self.kind, Kind::Policy | Kind::VirtualServer) => return,
+            None => {
+                let texts = written["warnings"].as_array().into_iter().flatten();
+                texts.filter_map(Value::as_str).map(str::to_owned).collect()
             }
-            Err(error) => {
-                self.problem.try_set(Some(explain(&error)));
-            }
-        }
+        };
+        let Some(first) = warnings.first() else { return };
+        let title = match warnings.len() {
+            1 => say!("Saved with a warning", "已保存，但有 1 条警告"),
+            count => say!(
+                "Saved with {count} warnings. The first:",
+                "已保存，但有 {count} 条警告。第一条："
+            ),
+        };
+        self.toasts.bad(title, &Problem::new(0, "warning", "", first.as_str()));
     }
 }
 
@@ -447,7 +498,7 @@ fn all_within(faults: &[FieldError], at: &str) -> Option<String> {
     let within = faults.iter().filter(|fault| is_within(&fault.pointer, at));
     let messages: Vec<String> = within
         .map(|fault| {
-            let message = (crate::i18n::texts().fault)(fault);
+            let message = (i18n::texts().fault)(fault);
             let entry = fault.pointer[at.len()..].split('/').nth(1);
             match entry.and_then(|entry| entry.parse::<usize>().ok()) {
                 Some(entry) => format!("{}: {message}", entry + 1),

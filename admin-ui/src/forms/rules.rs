@@ -4,13 +4,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_model::Condition;
+use ballast_model::plan::unreachable_in_policy;
+use ballast_model::spec::policy::PolicySpec;
 use ballast_model::spec::policy::reach::{Analysis, Outline};
+use ballast_model::{Condition, Diagnostic, Plan};
 use serde_json::{Value, json};
 
 use crate::i18n::either;
 
+pub(crate) mod changes;
+pub(crate) mod conditions;
+pub(crate) mod history;
 pub(crate) mod hits;
+pub(crate) mod merge;
 pub(crate) mod shadows;
 mod summary;
 
@@ -80,7 +86,7 @@ pub(crate) fn position(pointer: &str) -> Option<usize> {
 pub(crate) fn duplicate(rules: &mut Vec<Value>, at: usize) {
     let Some(mut copy) = rules.get(at).filter(|rule| rule.is_object()).cloned() else { return };
     let stem: String = name(&copy).chars().take(STEM_MAX_CHARS).collect();
-    copy["name"] = Value::from(unused_name(rules, &format!("{stem}-copy")));
+    copy["name"] = Value::from(unused_name(&*rules, &format!("{stem}-copy")));
     rules.insert(at + 1, copy);
 }
 
@@ -137,26 +143,35 @@ impl Parsed {
     }
 }
 
-/// Restores the order of rules after a three-way merge, which appends new entries and ignores moves.
-///
-/// Returns whether both sides reordered rules differently; `mine` wins then.
-pub(crate) fn merge_order(base: &Value, mine: &Value, theirs: &Value, merged: &mut Value) -> bool {
-    let [base, mine, theirs] =
-        [base, mine, theirs].map(|it| of(it).iter().map(name).collect::<Vec<_>>());
-    let is_moved = !is_same_order(&base, &mine);
-    let is_conflict = is_moved && !is_same_order(&base, &theirs) && !is_same_order(&mine, &theirs);
-    let (mut order, other) = if is_moved { (mine, theirs) } else { (theirs, mine) };
-    let known: BTreeSet<&str> = order.iter().copied().collect();
-    for (at, new) in other.iter().enumerate().filter(|(_, it)| !known.contains(**it)) {
-        let previous =
-            at.checked_sub(1).and_then(|at| order.iter().position(|it| *it == other[at]));
-        order.insert(previous.map_or(0, |at| at + 1), *new);
+/// Maps the name of each guard that another rule of the policy bypasses to that rule's name.
+pub(crate) fn bypassed(rules: &[Value]) -> BTreeMap<String, String> {
+    let is_guard = |rule: &Value| {
+        [&rule["require_jwt"], &rule["deny_regions"], &rule["action"]["respond"]]
+            .into_iter()
+            .any(is_set)
+    };
+    if !rules.iter().any(is_guard) {
+        return BTreeMap::new();
     }
-    let ranks: BTreeMap<&str, usize> = order.into_iter().zip(0..).collect();
-    if let Some(Value::Array(rules)) = merged.pointer_mut(RULES) {
-        rules.sort_by_key(|rule| ranks.get(name(rule)).copied());
+    let complete = rules.iter().filter(|rule| !has_blank(&rule["when"]));
+    let rules = complete.filter_map(|rule| serde_json::from_value(rule.clone()).ok()).collect();
+    let mut plan = Plan::default();
+    plan.warn(unreachable_in_policy("", &PolicySpec { rules, ..PolicySpec::default() }));
+    let pair = |warning: &Diagnostic| {
+        let rule =
+            |key: &str| Some(warning.parameters.get(key)?.as_str()?.split_once('/')?.1.to_owned());
+        rule("rule").zip(rule("bypassed_by"))
+    };
+    plan.take_warnings().iter().filter_map(pair).collect()
+}
+
+/// Where the rule at `index` ends up when another rule, or this one, moves from `from` to `to`.
+pub(crate) fn after_move(index: usize, from: usize, to: usize) -> usize {
+    if index == from {
+        return to;
     }
-    is_conflict
+    let index = index - usize::from(index > from);
+    index + usize::from(index >= to)
 }
 
 /// The name of a rule; empty if it has none yet.
@@ -169,13 +184,6 @@ pub(crate) fn is_set(value: &Value) -> bool {
     !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty())
 }
 
-/// Whether the names that are in both lists are in the same order.
-fn is_same_order(one: &[&str], other: &[&str]) -> bool {
-    let in_one: BTreeSet<_> = one.iter().collect();
-    let in_other: BTreeSet<_> = other.iter().collect();
-    one.iter().filter(|it| in_other.contains(it)).eq(other.iter().filter(|it| in_one.contains(it)))
-}
-
 fn has_blank(value: &Value) -> bool {
     match value {
         Value::Array(list) => list.is_empty() || list.iter().any(has_blank),
@@ -184,9 +192,9 @@ fn has_blank(value: &Value) -> bool {
     }
 }
 
-fn unused_name(rules: &[Value], stem: &str) -> String {
-    let taken: BTreeSet<&str> = rules.iter().map(name).collect();
-    let numbered = (2..=rules.len() + 1).map(|number| format!("{stem}-{number}"));
+fn unused_name<'a>(rules: impl IntoIterator<Item = &'a Value>, stem: &str) -> String {
+    let taken: BTreeSet<&str> = rules.into_iter().map(name).collect();
+    let numbered = (2..=taken.len() + 1).map(|number| format!("{stem}-{number}"));
     let mut candidates = std::iter::once(stem.to_owned()).chain(numbered);
     candidates.find(|it| !taken.contains(it.as_str())).unwrap_or_default()
 }

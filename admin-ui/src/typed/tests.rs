@@ -74,3 +74,10 @@ fn an_address_may_have_a_prefix_length() {
     assert_eq!(Manner::Prefixed.read("10.77.0.80/24"), Some(json!("10.77.0.80")));
     assert_eq!(Manner::Prefixed.read("10.77.0.80/x"), Some(json!("10.77.0.80/x")));
 }
+
+#[test]
+fn a_repeated_name_is_not_dropped() {
+    for (manner, typed) in [(Manner::Headers, "A: 1\nA: 2"), (Manner::Pairs, "a = 1\n a=2")] {
+        assert_eq!(manner.read(typed), Some(json!(typed)));
+    }
+}

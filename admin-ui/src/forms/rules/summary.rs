@@ -64,6 +64,15 @@ impl Line {
         self
     }
 
+    /// A value to compare with, quoted if it is empty, padded, or with `is_typed` a string that reads as another type.
+    fn literal(&mut self, value: &Value, is_typed: bool) -> &mut Self {
+        let is_ambiguous = value.as_str().is_some_and(|text| {
+            let is_other_type = text.parse::<i64>().is_ok() || text.parse::<bool>().is_ok();
+            text.is_empty() || text.trim() != text || (is_typed && is_other_type)
+        });
+        if is_ambiguous { self.value(&Value::from(value.to_string())) } else { self.value(value) }
+    }
+
     fn list(&mut self, list: &Value) -> &mut Self {
         let list = entries(list);
         self.value(list.first().unwrap_or(&Value::Null));
@@ -119,6 +128,7 @@ impl Line {
             ("regex", either(" matches ", "匹配正则 "), ""),
         ];
         match comparisons.into_iter().find(|(field, ..)| !test[*field].is_null()) {
+            Some(("equals", verb, _)) => self.text(verb).literal(&test["equals"], false),
             Some((field, verb, note)) => self.text(verb).value(&test[field]).text(note),
             None => self.say(" is present", "存在"),
         }
@@ -137,8 +147,8 @@ impl Line {
             for (name, test) in jwt["claims"].as_object().into_iter().flatten() {
                 self.say(", claim ", "，声明 ").value(&Value::from(name.as_str()));
                 match test.get("contains") {
-                    Some(value) => self.say(" contains ", " 包含 ").value(value),
-                    None => self.say(" is ", " 为 ").value(&test["equals"]),
+                    Some(value) => self.say(" contains ", " 包含 ").literal(value, true),
+                    None => self.say(" is ", " 为 ").literal(&test["equals"], true),
                 };
             }
         }
@@ -175,16 +185,26 @@ impl Line {
         if is_set(&rule["rewrite"]) {
             self.step("Rewrite ", "改写 ").target(&rule["rewrite"]);
         }
-        for (field, english, chinese) in [
-            ("request_headers", "Modify request headers ", "修改请求头 "),
-            ("response_headers", "Modify response headers ", "修改响应头 "),
+        for (field, [modify, modify_zh], [remove, remove_zh]) in [
+            (
+                "request_headers",
+                ["Modify request headers ", "修改请求头 "],
+                ["Remove request headers ", "移除请求头 "],
+            ),
+            (
+                "response_headers",
+                ["Modify response headers ", "修改响应头 "],
+                ["Remove response headers ", "移除响应头 "],
+            ),
         ] {
             let edits = &rule[field];
+            if is_set(&edits["remove"]) {
+                self.step(remove, remove_zh).list(&edits["remove"]);
+            }
             let written = ["set", "add"].into_iter().filter_map(|it| edits[it].as_object());
-            let written = written.flat_map(|it| it.keys()).map(|it| Value::from(it.as_str()));
-            let names: Value = written.chain(entries(&edits["remove"]).iter().cloned()).collect();
+            let names: Value = written.flat_map(|it| it.keys()).map(String::as_str).collect();
             if is_set(&names) {
-                self.step(english, chinese).list(&names);
+                self.step(modify, modify_zh).list(&names);
             }
         }
         let mirror = &rule["mirror"];

@@ -1,13 +1,12 @@
 use super::*;
-use crate::document::merged;
 
 fn text(spans: Vec<Span>) -> String {
     spans.into_iter().map(|(Span::Text(text) | Span::Value(text))| text).collect()
 }
 
-fn policy(names: &str) -> Value {
-    let rules: Vec<_> = names.split(' ').map(|name| json!({ "name": name })).collect();
-    json!({ "spec": { "rules": rules } })
+fn named(names: &str) -> Vec<Value> {
+    let rule = |name: &str| json!({ "name": name, "when": { "host": [name] } });
+    names.split(' ').map(rule).collect()
 }
 
 #[test]
@@ -36,6 +35,23 @@ fn checks_are_listed_before_the_action() {
 }
 
 #[test]
+fn summaries_tell_similar_values_apart() {
+    let header = |equals: &str| json!({ "when": { "header": { "name": "X", "equals": equals } } });
+    assert_eq!(text(condition(&header(""))), r#"Header X is """#);
+    assert_eq!(text(condition(&header(" v "))), r#"Header X is " v ""#);
+    let claims = json!({ "a": { "equals": "42" }, "b": { "equals": 42 } });
+    let rule = json!({
+        "require_jwt": { "provider": "sso", "claims": claims },
+        "request_headers": { "set": { "A": "1" }, "remove": ["B"] },
+    });
+    assert_eq!(
+        text(action(&rule)),
+        "Require JWT from sso, claim a is \"42\", claim b is 42 · Remove request headers B · \
+         Modify request headers A · Continue"
+    );
+}
+
+#[test]
 fn only_complete_final_rules_shadow_later_ones() {
     let rule = |path: &str, action: Value| json!({ "when": { "path": { "prefix": path } }, "action": action });
     let rules = [
@@ -60,18 +76,62 @@ fn new_rules_and_copies_get_unused_names() {
 }
 
 #[test]
-fn a_merge_keeps_moves_and_insertions_of_both_sides() {
-    for (mine, theirs, expected, is_conflict) in [
-        ("c a b", "a x b c", "c a x b", false),
-        ("n a b c", "a c b", "n a c b", false),
-        ("a n c", "a b c x", "a n c x", false),
-        ("c a b", "b a c", "c a b", true),
-    ] {
-        let [base, mine, theirs] = ["a b c", mine, theirs].map(policy);
-        let (mut result, _) = merged(&base, &mine, &theirs);
-        assert_eq!(merge_order(&base, &mine, &theirs, &mut result), is_conflict);
-        assert_eq!(result, policy(expected));
+fn only_the_rules_that_changed_are_marked() {
+    let (before, mut after) = (named("a b c d e"), named("e a n c d"));
+    after[3]["name"] = json!("renamed");
+    let lines = changes::Changes::new(&before, &after).lines(&after);
+    assert_eq!(lines, ["Added: n", "Changed: renamed", "Moved: e", "Deleted: b"]);
+}
+
+#[test]
+fn positions_follow_a_move() {
+    for (from, to) in [(0, 3), (3, 1), (2, 2)] {
+        let (before, mut after) = (named("a b c d"), named("a b c d"));
+        reorder(&mut after, from, to);
+        assert!((0..4).all(|at| after[after_move(at, from, to)] == before[at]));
     }
+}
+
+#[test]
+fn edits_are_undone_one_by_one_and_keystrokes_together() {
+    let mut history = history::History::default();
+    let versions = ["a b c", "c a b", "c b", "c bx", "c bxy", "n c bxy"].map(named);
+    let fields = [None, None, Some("/1/name"), Some("/1/name"), None];
+    for (pair, field) in versions.windows(2).zip(fields) {
+        history.record(&pair[0], &pair[1], field);
+    }
+    let mut rules = versions[5].clone();
+    for expected in [4, 2, 1, 0] {
+        assert!(history.undo(&mut rules).is_some());
+        assert_eq!(rules, versions[expected]);
+    }
+    assert!(history.is_empty());
+}
+
+#[test]
+fn another_type_of_condition_keeps_what_was_typed() {
+    use conditions::{converted, wrapped};
+    let path = json!({ "path": { "prefix": "/a" } });
+    assert_eq!(converted(&path["path"], "exact"), Some(json!({ "exact": "/a" })));
+    assert_eq!(converted(&json!({ "prefix": { "from": "/a" } }), "regex"), None);
+    assert_eq!(converted(&json!({ "all": [path] }), "any"), Some(json!({ "any": [path] })));
+    for word in ["not", "all", "any"] {
+        let outer = wrapped(&path, word).unwrap();
+        assert_eq!(converted(&outer, "path").as_ref(), Some(&path));
+        assert_eq!(converted(&outer, "host"), None);
+    }
+    assert_eq!(wrapped(&path, "host"), None);
+}
+
+#[test]
+fn a_guard_below_a_broader_route_is_bypassed() {
+    let when = json!({ "path": { "prefix": "/admin" } });
+    let guard = json!({ "name": "guard", "when": when, "require_jwt": { "provider": "sso" } });
+    let host = json!({ "name": "host", "when": { "host": ["a.test"] }, "action": { "pool": "a" } });
+    let mut rules = vec![guard, host, Preset::Jwt.rule(&[])];
+    assert_eq!(bypassed(&rules), BTreeMap::new());
+    rules.swap(0, 1);
+    assert_eq!(bypassed(&rules), BTreeMap::from([("guard".to_owned(), "host".to_owned())]));
 }
 
 #[test]

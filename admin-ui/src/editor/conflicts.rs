@@ -1,0 +1,136 @@
+//! The dialog in which the user chooses between conflicting changes to a policy's rules. No choice is preselected.
+
+use leptos::prelude::*;
+use serde_json::Value;
+
+use super::rule_table::spans;
+use super::state::{FormState, Newest};
+use crate::components::{Button, Dialog, Look, focus_first, fresh_id};
+use crate::forms::rules;
+use crate::forms::rules::merge::{Choices, Conflict, Side};
+use crate::i18n::{say, texts, words};
+
+words! {
+    /// Labels of the dialog.
+    Words {
+        deleted: "No rule with this name (deleted or replaced)", "没有此名称的规则（已删除或被替换）";
+        hint: "Choose which version to keep. Changes that do not conflict are kept from both sides. Nothing is saved until you click Save again.", "请选择要保留的版本。双方互不冲突的更改都会保留。再次点击“保存”之前，不会保存任何内容。";
+        merge: "Merge", "合并";
+        mine: "Keep my version", "保留我的版本";
+        not_set: "not set", "未设置";
+        order: "Rule order", "规则顺序";
+        theirs: "Keep their version", "保留对方的版本";
+        title: "Resolve conflicts", "解决冲突";
+    }
+}
+
+/// Open while the form has conflicts.
+pub(super) fn conflict_dialog(state: FormState) -> AnyView {
+    let open = Memo::new(move |_| state.conflicting.with(Option::is_some));
+    let title = Signal::derive(|| Words::chosen().title.to_owned());
+    let dismiss = Callback::new(move |()| state.conflicting.set(None));
+    let content = move || state.conflicting.get().map(|newest| choose(state, newest, dismiss));
+    view! { <Dialog title open dismiss wide=true>{content}</Dialog> }.into_any()
+}
+
+/// Says who changed the resource, as far as that is known.
+pub(super) fn changed_by(author: Option<&str>) -> String {
+    match author {
+        Some(author) => say!(
+            "Someone else changed this resource while you were editing (last change by {author}).",
+            "在您编辑期间，该资源已被他人更改（最近一次更改来自 {author}）。"
+        ),
+        None => say!(
+            "Someone else changed this resource while you were editing.",
+            "在您编辑期间，该资源已被他人更改。"
+        ),
+    }
+}
+
+fn choose(state: FormState, newest: Newest, dismiss: Callback<()>) -> AnyView {
+    let (words, changed) = (Words::chosen(), changed_by(newest.author.as_deref()));
+    let (newest, choices) = (StoredValue::new(newest), RwSignal::new(Choices::new()));
+    let merge = Memo::new(move |_| state.preview(&newest.read_value(), &choices.read()));
+    let disabled = Signal::derive(move || !merge.read().is_resolved(&choices.read()));
+    let press = move || {
+        state.merge(newest.get_value(), &choices.get_untracked());
+        // Not back to Save, where a second Enter would skip the review.
+        request_animation_frame(|| focus_first(".editor-foot .merged"));
+    };
+    // Keeping or dropping a rule changes the orders to choose from, so the content is the key.
+    view! {
+        <div class="stack conflicts">
+            <p>{changed} " " {words.hint}</p>
+            <For
+                each=move || merge.with(|merge| merge.conflicts.clone())
+                key=|conflict| format!("{conflict:?}")
+                children=move |conflict| options(state, &conflict, choices)
+            />
+            <div class="dialog-foot">
+                <Button text=texts().cancel press=dismiss />
+                <Button look=Look::Primary text=words.merge disabled press />
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+fn options(state: FormState, conflict: &Conflict, choices: RwSignal<Choices>) -> AnyView {
+    let (words, topic, group) = (Words::chosen(), conflict.topic(), fresh_id());
+    let (legend, mine, theirs) = match conflict {
+        Conflict::Rule { name, mine, theirs, .. } => {
+            let (mine, theirs) = (mine.as_ref(), theirs.as_ref());
+            (
+                say!("Rule {name}", "规则 {name}"),
+                rule(state, mine, theirs),
+                rule(state, theirs, mine),
+            )
+        }
+        Conflict::Order { mine, theirs } => {
+            (words.order.to_owned(), order(mine, theirs), order(theirs, mine))
+        }
+    };
+    let option = |side: Side, label: &'static str, version: AnyView| {
+        let is_chosen = move || choices.with(|it| it.get(&topic) == Some(&side));
+        let choose = move |_| {
+            choices.update(|choices| {
+                choices.insert(topic, side);
+            });
+        };
+        view! {
+            <label class="conflict-option">
+                <input type="radio" name=group.clone() prop:checked=is_chosen on:change=choose />
+                <strong>{label}</strong>
+                {version}
+            </label>
+        }
+    };
+    let mine = option(Side::Mine, words.mine, mine);
+    let theirs = option(Side::Theirs, words.theirs, theirs);
+    view! { <fieldset><legend>{legend}</legend> {mine} {theirs}</fieldset> }.into_any()
+}
+
+/// One version of a rule: its summary, and each field that differs in full, since summaries leave out details.
+fn rule(state: FormState, own: Option<&Value>, other: Option<&Value>) -> AnyView {
+    let words = Words::chosen();
+    let Some(own) = own else { return view! { <span>{words.deleted}</span> }.into_any() };
+    let fields = state.forms.fields("PolicyRule").iter();
+    let differing = fields.filter(|it| other.is_some_and(|other| other[&it.name] != own[&it.name]));
+    let details = differing.map(|field| {
+        let text = own.get(&field.name).map_or_else(|| words.not_set.to_owned(), Value::to_string);
+        view! { <span class="small">{field.label.chosen()} ": " <code>{text}</code></span> }
+    });
+    let details = details.collect_view();
+    let (condition, action) = (spans(rules::condition(own)), spans(rules::action(own)));
+    view! { <span>{condition} " → " {action}</span> {details} }.into_any()
+}
+
+/// The part of an order that differs from the other.
+fn order(own: &[String], other: &[String]) -> AnyView {
+    let differs = |at: &usize| own.get(*at) != other.get(*at);
+    let first = (0..own.len()).find(differs).unwrap_or_default();
+    let last = (0..own.len()).rfind(differs).unwrap_or_default();
+    let numbered = own.iter().zip(1..).take(last + 1).skip(first);
+    let names: Vec<_> = numbered.map(|(name, number)| format!("{number}.\u{a0}{name}")).collect();
+    view! { <span>{names.join(" · ")}</span> }.into_any()
+}

@@ -446,7 +446,7 @@ fn cluster_status_shows_who_votes() {
     join tokens  1 unused
     reported by  lb1
 
-    node lb2 has joined and votes once it runs and has caught up
+    node lb2 has joined and will vote once it is running and has caught up
 
     NODE  ID  ROLE     VOTER    CLUSTER ADDRESS  API
     lb1   1   traffic  yes      lb1:7400         lb1:7443

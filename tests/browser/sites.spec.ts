@@ -268,14 +268,16 @@ test("a scoped editor deletes its team's hand-written sites, and nothing of othe
 
 test("when port 80 only redirects, a new site defaults to HTTPS", async ({ page }) => {
   // Disabled, and enabled only in the response, so that the test does not need port 80 of this machine.
-  const spec = { enabled: false, protocol: "http", addresses: ["0.0.0.0"], ports: [80], pool: "spare", http: { force_https: { port: 443 } } };
+  const spec = { enabled: false, protocol: "http", addresses: ["0.0.0.0"], ports: [80], pool: "idle", http: { force_https: { port: 443 } } };
+  await api.put("pools/idle", { spec: { members: [{ address: "127.0.0.1", port: blog.port }] } });
   await api.put("virtual-servers/redirect", { spec });
   await page.route(/\/api\/v1\/virtual-servers(\?|$)/, async (route) => {
-    const response = await route.fetch();
-    await route.fulfill({ response, body: (await response.text()).replace(/"enabled":\s*false/, '"enabled":true') });
+    const json = await (await route.fetch()).json();
+    json.items.find((it: { name: string }) => it.name === "redirect").spec.enabled = true;
+    await route.fulfill({ json });
   });
   await signIn(page, `${appliance.url}/new-site`);
-  await expect(choice(page, "Protocol")).toHaveValue("https");
+  await expect(choice(page, "Protocol").locator("option:checked")).toHaveText("HTTPS");
   await expect(text(page, "Port")).toHaveValue("443");
   await page.unrouteAll({ behavior: "wait" });
 });

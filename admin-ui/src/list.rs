@@ -7,6 +7,7 @@ pub(crate) mod address;
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use crate::site::hosts::searched;
 use crate::summary::{Condition, Counts};
 
 /// Rows that are drawn above and below those in view, so that scrolling shows no gap.
@@ -104,7 +105,7 @@ impl Sort {
 /// The positions of the rows that hold every word of `search`, sorted.
 pub(crate) fn arranged(rows: &[Row], search: &str, sort: Sort) -> Vec<usize> {
     let search = search.to_lowercase();
-    let words: Vec<&str> = search.split_whitespace().collect();
+    let words: Vec<&str> = search.split_whitespace().map(searched).collect();
     // `www.example.com` also finds `*.example.com`.
     let wildcard = |word: &&str| {
         let (_, parent) = word.split_once('.').filter(|(_, parent)| parent.contains('.'))?;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ballast_model::{Message, message};
 use ballast_raft_store::connect;
+use ballast_tls::fault::server_cause;
 use ballast_tls::roots::RootsError;
 use ballast_tls::{SystemRoots, Trusted};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
@@ -70,7 +71,7 @@ pub(crate) enum HttpError {
     Credentials,
     Connect(#[source] io::Error),
     Proxy { proxy: String, reason: Message },
-    Tls(String),
+    Tls(Message),
     Exchange(#[from] hyper::Error),
     Status(StatusCode),
     TooLong(usize),
@@ -89,7 +90,11 @@ impl HttpError {
                 "the credentials contain characters that are not allowed in an HTTP header"
             ),
             Self::Connect(error) => {
-                message!("daemon.http_connect", "cannot connect: {error}", error)
+                message!(
+                    "daemon.http_connect",
+                    "cannot connect: {error}",
+                    error = Message::io(error)
+                )
             }
             Self::Proxy { proxy, reason } => {
                 message!("daemon.http_proxy", "proxy {proxy}: {reason}", proxy, reason)
@@ -274,7 +279,7 @@ impl HttpClient {
         };
         let Some((connector, name)) = &self.tls else { return Ok(stream) };
         let stream = connector.connect(name.clone(), stream).await;
-        Ok(Box::new(stream.map_err(|error| HttpError::Tls(error.to_string()))?))
+        Ok(Box::new(stream.map_err(|error| HttpError::Tls(server_cause(&error)))?))
     }
 
     /// Connects through `proxy`, or directly if that fails or is slower. Also returns whether the proxy is used.
@@ -387,7 +392,7 @@ pub(crate) fn tls_builder(
     let verifier = trusted.server_verifier(&provider);
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(|error| HttpError::Tls(error.to_string()))?;
+        .map_err(|error| HttpError::Tls(error.to_string().into()))?;
     Ok(builder.dangerous().with_custom_certificate_verifier(verifier))
 }
 

@@ -86,10 +86,10 @@ async fn secured(
     let name = name.unwrap_or_else(|_| ServerName::IpAddress(address.ip().into()));
     let settings = PoolTls { verify: false, ..PoolTls::default() };
     let tls = MemberTls::new(&settings, None, &mut SystemRoots::default());
-    let tls = tls.map_err(|error| HttpError::Tls(error.to_string()))?;
+    let tls = tls.map_err(|error| HttpError::Tls(error.to_string().into()))?;
     let connector = TlsConnector::from(tls.client_config(Alpn::Http1));
     let stream = connector.connect(name.clone(), stream).await;
-    let stream = stream.map_err(|error| HttpError::Tls(error.to_string()))?;
+    let stream = stream.map_err(|error| HttpError::Tls(error.to_string().into()))?;
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let judge = move || {
         // Where the system trusts nobody, nothing can be said.

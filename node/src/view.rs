@@ -214,6 +214,13 @@ impl NodeView for View {
         self.traffic.as_ref().map_or(declared, |traffic| traffic.any_address.resolve(declared))
     }
 
+    fn lacks_address(&self, address: std::net::IpAddr) -> bool {
+        // Unlike a listener, this socket is bound without `IP_FREEBIND`.
+        let is_missing =
+            |error: std::io::Error| error.kind() == std::io::ErrorKind::AddrNotAvailable;
+        self.traffic.is_some() && std::net::UdpSocket::bind((address, 0)).is_err_and(is_missing)
+    }
+
     fn wait_applied(&self, index: u64, timeout: Duration) -> BoxFuture<'static, Applied> {
         let store = self.store();
         let traffic = self.traffic.clone();

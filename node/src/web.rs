@@ -26,7 +26,7 @@ async fn send(request: WebRequest) -> Result<WebAnswer, HttpError> {
     let WebRequest { url, ca_pem, authorization, form } = request;
     // The system's authorities are read from files.
     let client = tokio::task::spawn_blocking(move || HttpClient::new(&url, ca_pem.as_deref()));
-    let client = client.await.map_err(|error| HttpError::Tls(error.to_string()))??;
+    let client = client.await.map_err(|error| HttpError::Tls(error.to_string().into()))??;
     let accepted = HeaderValue::from_static("application/json");
     let mut request = match form {
         None => client.request(Method::GET, Bytes::new()),

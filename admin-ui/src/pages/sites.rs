@@ -65,7 +65,7 @@ pub(crate) fn Sites() -> impl IntoView {
     }
 }
 
-/// Sites with the same name are told apart by their policy.
+/// The policy distinguishes sites with the same name.
 fn named(mut sites: Vec<Listed>) -> Named {
     sites.sort_by_key(|site| site.policy.is_some());
     let mut named = Named::new();

@@ -6,6 +6,7 @@ fn unserved(servers: &[&str], pool: &str) -> Diagnostic {
     ServingProblem::Unserved {
         virtual_servers: servers.iter().map(|&name| name.to_owned()).collect(),
         clients: Clients::All,
+        hosts: Vec::new(),
         answers_http: true,
         nodes: Vec::new(),
         cause: Shortage::PoolDown { pool: pool.to_owned() }.into(),

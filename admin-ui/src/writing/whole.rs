@@ -305,6 +305,13 @@ async fn of_drafts(client: &Client, drafts: Drafts) -> Result<Preview, Problem> 
             Err(error) => return Err(explain(&error)),
         };
         let title = kind::title(resource.kind, &resource.name);
+        if newest.as_ref().is_some_and(|newest| all.has_conflict(&resource, newest)) {
+            let detail = say!(
+                "Your draft of {title} conflicts with someone else's changes. Edit the draft and click Save to choose which to keep.",
+                "您的草稿（{title}）与他人的更改冲突。请编辑该草稿并点击“保存”，以选择要保留的版本。"
+            );
+            return Err(Problem::new(0, "draft_conflict", "", detail.as_str()));
+        }
         let is_gone = newest.is_none();
         let both = all.follow(&resource, newest);
         let names = both.iter().filter_map(|it| forms.name_of(resource.kind, it));

@@ -24,8 +24,8 @@ options:
   algorithms:
     description:
       - >-
-        Accepted signature algorithms (at least one). A token cannot choose its algorithm: the key that it refers to
-        determines it.
+        Accepted signature algorithms (at least one). The algorithm is determined by the signing key, not by the
+        token's header.
       - The default is C(RS256, RS384, RS512, PS256, ES256, ES384, EdDSA).
     type: list
     elements: str

@@ -31,7 +31,8 @@ options:
         description:
           - Action to take on matching requests. If omitted, the action is C(continue).
           - >-
-            The action of a rule, such as C({"pool": "web"}) or C("continue").
+            The action of a rule: the string C("continue"), or an object with exactly one field, such as C({"pool":
+            "web"}).
         type: raw
       deny_regions:
         description:
@@ -57,8 +58,8 @@ options:
       name:
         description:
           - >-
-            Name of the rule, unique within the policy. Counters, rate limits and split assignments are keyed by this
-            name.
+            Name of the rule, unique within the policy. Hit counts, rate limits and split assignments are keyed by
+            this name.
         type: str
         required: true
       persistence:
@@ -242,7 +243,10 @@ options:
       rewrite:
         description:
           - Rewrites the host, path or query string sent to the member.
-          - A rewrite of the request sent to the member. The client does not see it.
+          - >-
+            A rewrite of the request sent to the member. The client does not see it. Values can contain the variables
+            C(${client_address}), C(${host}), C(${method}), C(${path}), C(${query}), C(${request_id}) and
+            C(${scheme}).
         type: dict
         suboptions:
           host:
@@ -253,8 +257,8 @@ options:
             description:
               - How to rewrite the path. If omitted, the path is unchanged.
               - >-
-                A path rewrite. The result always starts with C(/), and bytes that are not valid in a path are
-                percent-encoded (C(%XX)).
+                A path rewrite, with exactly one field. The result always starts with C(/), and bytes that are not
+                valid in a path are percent-encoded (C(%XX)).
             type: dict
             suboptions:
               set:
@@ -353,8 +357,8 @@ options:
                 Matches the normalized path. Normalization turns C(%41) into C(A), C(//) into C(/), and C(/a/../b)
                 into C(/b).
               - >-
-                A path match: C({"exact": "/login"}), C({"prefix": "/api"}), C({"prefix_ignore_case": "/admin"}) or
-                C({"regex": "^/v[0-9]+/"}).
+                A path match, with exactly one field: C({"exact": "/login"}), C({"prefix": "/api"}),
+                C({"prefix_ignore_case": "/admin"}) or C({"regex": "^/v[0-9]+/"}).
             type: dict
             suboptions:
               exact:

@@ -240,7 +240,6 @@ options:
           - >-
             Port that the members listen on (1 to 65535). Required if C(record) is C(address); not allowed with
             C(srv), whose records include the port.
-          - The default is C(1).
         type: int
       priority:
         description:
@@ -303,9 +302,8 @@ options:
         description:
           - >-
             Interval between C(PING) frames on connections with active requests, in milliseconds (100 ms to 1 day). A
-            connection that does not respond before the next ping is closed. Note that gRPC servers object to more
-            than one ping every 5 minutes. Set to C(null) to disable pings.
-          - The default is C(300000).
+            connection that does not respond before the next ping is closed. By default, gRPC servers close
+            connections that ping more often than every 5 minutes. Pings cannot be disabled.
         type: int
       stream_max_count:
         description:

@@ -305,7 +305,9 @@ impl State {
                 for (added, names) in unknown {
                     let found = document.pointer(&format!("/draft{}", added.pointer));
                     if let Some(value) = found.filter(|value| (added.is_used)(value)) {
-                        errors.at(&added.pointer_in(value), "not_understood", || {
+                        // The author wrote the field that this one is encrypted from.
+                        let pointer = added.pointer_in(value).replace("secrets_sealed", "secrets");
+                        errors.at(&pointer, "not_understood", || {
                             message!(
                                 "format.not_supported",
                                 "is not supported by {nodes} yet; upgrade all nodes first",

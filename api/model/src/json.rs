@@ -319,6 +319,19 @@ fn cause(text: &str, offset: usize, said: &str) -> Message {
             message!("json.too_deep", "lists and objects are nested too deeply")
         }
         "number out of range" => message!("json.number_too_large", "the number is too large"),
+        "trailing comma" => message!("json.trailing_comma", "trailing comma"),
+        "trailing characters" => message!("json.trailing_characters", "trailing characters"),
+        "expected `,` or `}`" => message!("json.object_not_continued", "expected `,` or `}}`"),
+        "expected `,` or `]`" => message!("json.list_not_continued", "expected `,` or `]`"),
+        "expected `:`" => message!("json.no_colon", "expected `:`"),
+        "expected value" => message!("json.no_value", "expected value"),
+        "expected ident" => message!("json.no_literal", "expected true, false or null"),
+        "invalid escape" => message!("json.invalid_escape", "invalid escape"),
+        "invalid number" => message!("json.invalid_number", "invalid number"),
+        _ if said.starts_with("control character") => message!(
+            "json.control_character",
+            "a string contains a line break or another control character; check for a missing quote"
+        ),
         _ if said.starts_with("EOF ") => {
             message!("json.truncated", "the input is truncated ({cause})", cause = said)
         }

@@ -91,6 +91,30 @@ impl Message {
         Self { text: text.to_string(), key: None }
     }
 
+    /// An error of the operating system. The common failures of a connection have a key.
+    pub fn io(error: &std::io::Error) -> Self {
+        use std::io::ErrorKind as E;
+        let Some(code) = error.raw_os_error() else { return Self::verbatim(error) };
+        match error.kind() {
+            E::ConnectionRefused => {
+                message!("io.refused", "Connection refused (os error {code})", code)
+            }
+            E::ConnectionReset => {
+                message!("io.reset", "Connection reset by peer (os error {code})", code)
+            }
+            E::HostUnreachable => {
+                message!("io.no_route", "No route to host (os error {code})", code)
+            }
+            E::NetworkUnreachable => {
+                message!("io.no_network", "Network is unreachable (os error {code})", code)
+            }
+            E::TimedOut => {
+                message!("io.timed_out", "Connection timed out (os error {code})", code)
+            }
+            _ => Self::verbatim(error),
+        }
+    }
+
     /// Names a resource, as in `virtual server shop`. [`Self::resources`] finds it.
     pub fn resource(kind: Kind, name: &str) -> Self {
         let parameters = vec![(KIND, kind.singular().into()), ("name", name.into())];

@@ -233,7 +233,9 @@ fn name_declared_secret(field: &mut FieldDiff) {
         ("/spec/secret_sealed/", "/spec/secret"),
         ("/spec/secrets_sealed/", "/spec/secrets"),
     ] {
-        if field.pointer.starts_with(stored) {
+        if field.pointer.starts_with(stored)
+            || stored.strip_suffix('/') == Some(field.pointer.as_str())
+        {
             declared.clone_into(&mut field.pointer);
         }
     }
@@ -262,6 +264,8 @@ pub fn compare(
         }
     };
     fields.iter_mut().for_each(hide_secret);
+    fields.iter_mut().for_each(name_declared_secret);
+    fields.dedup();
     PlanItem { action, resource, fields }
 }
 

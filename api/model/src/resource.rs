@@ -128,7 +128,7 @@ fn has_none(labels: &&Labels) -> bool {
 #[expect(dead_code, reason = "the ignored fields are there to be accepted, not to be read")]
 pub struct Draft<S> {
     /// Name of the resource, unique within its kind. It consists of 1 to 128 letters, digits, `.`, `_` and `-`, and
-    /// starts with a letter or digit. Can be omitted if the URL contains it.
+    /// starts with a letter or digit.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(max_length = 128))]
     #[cfg_attr(feature = "openapi", schema(pattern = "^([A-Za-z0-9][A-Za-z0-9._-]*)?$"))]

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Kind;
 use crate::diagnostic::Diagnostic;
 use crate::ha::HaStatus;
 use crate::message::{Message, MessageKey};
@@ -186,6 +187,9 @@ pub struct JwtProviderStatus {
     pub fetched_at_ms: Option<u64>,
     /// Why the last fetch failed. The previous keys remain in use.
     pub error: Option<String>,
+    /// The ID and parameters of `error`, for translation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_key: Option<Box<MessageKey>>,
     /// Number of tokens with an unknown key ID since the node started.
     pub unknown_key_count: u64,
 }
@@ -340,6 +344,19 @@ pub struct PlaneStatus {
     pub applied_index: u64,
     /// Why part of the configuration could not be applied.
     pub error: Option<String>,
+}
+
+impl PlaneStatus {
+    /// The error. It has a key if it consists of nothing but the errors of the node's `listeners`.
+    pub fn error_message(&self, listeners: &[ListenerStatus]) -> Option<Message> {
+        let error = self.error.as_deref()?;
+        let keyed = Message::clauses(listeners.iter().filter_map(|listener| {
+            let why = Message::from_parts(listener.error.as_deref()?, listener.error_key.clone());
+            let server = Message::resource(Kind::VirtualServer, &listener.virtual_server);
+            Some(crate::message!("listener.of_server", "{server}: {why}", server, why))
+        }));
+        Some(if keyed.text == error { keyed } else { error.into() })
+    }
 }
 
 /// The status of a listener on one node.

@@ -61,7 +61,7 @@ async fn confirm(call: &Call) -> Answer {
     if request.cluster_name != app.snapshot().state.cluster.name {
         let detail = message!(
             "api.wrong_cluster_name",
-            "cluster_name does not match the name of this cluster; nothing was changed"
+            "the given name does not match the name of this cluster; nothing was changed"
         );
         return Err(Failure::new(422, "wrong_cluster_name", "Wrong cluster name", detail));
     }

@@ -213,7 +213,7 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot, declared: &Declared) -> Ans
     } else {
         message!(
             "api.changed_since",
-            "since index {index}: {changes}",
+            "these changes were made after index {index}: {changes}",
             index,
             changes = some(since.changed.values().cloned())
         )

@@ -146,6 +146,11 @@ pub trait NodeView: Send + Sync + 'static {
     /// one of its addresses only.
     fn listens_at(&self, declared: SocketAddr) -> SocketAddr;
 
+    /// Whether this is a traffic node whose kernel does not deliver packets for `address` locally.
+    fn lacks_address(&self, _address: std::net::IpAddr) -> bool {
+        false
+    }
+
     /// Resolves to true as soon as all planes of this node carry out the configuration of `index`,
     /// to false after `timeout`.
     fn wait_applied(&self, index: u64, timeout: Duration) -> BoxFuture<'static, Applied>;

@@ -7,7 +7,9 @@ use std::time::Duration;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ballast_clock::now_ms;
-use ballast_model::diagnostic::{CertificateProblem, ClusterProblem, ServingProblem, short};
+use ballast_model::diagnostic::{
+    CertificateProblem, ClusterProblem, ServingProblem, TEXT_MAX_CHARS, short,
+};
 use ballast_model::spec::node::NodeRole;
 use ballast_model::status::{CertificateState, ClusterStatus, NodeReport, NodeStatus, RaftStatus};
 use ballast_model::{
@@ -294,9 +296,12 @@ fn node_problems(
     }
     for status_of in &status.planes {
         let (plane, newest_index) = (status_of.plane.clone(), status.raft.applied_index);
-        if let Some(error) = &status_of.error {
-            let error = short(error);
-            problems.push(ClusterProblem::PlaneFailed { node: node(), plane, error }.into());
+        if let Some(why) = status_of.error_message(&status.listeners) {
+            let error = short(&why.text);
+            // The key of a truncated error would list every listener.
+            let key = why.key.as_deref().filter(|_| why.text.len() <= TEXT_MAX_CHARS);
+            let problem = ClusterProblem::PlaneFailed { node: node(), plane, error };
+            problems.push(Diagnostic::from(problem).with_error_key(key));
         } else if status_of.applied_index < newest_index {
             let applied_index = status_of.applied_index;
             let node = node();
@@ -382,7 +387,7 @@ fn jwt_problems(nodes: &[NodeReport]) -> impl Iterator<Item = Diagnostic> {
             key_count: provider.key_count,
             error: short(provider.error.as_ref()?),
         };
-        Some(problem.into())
+        Some(Diagnostic::from(problem).with_error_key(provider.error_key.as_deref()))
     })
 }
 

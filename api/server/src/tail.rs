@@ -15,8 +15,11 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::IntoResponse;
-use ballast_model::tail::{RATE_DEFAULT_PER_S, RATE_MAX_PER_S, TEXT_MAX_BYTES, TailFilter};
+use ballast_model::tail::{
+    ANY_REASON, RATE_DEFAULT_PER_S, RATE_MAX_PER_S, TEXT_MAX_BYTES, TailFilter,
+};
 use ballast_model::{Message, Scope, message};
+use ballast_telemetry::FailureReason;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
@@ -118,6 +121,17 @@ fn filter(call: &Call) -> Answer<TailFilter> {
         )),
     };
     let status = text("status")?.map(|text| text.parse()).transpose();
+    let reason = text("reason")?;
+    if let Some(value) = reason.as_deref().filter(|it| *it != ANY_REASON)
+        && !FailureReason::ALL.iter().any(|known| known.code() == value)
+    {
+        let why = message!(
+            "api.unknown_failure_reason",
+            "must be a failure reason, such as no_member, or any (got {value:?})",
+            value
+        );
+        return Err(Failure::parameter("reason", why));
+    }
     let (rate, most) = (u64::from(RATE_DEFAULT_PER_S), u64::from(RATE_MAX_PER_S));
     Ok(TailFilter {
         virtual_server: text("virtual_server")?,
@@ -132,7 +146,7 @@ fn filter(call: &Call) -> Answer<TailFilter> {
                 ),
             )
         })?,
-        reason: text("reason")?,
+        reason,
         path_prefix: text("path_prefix")?,
         client: call.client_network()?,
         min_duration_ms: call.number("min_duration_ms", 0, 0, u64::from(u32::MAX))?,

@@ -26,6 +26,11 @@ pub(crate) fn warnings(node: &dyn NodeView, config: &Config, plan: &Plan) -> Vec
     warnings.extend(past_deadlines(config, plan, now_ms()));
     warnings.extend(listeners::shadowed(&|it| node.listens_at(it), config, &moved(plan)));
     warnings.extend(nodes::taken_ports(config, &moved(plan)));
+    warnings.extend(nodes::unassigned_addresses(
+        &|it| node.lacks_address(it),
+        config,
+        &moved(plan),
+    ));
     warnings.extend(nodes::without_standby(config, plan));
     let (servers, policies) = (changed(plan, Kind::VirtualServer), changed(plan, Kind::Policy));
     warnings.extend(plan::unreachable_across_policies(config, &servers, &policies));
@@ -77,6 +82,7 @@ pub(crate) fn of_write(
         if listeners(before) != listeners(after) {
             plan.warn(listeners::shadowed(&|it| node.listens_at(it), after, &one));
             plan.warn(nodes::taken_ports(after, &one));
+            plan.warn(nodes::unassigned_addresses(&|it| node.lacks_address(it), after, &one));
         }
         plan.warn(plan::unreachable_across_policies(after, &one, &none));
         plan.warn(tls::of_servers(after, &one));

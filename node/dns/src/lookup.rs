@@ -328,6 +328,9 @@ fn told(error: &NetError) -> Message {
     if error.is_no_records_found() {
         return message!("dns.no_records", "no records of the requested type");
     }
+    if matches!(error, NetError::Timeout) {
+        return message!("dns.request_timed_out", "DNS lookup failed: request timed out");
+    }
     let text = error.to_string();
     let error: String = text.chars().filter(|c| !c.is_control()).take(TEXT_MAX_CHARS).collect();
     message!("dns.lookup_failed", "DNS lookup failed: {error}", error)

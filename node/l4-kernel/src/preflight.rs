@@ -195,13 +195,13 @@ fn program() -> Finding {
     }
     let loaded = Program::load(FLOW_COUNT, None);
     match loaded.and_then(|(mut program, _maps, _events)| program.finish()) {
-        Ok(()) => finding(what, Grade::Fine, "the kernel loads the program", None),
+        Ok(()) => finding(what, Grade::Fine, "the kernel loads the XDP program", None),
         Err(why) => {
             let remedy = "upgrade the kernel; until then, virtual servers in mode nat are served in user space";
             finding(
                 what,
                 Grade::Impossible,
-                format!("the kernel rejected the program: {why}"),
+                format!("the kernel rejected the XDP program: {why}"),
                 Some(remedy),
             )
         }

@@ -44,6 +44,8 @@ pub(crate) enum Path {
     Exact(Box<[u8]>),
     /// Without a slash at its end.
     Prefix(Box<[u8]>),
+    /// With the prefix as declared, for explanations.
+    PrefixIgnoreCase(Regex, Box<str>),
     Regex(Regex),
 }
 
@@ -148,7 +150,9 @@ impl Path {
         Ok(match path {
             PathMatch::Exact(path) => Self::Exact(normalized(path)),
             PathMatch::Prefix(prefix) => Self::Prefix(prefix_key(prefix)),
-            PathMatch::PrefixIgnoreCase(prefix) => Self::Regex(compile::regex(&any_case(prefix))?),
+            PathMatch::PrefixIgnoreCase(prefix) => {
+                Self::PrefixIgnoreCase(compile::regex(&any_case(prefix))?, prefix.as_str().into())
+            }
             PathMatch::Regex(pattern) => Self::Regex(compile::regex(pattern)?),
         })
     }
@@ -157,7 +161,7 @@ impl Path {
         match self {
             Self::Exact(wanted) => **wanted == *path,
             Self::Prefix(prefix) => is_below(path, prefix),
-            Self::Regex(regex) => regex.is_match(path),
+            Self::PrefixIgnoreCase(regex, _) | Self::Regex(regex) => regex.is_match(path),
         }
     }
 }

@@ -258,6 +258,9 @@ fn leaf_text<R: RequestView>(leaf: &Condition, subject: &Subject<'_, R>) -> Stri
                 Path::Prefix(prefix) => {
                     format!("does not have the path prefix {:?}", text(prefix) + "/")
                 }
+                Path::PrefixIgnoreCase(_, prefix) => {
+                    format!("does not have the path prefix {prefix:?}, ignoring case")
+                }
                 Path::Regex(regex) => format!("does not match {:?}", regex.as_str()),
             };
             format!("path {:?} {wanted}", text(subject.path))

@@ -41,7 +41,7 @@ impl Authority {
     pub(super) async fn new(ca_pem: Option<String>) -> Result<Self, HttpError> {
         // The system's are read from files.
         let made = tokio::task::spawn_blocking(move || connector(ca_pem.as_deref()));
-        let tls = made.await.map_err(|error| HttpError::Tls(error.to_string()))??;
+        let tls = made.await.map_err(|error| HttpError::Tls(error.to_string().into()))??;
         Ok(Self { tls, busy_until_ms: Arc::default() })
     }
 

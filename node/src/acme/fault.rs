@@ -89,9 +89,10 @@ pub(super) fn kind(problem: &Problem) -> Option<&str> {
 pub(super) fn words(problem: &Problem) -> Message {
     let no_reason = || message!("acme.no_reason", "no reason given");
     let detail = problem.detail.as_deref().map(|detail| detail.trim_end_matches('.'));
-    let summary = match (detail, kind(problem).or(problem.r#type.as_deref())) {
+    let summary = match (detail, kind(problem).or(problem.r#type.as_deref()).map(keyed_kind)) {
         (Some(detail), Some(kind)) => message!("acme.problem", "{detail} ({kind})", detail, kind),
-        (Some(text), None) | (None, Some(text)) => Message::verbatim(text),
+        (Some(detail), None) => Message::verbatim(detail),
+        (None, Some(kind)) => kind,
         (None, None) => no_reason(),
     };
     if problem.subproblems.is_empty() {
@@ -105,6 +106,44 @@ pub(super) fn words(problem: &Problem) -> Message {
         }
     });
     Message::clauses(std::iter::once(summary).chain(parts))
+}
+
+/// An error type (RFC 8555 §6.7) with a key. The CA's detail explains it in English; a translation explains the type.
+fn keyed_kind(kind: &str) -> Message {
+    match kind {
+        "accountDoesNotExist" => {
+            message!("acme.type_account_does_not_exist", "accountDoesNotExist")
+        }
+        "agreementRequired" => message!("acme.type_agreement_required", "agreementRequired"),
+        "badCSR" => message!("acme.type_bad_csr", "badCSR"),
+        "badNonce" => message!("acme.type_bad_nonce", "badNonce"),
+        "badPublicKey" => message!("acme.type_bad_public_key", "badPublicKey"),
+        "badSignatureAlgorithm" => {
+            message!("acme.type_bad_signature_algorithm", "badSignatureAlgorithm")
+        }
+        "caa" => message!("acme.type_caa", "caa"),
+        "compound" => message!("acme.type_compound", "compound"),
+        "connection" => message!("acme.type_connection", "connection"),
+        "dns" => message!("acme.type_dns", "dns"),
+        "externalAccountRequired" => {
+            message!("acme.type_external_account_required", "externalAccountRequired")
+        }
+        "incorrectResponse" => message!("acme.type_incorrect_response", "incorrectResponse"),
+        "invalidContact" => message!("acme.type_invalid_contact", "invalidContact"),
+        "malformed" => message!("acme.type_malformed", "malformed"),
+        "orderNotReady" => message!("acme.type_order_not_ready", "orderNotReady"),
+        "rateLimited" => message!("acme.type_rate_limited", "rateLimited"),
+        "rejectedIdentifier" => message!("acme.type_rejected_identifier", "rejectedIdentifier"),
+        "serverInternal" => message!("acme.type_server_internal", "serverInternal"),
+        "tls" => message!("acme.type_tls", "tls"),
+        "unauthorized" => message!("acme.type_unauthorized", "unauthorized"),
+        "unsupportedContact" => message!("acme.type_unsupported_contact", "unsupportedContact"),
+        "unsupportedIdentifier" => {
+            message!("acme.type_unsupported_identifier", "unsupportedIdentifier")
+        }
+        "userActionRequired" => message!("acme.type_user_action_required", "userActionRequired"),
+        other => Message::verbatim(other),
+    }
 }
 
 /// Prefixes a reason with the name that it applies to.
@@ -139,6 +178,13 @@ mod tests {
             assert_eq!((is_transient, why.text.as_str()), fault);
             assert!(why.key.is_some(), "{why}");
         }
+    }
+
+    #[test]
+    fn the_error_type_has_a_key_of_its_own() {
+        let problem = r#"{"type": "urn:ietf:params:acme:error:connection", "detail": "refused"}"#;
+        let key = words(&serde_json::from_str(problem).unwrap()).key.unwrap();
+        assert_eq!(key.parameters["kind"]["key"]["id"], "acme.type_connection");
     }
 
     #[test]

@@ -8,13 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ballast_clock::now_ms;
-use ballast_model::JwtProviderSpec;
+use ballast_model::{JwtProviderSpec, Message};
 use ballast_virtual_servers::{ProviderMap, ProviderSlot};
 use hyper::body::Bytes;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
+
+use crate::http_client::HttpError;
 
 mod fetch;
 
@@ -71,14 +73,18 @@ async fn keep(slot: Arc<ProviderSlot>, revision: u64, spec: JwtProviderSpec) {
         let fetched_at = Instant::now();
         let next = match fetched(&spec).await.and_then(|document| {
             let taken = slot.fetched(revision, &document, now_ms());
-            taken.map_err(|error| error.to_string())
+            taken.map_err(Message::verbatim)
         }) {
             Ok(()) => {
                 retry = RETRY_MIN;
                 refresh
             }
             Err(error) => {
-                tracing::warn!(provider = slot.name, error, "cannot fetch the JWT provider's keys");
+                tracing::warn!(
+                    provider = slot.name,
+                    error = error.text,
+                    "cannot fetch the JWT provider's keys"
+                );
                 slot.failed(revision, error);
                 let wait = retry.min(refresh);
                 retry = wait * 2;
@@ -93,10 +99,10 @@ async fn keep(slot: Arc<ProviderSlot>, revision: u64, spec: JwtProviderSpec) {
     }
 }
 
-async fn fetched(spec: &JwtProviderSpec) -> Result<Bytes, String> {
+async fn fetched(spec: &JwtProviderSpec) -> Result<Bytes, Message> {
     match tokio::time::timeout(FETCH_TIMEOUT, fetch(spec)).await {
-        Ok(fetched) => fetched.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no complete response within {} s", FETCH_TIMEOUT.as_secs())),
+        Ok(fetched) => fetched.map_err(|error| error.to_message()),
+        Err(_) => Err(HttpError::Late(FETCH_TIMEOUT).to_message()),
     }
 }
 

@@ -68,6 +68,7 @@ impl Traffic {
                 skipped_count: facts.skipped_count,
                 fetched_at_ms: facts.fetched_at_ms,
                 error: facts.error,
+                error_key: facts.error_key,
                 unknown_key_count: facts.unknown_key_count,
             }
         });

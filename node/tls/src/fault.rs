@@ -110,6 +110,32 @@ pub fn cause(error: &io::Error) -> Option<Message> {
     })
 }
 
+/// Why a handshake with a server other than a member failed, such as an ACME CA. The common causes have keys.
+pub fn server_cause(error: &io::Error) -> Message {
+    use CertificateError as C;
+    match rustls_error(error) {
+        Some(Error::InvalidCertificate(C::Expired | C::ExpiredContext { .. })) => {
+            message!("tls.server_expired", "the server's certificate has expired")
+        }
+        Some(Error::InvalidCertificate(C::NotValidForNameContext { expected, presented })) => {
+            message!(
+                "tls.server_name_mismatch",
+                "the server's certificate is not valid for {name} (it has: {names})",
+                name = expected.to_str(),
+                names = short(&presented.join(", "))
+            )
+        }
+        Some(Error::InvalidCertificate(C::UnknownIssuer)) => message!(
+            "tls.server_unknown_ca",
+            "the server's certificate was issued by an untrusted CA, or its chain is incomplete"
+        ),
+        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
+            message!("tls.server_not_tls", "the server did not respond with TLS")
+        }
+        _ => Message::io(error),
+    }
+}
+
 /// Why a handshake that a client began has failed, in words.
 pub fn describe_client(error: &io::Error) -> String {
     use CertificateError as C;

@@ -214,7 +214,7 @@ pub(super) async fn post(
     let name =
         ServerName::try_from("ballast.internal").map_err(|e| Failure::NotThere(e.to_string()))?;
     let (mut sender, connection) =
-        client::connect(peer, name, tls).await.map_err(Failure::NotThere)?;
+        client::connect(peer, name, tls).await.map_err(|why| Failure::NotThere(why.text))?;
     let exchange = async {
         let request = Request::post(path)
             .header(header::HOST, "ballast.internal")

@@ -51,7 +51,7 @@ pub enum PeerError {
         /// The node.
         node_id: u64,
         /// Why.
-        why: String,
+        why: Message,
     },
     /// It did not answer in time; it may have got the request.
     Timeout {
@@ -354,15 +354,19 @@ impl Peers {
         node_id: u64,
         address: &str,
     ) -> Result<Sender, PeerError> {
-        let unreachable =
-            |why: String| PeerError::Unreachable { node_id, why: format!("{address}: {why}") };
+        let unreachable = |why: Message| PeerError::Unreachable {
+            node_id,
+            why: message!("store.at_address", "{address}: {why}", address, why),
+        };
         let name = ServerName::try_from(node_name(node_id, &self.0.cluster_uid))
-            .map_err(|e| unreachable(e.to_string()))?;
+            .map_err(|e| unreachable(Message::verbatim(e)))?;
         let connecting = connect(address, name, &self.0.tls);
         let (sender, connection) = match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await {
             Ok(Ok(connected)) => connected,
             Ok(Err(why)) => return Err(unreachable(why)),
-            Err(_) => return Err(unreachable("connection timed out".to_owned())),
+            Err(_) => {
+                return Err(unreachable(message!("store.connect_timeout", "connection timed out")));
+            }
         };
         let stop = self.0.stop.clone();
         self.0.connections.spawn(async move {
@@ -455,9 +459,9 @@ pub(crate) async fn connect(
     address: &str,
     name: ServerName<'static>,
     tls: &TlsConnector,
-) -> Result<(Sender, impl Future<Output = hyper::Result<()>> + use<>), String> {
-    let stream = crate::connect(address).await.map_err(|e| e.to_string())?;
-    stream.set_nodelay(true).map_err(|e| e.to_string())?;
-    let stream = tls.connect(name, stream).await.map_err(|e| e.to_string())?;
-    http1::handshake(TokioIo::new(stream)).await.map_err(|e| e.to_string())
+) -> Result<(Sender, impl Future<Output = hyper::Result<()>> + use<>), Message> {
+    let stream = crate::connect(address).await.map_err(|e| Message::io(&e))?;
+    stream.set_nodelay(true).map_err(|e| Message::io(&e))?;
+    let stream = tls.connect(name, stream).await.map_err(|e| Message::io(&e))?;
+    http1::handshake(TokioIo::new(stream)).await.map_err(Message::verbatim)
 }

@@ -140,7 +140,7 @@ async fn broken_release(cluster: &Cluster, origin: &Origin) -> Result<()> {
     ensure!(error.code() == Some("member_not_healthy"), "{error}");
     cluster.wait_for_health(&["app1"], Health::Down, LIMIT).await?;
     let said = failure(ctl(cluster, "enable shop app1 --wait --wait-timeout-s 1").await)?;
-    ensure!(said.matches("HTTP 500").count() == 2, "each node's result: {said}");
+    ensure!(said.matches("returned 500").count() == 2, "each node's result: {said}");
     let said = failure(ctl(cluster, "drain shop app2").await)?;
     ensure!(said.contains(REFUSED) && said.contains("--force"), "{said}");
     ensure!(origin.request_count().await? == served, "the broken member got requests");

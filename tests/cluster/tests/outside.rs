@@ -214,7 +214,10 @@ async fn a_node_ends_though_nobody_reads_its_access_log() -> Result<()> {
     }
     let status = cluster.nodes[0].sigterm(END_LIMIT).await?;
     ensure!(status.success(), "it ended with {status}");
-    ensure!(cluster.nodes[0].log().contains("cannot write the access log"), "nothing is told");
+    ensure!(
+        cluster.nodes[0].log().contains("timed out flushing the access log"),
+        "the lost lines are not logged"
+    );
     Ok(())
 }
 

@@ -44,28 +44,30 @@ impl fmt::Display for ClusterStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ReplacementAwaited { node, .. } => {
-                write!(f, "node {node} is to be replaced: its join token waits to be used")
+                write!(
+                    f,
+                    "node {node} is awaiting replacement: its join token has not been used yet"
+                )
             }
             Self::Joining { node } => {
-                write!(f, "node {node} has joined and votes once it runs and has caught up")
+                write!(
+                    f,
+                    "node {node} has joined and will vote once it is running and has caught up"
+                )
             }
             Self::ChangingKeys { key_step, awaits, .. } => {
                 let step = match key_step {
-                    KeyStep::Announce => "say what new keys can be sealed for",
-                    KeyStep::Know => "accept the new keys",
-                    KeyStep::Use => "use the new keys",
-                    KeyStep::Forget => "forget the old keys",
+                    KeyStep::Announce => "exchanging public keys",
+                    KeyStep::Know => "distributing the new keys",
+                    KeyStep::Use => "switching to the new keys",
+                    KeyStep::Forget => "removing the old keys",
                 };
-                write!(
-                    f,
-                    "the cluster's keys change: nodes {step}; waiting for {}",
-                    awaits.join(", ")
-                )
+                write!(f, "key rotation in progress: {step}; waiting for {}", awaits.join(", "))
             }
             Self::Leaving { node_id } => {
                 write!(
                     f,
-                    "number {node_id} was removed and votes until the others can do without it"
+                    "node ID {node_id} was removed, but remains a voter until enough other nodes are reachable"
                 )
             }
         }

@@ -190,6 +190,7 @@ fn serving() -> impl Iterator<Item = ServingProblem> {
         Unserved {
             virtual_servers: names(&["shop"]),
             clients: Clients::Policy("routes".to_owned()),
+            hosts: Vec::new(),
             answers_http: true,
             nodes: names(&["lb1"]),
             cause: Shortage::PoolEmpty { pool: pool() }.into(),

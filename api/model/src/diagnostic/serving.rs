@@ -14,10 +14,12 @@ const NAME_MAX_COUNT: usize = 5;
 diagnoses! {
     /// What keeps clients from being served, or will.
     ServingProblem {
-        /// Virtual servers are rejecting clients.
+        /// Virtual servers are rejecting clients. If only some host names are affected, `hosts` lists them.
         Unserved(Critical, "virtual_server_unserved") {
             virtual_servers: Vec<String>,
             clients: Clients,
+            #[serde(default, skip_serializing_if = "Vec::is_empty")]
+            hosts: Vec<String>,
             answers_http: bool,
             nodes: Vec<String>,
             cause: Diagnostic,
@@ -176,7 +178,11 @@ impl Diagnosis for ServingProblem {
 impl fmt::Display for ServingProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unserved { virtual_servers, clients, answers_http, nodes, cause } => {
+            Self::Unserved { virtual_servers, clients, hosts, answers_http, nodes, cause } => {
+                let clients = match hosts.as_slice() {
+                    [] => clients.to_string(),
+                    hosts => format!("requests for {}", some_of(hosts)),
+                };
                 let is_one = virtual_servers.len() == 1;
                 let turn_away = match (answers_http, is_one) {
                     (true, true) => "returns 503 to",
@@ -231,7 +237,7 @@ impl fmt::Display for ServingProblem {
             Self::HealthUnknown { pool, monitors } => write!(
                 f,
                 "pool {pool}: member health is unknown until the first health checks{} complete",
-                named(" by ", monitors)
+                named(if monitors.len() == 1 { " by monitor " } else { " by monitors " }, monitors)
             ),
             Self::JwtKeysNotFetched { provider, node, key_count, error } => {
                 let meanwhile = match key_count {
@@ -303,7 +309,7 @@ impl fmt::Display for Clients {
         match self {
             Self::All => f.write_str("all clients"),
             Self::New => f.write_str("all clients without a persistent session"),
-            Self::Policy(policy) => write!(f, "requests handled by policy {policy}"),
+            Self::Policy(policy) => write!(f, "some requests handled by policy {policy}"),
             Self::Route(name) => write!(f, "clients of the route for {name}"),
             Self::Region(name) => write!(f, "clients in region {name}"),
             Self::Rest => f.write_str("all traffic that matches no rule or route"),

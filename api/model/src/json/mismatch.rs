@@ -11,6 +11,19 @@ pub(crate) const OBJECT_OR_BOOLEAN: &str = "an object, true or false";
 /// serde_json's expectation for an externally tagged enum.
 const SINGLE_KEY: &str = "map with a single key";
 
+/// Fields that only the server sets, which are not suggested in place of an unknown one.
+const SERVER_FIELDS: [&str; 9] = [
+    "fingerprint_sha256",
+    "given_states",
+    "obtained",
+    "password_hash",
+    "private_key_sealed",
+    "recovery_hashes",
+    "secret_hash",
+    "secret_sealed",
+    "secrets_sealed",
+];
+
 thread_local! {
     /// The last message given to [`invalid`]. A serde error holds only text, so the key travels beside it.
     static LAST: Cell<Option<Message>> = const { Cell::new(None) };
@@ -38,12 +51,16 @@ pub(super) fn explain(error: &str, pointer: &str) -> (&'static str, Message) {
         return without_expectation(error);
     };
     let choices = || expected.trim_start_matches("one of ").replace("` or `", "`, `");
+    let writable = || {
+        let is_writable = |field: &&str| !SERVER_FIELDS.contains(&field.trim_matches('`'));
+        choices().split(", ").filter(is_writable).collect::<Vec<_>>().join(", ")
+    };
     if let Some(field) = found.strip_prefix("unknown field ") {
         let message = message!(
             "json.unknown_field_among",
             "unknown field {field}; expected one of {expected}",
             field,
-            expected = choices()
+            expected = writable()
         );
         return ("unknown_field", message);
     }
@@ -56,22 +73,14 @@ pub(super) fn explain(error: &str, pointer: &str) -> (&'static str, Message) {
         );
         return ("unknown_value", message);
     }
-    let max = match expected {
-        "u8" => Some(u8::MAX.into()),
-        "u16" => Some(u16::MAX.into()),
-        "u32" => Some(u32::MAX),
-        _ => None,
-    };
-    if let (Some(max), Some(number)) = (max, found.strip_prefix("invalid value: integer `")) {
-        let value = number.trim_end_matches('`');
-        let message = message!(
-            "field.out_of_range",
-            "must be between {min} and {max} (got {value})",
-            min = 0,
-            max,
-            value
-        );
-        return ("out_of_range", message);
+    if is_secret(pointer) {
+        let expected = json_type(expected);
+        return ("invalid_type", message!("json.invalid_secret", "must be {expected}", expected));
+    }
+    if let ("u8" | "u16" | "u32", Some(number)) =
+        (expected, found.strip_prefix("invalid value: integer `"))
+    {
+        return ("out_of_range", out_of_range(number.trim_end_matches('`'), pointer));
     }
     let found = found.strip_prefix("invalid type: ").or(found.strip_prefix("invalid value: "));
     let Some(found) = found else { return without_expectation(error) };
@@ -89,6 +98,30 @@ pub(super) fn explain(error: &str, pointer: &str) -> (&'static str, Message) {
         return ("invalid_type", message);
     };
     ("invalid_type", Message::clauses([message, hint]))
+}
+
+/// Whether the value at `pointer` is write-only, so that errors must not quote it.
+fn is_secret(pointer: &str) -> bool {
+    let words = ["hmac_key", "passphrase", "password", "private_key", "secret"];
+    words.iter().any(|word| pointer.contains(word))
+}
+
+/// The error for a number that does not fit its Rust type. The field's own range is usually narrower and not known here.
+fn out_of_range(value: &str, pointer: &str) -> Message {
+    if pointer.ends_with("port") || pointer.contains("/ports/") {
+        let (min, max) = (1, u16::MAX);
+        message!(
+            "field.out_of_range",
+            "must be between {min} and {max} (got {value})",
+            min,
+            max,
+            value
+        )
+    } else if value.starts_with('-') {
+        message!("json.negative", "must not be negative (got {value})", value)
+    } else {
+        message!("json.too_large", "is too large (got {value})", value)
+    }
 }
 
 fn without_expectation(error: &str) -> (&'static str, Message) {

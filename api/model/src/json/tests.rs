@@ -196,3 +196,21 @@ proptest::proptest! {
         }
     }
 }
+
+#[test]
+fn common_syntax_errors_have_keys() {
+    for text in [
+        "{\"a\": 1,}",
+        "{} {}",
+        "{\"a\": 1，\"b\": 2}",
+        "[1 2]",
+        "{\"a\"：1}",
+        "{\"a\": }",
+        "[nope]",
+        "[\"\\d\"]",
+        "[01]",
+        "[\"a\n]",
+    ] {
+        assert!(parse_keyed(text).unwrap_err().why.key.is_some(), "{text}");
+    }
+}

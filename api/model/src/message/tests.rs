@@ -26,3 +26,11 @@ fn resources_are_found_at_any_depth_and_never_by_their_text() {
     let shop = ResourceRef { kind: Kind::VirtualServer, name: "shop".to_owned() };
     assert_eq!(message.resources(), [shop]);
 }
+
+#[test]
+fn a_refused_connection_has_a_key_and_other_errors_keep_their_text() {
+    let refused = std::io::Error::from_raw_os_error(111);
+    let message = Message::io(&refused);
+    assert_eq!((message.id(), message.text.clone()), (Some("io.refused"), refused.to_string()));
+    assert_eq!(Message::io(&std::io::Error::other("odd")), Message::verbatim("odd"));
+}

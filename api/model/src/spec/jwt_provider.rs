@@ -52,8 +52,8 @@ pub struct JwtProviderSpec {
     /// is not checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub audiences: Vec<String>,
-    /// Accepted signature algorithms (at least one). A token cannot choose its algorithm: the key that it refers to
-    /// determines it.
+    /// Accepted signature algorithms (at least one). The algorithm is determined by the signing key, not by the
+    /// token's header.
     #[serde(default = "default_algorithms")]
     pub algorithms: Vec<JwtAlgorithm>,
     /// Allowed clock skew between the issuer and the nodes, in seconds (0 to 600).

@@ -238,7 +238,8 @@ impl Spec for MonitorSpec {
         errors.require(self.timeout_ms <= self.interval_ms, "timeout_ms", "out_of_range", || {
             message!(
                 "monitor.timeout_exceeds_interval",
-                "must not exceed interval_ms ({interval_ms} ms)",
+                "must not exceed interval_ms ({interval_ms} ms), but is {timeout_ms} ms; set a shorter timeout",
+                timeout_ms = self.timeout_ms,
                 interval_ms = self.interval_ms
             )
         });

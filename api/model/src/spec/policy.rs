@@ -79,7 +79,8 @@ impl PolicySpec {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PolicyRule {
-    /// Name of the rule, unique within the policy. Counters, rate limits and split assignments are keyed by this name.
+    /// Name of the rule, unique within the policy. Hit counts, rate limits and split assignments are keyed
+    /// by this name.
     pub name: String,
     /// Condition that a request must match. If omitted, the rule matches every request.
     #[serde(default, skip_serializing_if = "Option::is_none")]

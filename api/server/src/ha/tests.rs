@@ -311,6 +311,7 @@ fn a_group_is_not_moved_to_a_node_that_would_turn_its_clients_away() {
         Diagnostic::from(ServingProblem::Unserved {
             virtual_servers: vec![server.to_owned()],
             clients: Clients::All,
+            hosts: Vec::new(),
             answers_http: false,
             nodes: vec![node.to_owned()],
             cause: Shortage::PoolUnresolved { pool: "web".to_owned() }.into(),

@@ -110,8 +110,8 @@ impl Guard {
         let detail = match (count, servers.join(", ")) {
             (0, servers) if !servers.is_empty() => message!(
                 "api.last_healthy_member",
-                "without {member}, pool {pool} has no healthy member, and these virtual servers \
-                 would reject clients: {servers}. Restore another member first, or force the \
+                "without {member}, pool {pool} would have no healthy member, and these virtual \
+                 servers would reject clients: {servers}. Restore another member first, or force the \
                  change",
                 member,
                 pool,
@@ -119,8 +119,9 @@ impl Guard {
             ),
             _ => message!(
                 "api.too_few_healthy_members",
-                "without {member}, the number of healthy members in pool {pool} is {count}, below \
-                 the minimum of {min_count}. Restore another member first, or force the change",
+                "without {member}, the number of healthy members in pool {pool} would be \
+                 {count}, below the minimum of {min_count}. Restore another member first, or force \
+                 the change",
                 member,
                 pool,
                 count,

@@ -148,7 +148,9 @@ async fn verify(call: &Call, member: &str, not_applied: &[String]) {
         let result: Result<(), _> =
             app.store.peers().call(id, VERIFY_MEMBER, request, VERIFY_TIMEOUT).await;
         // The wait skips a silent node too, and nodes of version 0.2 do not know the request.
-        if let Err(error) = result {
+        if let Err(error) = result
+            && !matches!(error, ballast_raft_store::PeerError::Refused { status: 404, .. })
+        {
             tracing::warn!(node = node.name, member, %error, "requesting new health checks failed");
         }
     }))

@@ -45,7 +45,7 @@ pub(super) fn tell_defaults(schemas: &mut Map<String, Value>) {
     let (address, text) = ("192.0.2.1", "");
     learn::<AcceptProxyProtocol>(schemas, "AcceptProxyProtocol", &json!({ "trusted_sources": [] }));
     learn::<ClientAuth>(schemas, "ClientAuth", &json!({ "ca_pem": text, "mode": "optional" }));
-    learn::<DnsMember>(schemas, "DnsMember", &json!({ "host": text, "port": 1 }));
+    learn::<DnsMember>(schemas, "DnsMember", &json!({ "host": text }));
     learn::<ErrorPage>(schemas, "ErrorPage", &json!({ "body": text }));
     learn::<Hsts>(schemas, "Hsts", &json!({ "max_age_s": 0 }));
     learn::<LdapSettings>(schemas, "LdapSettings", &json!({ "servers": [] }));

@@ -3,7 +3,7 @@
 //! Invariant: visibility is decided by references to resources, never by the text. A warning about a visible resource
 //! is never dropped: if it names a hidden one, it is reworded.
 
-use ballast_model::diagnostic::{ServingProblem, Subject};
+use ballast_model::diagnostic::{Clients, ServingProblem, Subject};
 use ballast_model::plan::Warning;
 use ballast_model::{Config, Diagnostic, Kind, Message, Plan, Scope, message};
 
@@ -26,7 +26,13 @@ pub(super) fn limit_outage(
     mut outage: ServingProblem,
     sees: &impl Fn(Kind, &str) -> bool,
 ) -> Option<Diagnostic> {
-    let ServingProblem::Unserved { virtual_servers, cause, .. } = &mut outage else { return None };
+    let ServingProblem::Unserved { virtual_servers, clients, hosts, cause, .. } = &mut outage
+    else {
+        return None;
+    };
+    if matches!(clients, Clients::Policy(policy) if !sees(Kind::Policy, policy)) {
+        hosts.clear();
+    }
     virtual_servers.retain(|name| sees(Kind::VirtualServer, name));
     if virtual_servers.is_empty() {
         return None;

@@ -40,6 +40,7 @@ pub(crate) async fn problems(app: &App, state: &State, nodes: &[NodeReport]) -> 
         Some(Diagnostic::from(ServingProblem::Unserved {
             virtual_servers: vec![resource.name],
             clients: Clients::All,
+            hosts: Vec::new(),
             answers_http: false,
             nodes,
             cause: state.issuance_diagnostic(cause.clone()),

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ballast_model::diagnostic::{Clients, ServingProblem, Shortage, Withheld};
 use ballast_model::status::{Health, MemberStatus, NodeReport, NodeStatus, OutageCause};
 use ballast_model::{
-    Action, AdminState, Config, Diagnostic, Kind, NodeRole, Persistence, Resource, UnmatchedName,
-    VirtualServerSpec,
+    Action, AdminState, Condition, Config, Diagnostic, Kind, NodeRole, Persistence, Resource,
+    UnmatchedName, VirtualServerSpec,
 };
 
 /// A pool or provider of tokens that requests may depend on.
@@ -19,6 +19,8 @@ type Need<'a> = (Kind, &'a str);
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Outage {
     clients: Clients,
+    /// The affected host names, if the rules that need the resource match on nothing else.
+    hosts: BTreeSet<String>,
     /// Where not all nodes say so: those that do.
     nodes: Vec<String>,
     /// Whether its clients get answers, and not only the end of their connections.
@@ -34,7 +36,7 @@ pub(crate) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
     }
     let mut outages = BTreeMap::<Outage, Vec<String>>::new();
     for server in config.virtual_servers.iter().filter(|server| server.spec.enabled) {
-        for (need, clients) in needs(config, server) {
+        for (need, (clients, hosts)) in needs(config, server) {
             for (fault, nodes) in faults.get(&need).into_iter().flatten() {
                 let keeps_sessions = server.spec.persistence != Persistence::None;
                 let outage = Outage {
@@ -42,6 +44,7 @@ pub(crate) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
                         Clients::All if fault.spares_sessions && keeps_sessions => Clients::New,
                         ref clients => clients.clone(),
                     },
+                    hosts: hosts.iter().cloned().collect(),
                     nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
                     answers_http: server.spec.protocol.is_http(),
                     shortage: fault.shortage.clone(),
@@ -51,9 +54,10 @@ pub(crate) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
         }
     }
     let problem = |(outage, virtual_servers)| {
-        let Outage { clients, nodes, answers_http, shortage } = outage;
-        let cause = shortage.into();
-        ServingProblem::Unserved { virtual_servers, clients, answers_http, nodes, cause }.into()
+        let Outage { clients, hosts, nodes, answers_http, shortage } = outage;
+        let (hosts, cause) = (hosts.into_iter().collect(), shortage.into());
+        ServingProblem::Unserved { virtual_servers, clients, hosts, answers_http, nodes, cause }
+            .into()
     };
     outages.into_iter().map(problem).collect()
 }
@@ -145,11 +149,17 @@ fn withheld(member: &MemberStatus) -> Withheld {
 fn needs<'a>(
     config: &'a Config,
     server: &'a Resource<VirtualServerSpec>,
-) -> BTreeMap<Need<'a>, Clients> {
+) -> BTreeMap<Need<'a>, (Clients, Vec<String>)> {
     let spec = &server.spec;
     let mut needs = BTreeMap::new();
-    let mut note = |need: Need<'a>, clients: Clients| {
-        let known = needs.entry(need).or_insert_with(|| clients.clone());
+    let mut note = |need: Need<'a>, clients: Clients, hosts: &[String]| {
+        let (known, known_hosts) =
+            needs.entry(need).or_insert_with(|| (clients.clone(), hosts.to_vec()));
+        if clients != *known || hosts.is_empty() {
+            known_hosts.clear();
+        } else if !known_hosts.is_empty() {
+            known_hosts.extend_from_slice(hosts);
+        }
         if clients < *known {
             *known = clients;
         }
@@ -167,18 +177,22 @@ fn needs<'a>(
         } else {
             Clients::Policy(policy.name.clone())
         };
+        let hosts = match &rule.when {
+            Some(Condition::Host(hosts)) => hosts.as_slice(),
+            _ => &[],
+        };
         if let Some(required) = &rule.require_jwt {
-            note((Kind::JwtProvider, &required.provider), clients.clone());
+            note((Kind::JwtProvider, &required.provider), clients.clone(), hosts);
         }
         match &rule.action {
             Action::Continue => continue,
-            Action::Pool(pool) => note((Kind::Pool, pool), clients),
+            Action::Pool(pool) => note((Kind::Pool, pool), clients, hosts),
             Action::Split(split) => {
                 for part in split.pools.iter().filter(|part| part.percent > 0) {
                     let is_all = part.percent == 100;
                     let clients =
                         if is_all { clients.clone() } else { Clients::Policy(policy.name.clone()) };
-                    note((Kind::Pool, &part.pool), clients);
+                    note((Kind::Pool, &part.pool), clients, if is_all { hosts } else { &[] });
                 }
             }
             Action::Redirect(_) | Action::Respond(_) => {}
@@ -191,7 +205,7 @@ fn needs<'a>(
     if let Some(passthrough) = &spec.tls_passthrough {
         for route in &passthrough.routes {
             let name = route.server_names.first().map_or("", String::as_str);
-            note((Kind::Pool, &route.pool), Clients::Route(name.to_owned()));
+            note((Kind::Pool, &route.pool), Clients::Route(name.to_owned()), &[]);
             is_whole = false;
         }
         if passthrough.unmatched == UnmatchedName::Refuse {
@@ -200,11 +214,11 @@ fn needs<'a>(
     }
     for region in &spec.packet_settings().region_pools {
         if region.pool != spec.pool {
-            note((Kind::Pool, &region.pool), Clients::Region(region.region.clone()));
+            note((Kind::Pool, &region.pool), Clients::Region(region.region.clone()), &[]);
             is_whole = false;
         }
     }
-    note((Kind::Pool, &spec.pool), if is_whole { Clients::All } else { Clients::Rest });
+    note((Kind::Pool, &spec.pool), if is_whole { Clients::All } else { Clients::Rest }, &[]);
     needs
 }
 

@@ -308,7 +308,8 @@ async fn apply_with_the_index_of_a_plan_does_what_was_planned_or_nothing() {
     let refused = node.post(&admin, &path, pools(&["a", "b"])).await;
     let problem = refused.expect_problem(412, "configuration_changed");
     let expected = format!(
-        "since index {index}: pool a deleted by admin (index {}), pool b changed by admin (index {})",
+        "these changes were made after index {index}: pool a deleted by admin (index {}), \
+         pool b changed by admin (index {})",
         index + 1,
         index + 2
     );

@@ -64,6 +64,7 @@ async fn a_filter_that_means_nothing_is_refused_and_a_reader_too_many_too() {
         "rate_max_per_s=0",
         "rate_max_per_s=1001",
         "node=nobody",
+        "reason=nope",
         "host=a",
     ] {
         let path = format!("/api/v1/tail?{query}");

@@ -1,7 +1,7 @@
 //! Warnings that compare a change with the cluster's nodes.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 
 use ballast_model::diagnostic::HaProblem;
 use ballast_model::plan::{Plan, Warning};
@@ -61,6 +61,42 @@ pub(super) fn taken_ports(config: &Config, servers: &BTreeSet<&str>) -> Vec<Warn
     warnings.collect()
 }
 
+/// Those of `servers` with an address that no traffic group has and this node lacks. Listeners bind to any address, so
+/// nothing else would reveal a typing error.
+pub(super) fn unassigned_addresses(
+    lacks_address: &dyn Fn(IpAddr) -> bool,
+    config: &Config,
+    servers: &BTreeSet<&str>,
+) -> Vec<Warning> {
+    let floating = config.traffic_groups.iter().flat_map(|group| &group.spec.addresses);
+    let of_nodes = config.nodes.iter().flat_map(|node| {
+        let sockets = node.spec.api_addresses.iter().chain([&node.spec.cluster_address]);
+        sockets.filter_map(|it| Some(it.parse::<SocketAddr>().ok()?.ip()))
+    });
+    let known: BTreeSet<_> = floating.map(|it| it.address).chain(of_nodes).collect();
+    // Many virtual servers share an address.
+    let mut checked = BTreeMap::new();
+    let mut is_unassigned = |address: &&IpAddr| {
+        !known.contains(*address)
+            && *checked.entry(**address).or_insert_with(|| lacks_address(**address))
+    };
+    let servers = servers.iter().filter_map(|name| config.virtual_servers.get(name));
+    let servers = servers.filter(|it| it.spec.enabled && it.spec.is_listened_for());
+    let warnings = servers.filter_map(|server| {
+        let (name, address) = (&server.name, server.spec.addresses.iter().find(&mut is_unassigned)?);
+        let message = message!(
+            "warning.address_not_assigned",
+            "virtual server {name}: {address} is not in a traffic group or assigned to this node, so \
+             clients can connect only if another node has it; check the address, or add it to a \
+             traffic group",
+            name,
+            address
+        );
+        Some(Warning::new("address_not_assigned", Kind::VirtualServer, name, message))
+    });
+    warnings.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use ballast_model::{AnyDraft, PlanOptions, plan};
@@ -70,6 +106,38 @@ mod tests {
 
     fn stored(name: &str, spec: &Value) -> Value {
         json!({ "name": name, "spec": spec, "uid": name, "revision": 1, "created_at_ms": 1, "updated_at_ms": 1 })
+    }
+
+    #[test]
+    fn an_address_that_no_group_and_no_node_has_is_reported() {
+        let server = |name: &str, address: &str| {
+            stored(
+                name,
+                &json!({ "protocol": "tcp", "addresses": [address], "ports": [80], "pool": "web" }),
+            )
+        };
+        let group = json!({ "virtual_router_id": 1, "addresses": [{ "address": "192.0.2.10" }] });
+        let node = json!({ "node_id": 2, "role": "traffic", "cluster_address": "192.0.2.2:7400" });
+        let config = json!({
+            "nodes": [stored("lb2", &node)],
+            "traffic_groups": [stored("tg1", &group)],
+            "virtual_servers": [
+                server("floating", "192.0.2.10"),
+                server("local", "192.0.2.1"),
+                server("peer", "192.0.2.2"),
+                server("typo", "192.0.2.100"),
+            ],
+        });
+        let config = serde_json::from_value(config).unwrap();
+        let lacks = |address: IpAddr| address != IpAddr::from([192, 0, 2, 1]);
+        let mut plan = Plan::default();
+        plan.warn(unassigned_addresses(
+            &lacks,
+            &config,
+            &["floating", "local", "peer", "typo"].into(),
+        ));
+        assert_eq!(plan.warnings.len(), 1, "{:?}", plan.warnings);
+        assert!(plan.warnings[0].starts_with("virtual server typo: 192.0.2.100 is not in"));
     }
 
     #[test]

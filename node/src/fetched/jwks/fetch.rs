@@ -13,7 +13,7 @@ pub(super) async fn fetch(spec: &JwtProviderSpec) -> Result<Bytes, HttpError> {
     let (url, ca_pem) = (spec.jwks_url.clone().unwrap_or_default(), spec.ca_pem.clone());
     // The system's authorities are read from files.
     let client = tokio::task::spawn_blocking(move || HttpClient::new(&url, ca_pem.as_deref()));
-    let client = client.await.map_err(|error| HttpError::Tls(error.to_string()))??;
+    let client = client.await.map_err(|error| HttpError::Tls(error.to_string().into()))??;
     let mut request = client.request(Method::GET, Bytes::new());
     let accepted = HeaderValue::from_static("application/jwk-set+json, application/json");
     request.headers_mut().insert(ACCEPT, accepted);

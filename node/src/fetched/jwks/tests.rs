@@ -59,6 +59,7 @@ async fn keys_are_fetched_and_a_failure_is_told_and_tried_again() {
     let task = tokio::spawn(follow(receiver, stop.clone()));
     until(|| slot.facts().error.is_some()).await;
     assert_eq!(slot.facts().error.unwrap(), "the response has status 500, expected 200");
+    assert_eq!(slot.facts().error_key.unwrap().id, "daemon.http_status");
     assert!(slot.verifier().is_none());
     until(|| slot.verifier().is_some()).await;
     let facts = slot.facts();

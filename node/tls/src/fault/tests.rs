@@ -79,3 +79,9 @@ fn common_causes_have_keys() {
     assert_eq!(id(io::ErrorKind::UnexpectedEof.into()).as_deref(), Some("tls.member_closed"));
     assert_eq!(id(wrapped(Error::DecryptError)), None);
 }
+
+#[test]
+fn an_untrusted_server_certificate_has_a_key() {
+    let error = io::Error::other(Error::InvalidCertificate(CertificateError::UnknownIssuer));
+    assert_eq!(server_cause(&error).id(), Some("tls.server_unknown_ca"));
+}

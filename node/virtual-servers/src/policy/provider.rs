@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwapOption;
-use ballast_model::JwtProviderSpec;
+use ballast_model::{JwtProviderSpec, Message, MessageKey};
 use ballast_policy::jwt::{JwksError, KeySet, Verifier, VerifierSettings};
 use tokio::sync::Notify;
 
@@ -38,7 +38,7 @@ struct State {
     keys: Option<KeySet>,
     /// What they were read from, where that was fetched.
     document: Option<Vec<u8>>,
-    error: Option<String>,
+    error: Option<Message>,
     fetched_at_ms: Option<u64>,
 }
 
@@ -60,6 +60,8 @@ pub struct ProviderFacts {
     pub fetched_at_ms: Option<u64>,
     /// Why they could not be had the last time.
     pub error: Option<String>,
+    /// The key of `error`.
+    pub error_key: Option<Box<MessageKey>>,
     /// Tokens that named a key that is not known.
     pub unknown_key_count: u64,
 }
@@ -102,7 +104,7 @@ impl ProviderSlot {
             (state.fetched_at_ms, state.document) = (None, None);
             match KeySet::from_jwks(jwks.to_string().as_bytes()) {
                 Ok(keys) => (state.keys, state.error) = (Some(keys), None),
-                Err(error) => (state.keys, state.error) = (None, Some(error.to_string())),
+                Err(error) => (state.keys, state.error) = (None, Some(Message::verbatim(error))),
             }
         } else if let Some(previous) = previous
             && previous.jwks_url != spec.jwks_url
@@ -146,7 +148,7 @@ impl ProviderSlot {
                 Ok(())
             }
             Err(error) => {
-                state.error = Some(error.to_string());
+                state.error = Some(Message::verbatim(&error));
                 Err(error)
             }
         }
@@ -159,10 +161,10 @@ impl ProviderSlot {
     }
 
     /// Notes that keys could not be fetched; those that were there stay.
-    pub fn failed(&self, revision: u64, error: String) {
+    pub fn failed(&self, revision: u64, error: impl Into<Message>) {
         let mut state = self.state();
         if state.revision == revision {
-            state.error = Some(error);
+            state.error = Some(error.into());
         }
     }
 
@@ -190,7 +192,8 @@ impl ProviderSlot {
             key_count: state.keys.as_ref().map_or(0, KeySet::len),
             skipped_count: state.keys.as_ref().map_or(0, KeySet::skipped_count),
             fetched_at_ms: state.fetched_at_ms,
-            error: state.error.clone(),
+            error: state.error.as_ref().map(|error| error.text.clone()),
+            error_key: state.error.as_ref().and_then(|error| error.key.clone()),
             unknown_key_count: self.unknown_key_count.load(Ordering::Relaxed),
         }
     }

@@ -37,8 +37,24 @@ fn type_errors_speak_of_json() {
         (json!({ "members": [{ "address": "::1" }] }), "is missing the required field `port`"),
         (json!({ "protocol": "h3" }), "must be one of `http1`, `http2` (got `h3`)"),
         (port(json!("80")), "must be a non-negative integer (got \"80\")"),
-        (port(json!(99_999)), "must be between 0 and 65535 (got 99999)"),
+        (port(json!(99_999)), "must be between 1 and 65535 (got 99999)"),
+        (json!({ "members": [{ "weight": -1 }] }), "must not be negative (got -1)"),
     ] {
         assert_eq!(error(Kind::Pool, &spec).1, expected, "{spec}");
     }
+}
+
+#[test]
+fn errors_quote_no_secret_and_suggest_no_field_of_the_server() {
+    for (kind, spec) in [
+        (Kind::User, json!({ "password": 1_234_567 })),
+        (Kind::Policy, json!({ "secrets": "1234567" })),
+        (Kind::Policy, json!({ "secrets": { "a": 1_234_567 } })),
+        (Kind::Certificate, json!({ "private_key_pem": 1_234_567 })),
+    ] {
+        let error = read_draft(kind, json!({ "name": "a", "spec": spec }), "").unwrap_err();
+        assert!(!json!(error).to_string().contains("1234567"), "{error:?}");
+    }
+    let (_, message) = error(Kind::Certificate, &json!({ "key": "" }));
+    assert!(message.contains("`private_key_pem`") && !message.contains("sealed"), "{message}");
 }

@@ -12,7 +12,7 @@ use crate::message;
 use crate::message::Message;
 use crate::validate::FieldErrors;
 
-/// The action of a rule, such as `{"pool": "web"}` or `"continue"`.
+/// The action of a rule: the string `"continue"`, or an object with exactly one field, such as `{"pool": "web"}`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
@@ -56,8 +56,8 @@ impl Action {
 pub struct Split {
     /// Pools and their shares of the traffic (1 to 32 pools). The percentages must add up to 100.
     pub pools: Vec<SplitPool>,
-    /// Key that keeps a client on the same pool while the percentages are unchanged. When a share grows, it takes
-    /// clients only from the adjacent shares. If omitted, a pool is chosen at random for each request.
+    /// Key that keeps a client on the same pool while the percentages are unchanged. When you change them, only clients near the
+    /// boundaries between pools move. If omitted, a pool is chosen at random for each request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_by: Option<StableBy>,
 }

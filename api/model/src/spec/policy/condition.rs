@@ -51,8 +51,8 @@ pub enum Condition {
     Not(Box<Condition>),
 }
 
-/// A path match: `{"exact": "/login"}`, `{"prefix": "/api"}`, `{"prefix_ignore_case": "/admin"}` or
-/// `{"regex": "^/v[0-9]+/"}`.
+/// A path match, with exactly one field: `{"exact": "/login"}`, `{"prefix": "/api"}`,
+/// `{"prefix_ignore_case": "/admin"}` or `{"regex": "^/v[0-9]+/"}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]

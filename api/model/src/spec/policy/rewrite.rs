@@ -8,6 +8,8 @@ use crate::message;
 use crate::validate::FieldErrors;
 
 /// An HTTP redirect. Omitted parts of the URL are taken from the request; at least one part must change.
+/// Values can contain the variables `${client_address}`, `${host}`, `${method}`, `${path}`, `${query}`,
+/// `${request_id}` and `${scheme}`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -55,6 +57,8 @@ impl Scheme {
 }
 
 /// A rewrite of the request sent to the member. The client does not see it.
+/// Values can contain the variables `${client_address}`, `${host}`, `${method}`, `${path}`, `${query}`,
+/// `${request_id}` and `${scheme}`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
@@ -70,8 +74,8 @@ pub struct Rewrite {
     pub query: QueryRewrite,
 }
 
-/// A path rewrite. The result always starts with `/`, and bytes that are not valid in a path are percent-encoded
-/// (`%XX`).
+/// A path rewrite, with exactly one field. The result always starts with `/`, and bytes that are not valid in a path
+/// are percent-encoded (`%XX`).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]

@@ -1,6 +1,5 @@
 //! What names, hosts, paths and regular expressions of a policy may be.
 
-use std::fmt::Display;
 use std::net::Ipv6Addr;
 
 use regex_syntax::ast::{self, Ast};
@@ -42,6 +41,47 @@ pub struct Regex {
     pub cost: usize,
 }
 
+/// The parser's error, with a key for the common ones.
+fn syntax_error(kind: &ast::ErrorKind) -> Message {
+    use ast::ErrorKind as E;
+    match kind {
+        E::ClassRangeInvalid => message!(
+            "regex.class_range",
+            "invalid character class range, the start must be <= the end"
+        ),
+        E::ClassUnclosed => message!("regex.class_unclosed", "unclosed character class"),
+        E::EscapeUnexpectedEof => message!(
+            "regex.escape_incomplete",
+            "incomplete escape sequence, reached end of pattern prematurely"
+        ),
+        E::EscapeUnrecognized => message!("regex.escape_unknown", "unrecognized escape sequence"),
+        E::FlagUnrecognized => message!("regex.flag_unknown", "unrecognized flag"),
+        E::GroupUnclosed => message!("regex.group_unclosed", "unclosed group"),
+        E::GroupUnopened => message!("regex.group_unopened", "unopened group"),
+        E::RepetitionCountDecimalEmpty => {
+            message!("regex.count_missing", "repetition quantifier expects a valid decimal")
+        }
+        E::RepetitionCountInvalid => message!(
+            "regex.count_range",
+            "invalid repetition count range, the start must be <= the end"
+        ),
+        E::RepetitionCountUnclosed => {
+            message!("regex.count_unclosed", "unclosed counted repetition")
+        }
+        E::RepetitionMissing => {
+            message!("regex.nothing_to_repeat", "repetition operator missing expression")
+        }
+        E::UnsupportedBackreference => {
+            message!("regex.backreference", "backreferences are not supported")
+        }
+        E::UnsupportedLookAround => message!(
+            "regex.look_around",
+            "look-around, including look-ahead and look-behind, is not supported"
+        ),
+        other => Message::verbatim(other),
+    }
+}
+
 impl Regex {
     /// Parses a pattern the way the data plane does: it sees bytes, and classes are ASCII.
     ///
@@ -60,19 +100,19 @@ impl Regex {
             ));
         }
         let mut parser = ast::parse::ParserBuilder::new().nest_limit(REGEX_NEST_MAX_DEPTH).build();
-        let wrong = |why: &dyn Display| {
+        let wrong = |why: Message| {
             message!(
                 "field.invalid_regex",
                 "is not a valid regular expression: {cause}",
                 cause = why
             )
         };
-        let tree = parser.parse(pattern).map_err(|error| wrong(error.kind()))?;
+        let tree = parser.parse(pattern).map_err(|error| wrong(syntax_error(error.kind())))?;
         ast::visit(&tree, NoUnicode)?;
         let mut translator =
             hir::translate::TranslatorBuilder::new().unicode(false).utf8(false).build();
         let translated = translator.translate(pattern, &tree);
-        let hir = translated.map_err(|error| wrong(error.kind()))?;
+        let hir = translated.map_err(|error| wrong(Message::verbatim(error.kind())))?;
         let cost = cost(&hir);
         if cost > POLICY_REGEX_MAX_COST {
             return Err(message!(

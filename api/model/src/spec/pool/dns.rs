@@ -211,7 +211,18 @@ impl DnsMember {
         );
         errors.range("address_max_count", self.address_max_count, 1, DNS_ADDRESS_MAX_COUNT);
         errors.range("ttl_min_s", self.ttl_min_s, 1, DNS_TTL_MAX_S);
-        errors.range("ttl_max_s", self.ttl_max_s, self.ttl_min_s.max(1), DNS_TTL_MAX_S);
+        if self.ttl_max_s < self.ttl_min_s {
+            let message = message!(
+                "pool.ttl_max_below_min",
+                "must be at least ttl_min_s, which is {min} (got {value}; the default is {default})",
+                min = self.ttl_min_s,
+                value = self.ttl_max_s,
+                default = default_ttl_max_s()
+            );
+            errors.push("ttl_max_s", "out_of_range", message);
+        } else {
+            errors.range("ttl_max_s", self.ttl_max_s, 1, DNS_TTL_MAX_S);
+        }
         if let Some(missing_max_s) = self.missing_max_s {
             errors.range("missing_max_s", missing_max_s, 0, DNS_TTL_MAX_S);
         }

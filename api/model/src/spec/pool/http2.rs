@@ -42,8 +42,8 @@ pub struct PoolHttp2 {
     /// applies.
     pub stream_max_count: u32,
     /// Interval between `PING` frames on connections with active requests, in milliseconds (100 ms to 1 day). A
-    /// connection that does not respond before the next ping is closed. Note that gRPC servers object to more than one
-    /// ping every 5 minutes. Set to `null` to disable pings.
+    /// connection that does not respond before the next ping is closed. By default, gRPC servers close connections that ping more
+    /// often than every 5 minutes. Pings cannot be disabled.
     pub ping_interval_ms: Option<u64>,
     /// How WebSockets are proxied to HTTP/2 members.
     pub websockets: MemberWebSockets,

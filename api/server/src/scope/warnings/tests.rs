@@ -11,6 +11,7 @@ fn outage(servers: &[&str], pool: &str) -> ServingProblem {
     ServingProblem::Unserved {
         virtual_servers: servers.iter().map(|name| (*name).to_owned()).collect(),
         clients: Clients::All,
+        hosts: Vec::new(),
         answers_http: true,
         nodes: Vec::new(),
         cause: Shortage::PoolEmpty { pool: pool.to_owned() }.into(),

@@ -50,6 +50,28 @@ fn a_pool_without_members_is_the_fault_of_each_server_that_needs_it() {
 }
 
 #[test]
+fn an_outage_names_its_hosts_only_if_no_other_request_is_affected() {
+    let nodes = [seeing("n1", "api", OutageCause::AllDown)];
+    let told = |conditions: Vec<Condition>| {
+        let mut shop = server("shop", 1, "web");
+        shop.spec.policies = vec!["routes".to_owned()];
+        let rules = conditions.into_iter().enumerate().map(|(number, when)| {
+            PolicyRule::new(format!("r{number}"), Some(when)).then(Action::Pool("api".to_owned()))
+        });
+        told_of(&config([shop], rules.collect()), &nodes).concat()
+    };
+    let host = |name: &str| Condition::Host(vec![name.to_owned()]);
+    assert_eq!(
+        told(vec![host("b.test"), host("a.test")]),
+        "virtual server shop returns 503 to requests for a.test, b.test: no enabled member of pool api is up"
+    );
+    let reads = Condition::Method(vec!["GET".to_owned()]);
+    for conditions in [vec![host("a.test"), reads.clone()], vec![reads, host("a.test")]] {
+        assert!(told(conditions).contains("to some requests handled by policy routes:"));
+    }
+}
+
+#[test]
 fn what_is_off_or_not_used_is_no_outage() {
     let mut off = server("off", 1, "web");
     off.spec.enabled = false;
@@ -99,7 +121,7 @@ fn where_only_some_requests_or_nodes_are_hit_that_is_said() {
     let rule = PolicyRule::new("reads", when).then(Action::Pool("api".to_owned()));
     let config = config([shop], vec![rule]);
     let nodes = [seeing("n1", "api", OutageCause::AllDown), report("n2", 2)];
-    let expected = "virtual server shop returns 503 to requests handled by policy routes on n1: no \
+    let expected = "virtual server shop returns 503 to some requests handled by policy routes on n1: no \
                     enabled member of pool api is up";
     assert_eq!(told_of(&config, &nodes), [expected]);
     let nodes = [seeing("n1", "web", OutageCause::NoMembers)];

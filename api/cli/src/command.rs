@@ -118,9 +118,9 @@ enum Command {
     Password(account::Password),
     /// Preview the changes that configuration files would make (same as `apply --dry-run`)
     #[command(
-        mut_arg("dry_run", |it| it.hide(true)),
-        mut_arg("confirm_within", |it| it.hide(true)),
-        mut_arg("wait", |it| it.hide(true)),
+        mut_arg("dry_run", |it| it.help("Has no effect on a plan").long_help(None)),
+        mut_arg("confirm_within", |it| it.help("Has no effect on a plan").long_help(None)),
+        mut_arg("wait", |it| it.help("Has no effect on a plan").long_help(None)),
         mut_arg("detailed_exitcode", |it| it.help("Exit with 0 if there are no changes, 2 if there are changes, and 1 on any error"))
     )]
     Plan(apply::Apply),

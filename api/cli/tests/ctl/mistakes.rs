@@ -65,7 +65,12 @@ async fn errors_and_hints_fit_the_command() {
         assert_eq!(error["error"]["code"], "usage", "{line}");
     }
     assert!(cluster.ctl(&words("-o json export --nope")).await.stdout.is_empty());
-    assert!(!cluster.succeeds(&words("plan --help")).await.contains("--wait"));
+    // These flags are released, so they stay in the help.
+    let help = cluster.succeeds(&words("plan --help")).await;
+    for flag in ["--confirm-within", "--dry-run", "--wait"] {
+        assert!(help.contains(flag), "{help}");
+    }
+    assert_eq!(help.matches("Has no effect on a plan").count(), 3, "{help}");
     cluster.stop().await;
 }
 

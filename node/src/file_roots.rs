@@ -27,15 +27,19 @@ impl FileRoots {
         Vec::clone(&self.0.load())
     }
 
-    /// Checks all roots in `config`.
-    pub(crate) async fn refresh(&self, directories: &Arc<Directories>, config: &Config) {
-        let roots = config.file_roots().into_iter().map(|(_, _, root)| root.to_owned()).collect();
+    /// Checks `roots`, which are all that are configured.
+    pub(crate) async fn refresh(&self, directories: &Arc<Directories>, roots: BTreeSet<String>) {
         let (sender, receiver) = oneshot::channel();
         start(directories, roots, move |unavailable| drop(sender.send(unavailable)));
         if let Ok(unavailable) = receiver.await {
             self.0.store(Arc::new(unavailable));
         }
     }
+}
+
+/// The roots in `config`. This visits every rule.
+pub(crate) fn configured(config: &Config) -> BTreeSet<String> {
+    config.file_roots().into_iter().map(|(_, _, root)| root.to_owned()).collect()
 }
 
 /// Checks `roots` now. Reports nothing if the disk does not respond in time.

@@ -152,11 +152,15 @@ impl View {
     pub(crate) async fn watch_file_roots(self: Arc<Self>, stop: CancellationToken) {
         let Some(traffic) = &self.traffic else { return };
         let watch = async {
+            let (mut seen, mut roots) = (std::sync::Weak::new(), BTreeSet::new());
             loop {
                 let snapshot = self.store().map(|store| store.snapshot());
                 if let Some(snapshot) = snapshot {
-                    let directories = &traffic.filters.directories;
-                    self.file_roots.refresh(directories, &snapshot.state.config).await;
+                    if seen.as_ptr() != Arc::as_ptr(&snapshot) {
+                        seen = Arc::downgrade(&snapshot);
+                        roots = file_roots::configured(&snapshot.state.config);
+                    }
+                    self.file_roots.refresh(&traffic.filters.directories, roots.clone()).await;
                 }
                 tokio::time::sleep(file_roots::INTERVAL).await;
             }

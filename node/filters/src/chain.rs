@@ -158,6 +158,11 @@ impl<'a> Chain<'a> {
         selection
     }
 
+    /// Whether a filter has yet to see the response. None has if the first one responded.
+    pub fn expects_response(&self) -> bool {
+        self.open_count > 0
+    }
+
     /// Runs the response phases of the filters that have not seen a response yet, last filter first. `failure` is the
     /// reason if `response` is one of Ballast's errors. Never returns [`Outcome::Respond`]: a replacement is stored in
     /// `response`.

@@ -76,6 +76,6 @@ impl FilterSet {
         for (name, filter) in sets.flat_map(|set| &set.entries) {
             chosen[*name as usize] = filter.as_deref().map(|filter| (*name, filter));
         }
-        Chain::new(chosen.into_iter().flatten(), destination)
+        Chain::new(chosen.iter().filter_map(|entry| *entry), destination)
     }
 }

@@ -72,20 +72,20 @@ impl StaticFilesFilter {
             }
         }
         let codings = self.codings(head);
-        let key =
-            [&self.id.to_ne_bytes()[..], &[codings.bits()], &host, b"\0", head.path()].concat();
+        let key = [&self.id.to_ne_bytes()[..], &[codings.bits()], &host, b"\0", head.path()];
         let now_ms = cx.now_ms();
         if !cx.is_dry_run()
-            && let Some(lookup) = recent::get(&key, now_ms)
+            && let Some(lookup) = recent::get(key, now_ms)
         {
             return Ok(lookup);
         }
+        let key = key.concat();
         let host = String::from_utf8(host).unwrap_or_default();
         let query = Query { path: names::decode_request_path(head.path()), host, codings, now_ms };
         let settings = Arc::clone(&self.settings);
         let work = move |directories: &Directories| lookup::public(directories, &settings, &query);
         let root = Path::new(base_directory(root));
-        let lookup = Rc::new(self.directories.run(cx, root, work).await??);
+        let lookup = Rc::new(Box::pin(self.directories.run(cx, root, work)).await??);
         if !cx.is_dry_run() {
             recent::insert(key, &lookup);
         }

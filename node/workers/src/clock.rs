@@ -40,16 +40,19 @@ impl Clock {
     }
 
     /// The last reading, in µs: as old as the last event or tick of this worker.
+    #[inline]
     pub fn coarse_us(&self) -> u64 {
         self.coarse_us.get()
     }
 
     /// The last reading, in ms.
+    #[inline]
     pub fn coarse_ms(&self) -> u64 {
         self.coarse_us.get() / 1_000
     }
 
     /// The wall clock at the last reading, in ms since the Unix epoch.
+    #[inline]
     pub fn coarse_unix_ms(&self) -> u64 {
         // Rounded once: it must never be ahead of the wall clock, by which deadlines are told.
         (self.start_unix_us.get() + self.coarse_us.get()) / 1_000

@@ -292,11 +292,13 @@ impl ConnectionGuard {
     }
 
     /// Moves the deadline to `timeout_ms` after the last reading of the clock.
+    #[inline]
     pub fn set_timeout_ms(&self, timeout_ms: u64) {
         self.set_deadline_ms(self.clock.coarse_ms().saturating_add(timeout_ms));
     }
 
     /// Moves the deadline to a time of the worker's clock.
+    #[inline]
     pub fn set_deadline_ms(&self, deadline_ms: u64) {
         let mut table = self.connections.table.borrow_mut();
         table.deadlines_ms[self.index] = deadline_ms.min(self.limit_ms.get());
@@ -312,6 +314,7 @@ impl ConnectionGuard {
     }
 
     /// Whether the time that [`ConnectionGuard::set_limit_ms`] allowed is over.
+    #[inline]
     pub fn is_over_limit(&self) -> bool {
         self.clock.coarse_ms() >= self.limit_ms.get()
     }
@@ -327,6 +330,7 @@ impl ConnectionGuard {
     }
 
     /// Whether the connection should end once it is idle.
+    #[inline]
     pub fn is_ending(&self) -> bool {
         let entry = &self.connections.table.borrow().entries[self.index];
         entry.signal >= Signal::End || entry.is_quiesced

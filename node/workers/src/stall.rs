@@ -53,10 +53,15 @@ impl ThreadState {
 }
 
 /// How often the calling thread has slept, as one does that waits for work; 0 where the kernel does not say.
+#[expect(unsafe_code, reason = "rustix has no getrusage")]
 pub(crate) fn sleep_count() -> u64 {
-    let status = fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
-    line.and_then(|count| count.trim().parse().ok()).unwrap_or(0)
+    // SAFETY: all fields are integers, and the pointer is to a live value. A failed call leaves it zeroed.
+    let usage = unsafe {
+        let mut usage: libc::rusage = std::mem::zeroed();
+        libc::getrusage(libc::RUSAGE_THREAD, &raw mut usage);
+        usage
+    };
+    u64::try_from(usage.ru_nvcsw).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -74,16 +74,23 @@ impl ClientStream {
     ///
     /// # Errors
     /// The reactor can't have it: it is lost.
+    #[inline]
     pub fn registered(&mut self) -> io::Result<&mut TcpStream> {
-        if let State::Fresh(..) = self.state
-            && let State::Fresh(stream, _) = std::mem::replace(&mut self.state, State::Lost)
-        {
-            self.state = State::Registered(TcpStream::from_std(stream)?);
+        if let State::Fresh(..) = self.state {
+            self.register()?;
         }
         match &mut self.state {
             State::Registered(stream) => Ok(stream),
             State::Fresh(..) | State::Lost => Err(io::ErrorKind::NotConnected.into()),
         }
+    }
+
+    #[cold]
+    fn register(&mut self) -> io::Result<()> {
+        if let State::Fresh(stream, _) = std::mem::replace(&mut self.state, State::Lost) {
+            self.state = State::Registered(TcpStream::from_std(stream)?);
+        }
+        Ok(())
     }
 
     /// The stream as the reactor knows it, where it does.

@@ -68,7 +68,7 @@ fn transfer(
         if (1..wanted_bytes).contains(&count) { Err(WouldBlock.into()) } else { Ok(()) }
     });
     match tried {
-        Err(error) if error.kind() != WouldBlock => Err(error),
+        Err(error) if moved.is_none() && error.kind() != WouldBlock => Err(error),
         _ => Ok(moved),
     }
 }

@@ -19,8 +19,8 @@ use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::sources::SourceTable;
 use ballast_virtual_servers::{GroupId, PressureLevel, VirtualServerSlot};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
-use tokio::task::LocalSet;
 
 use crate::admission::{Accepted, Arrival, Loads, OpenCount};
 use crate::binding::Binding;
@@ -184,16 +184,24 @@ pub(crate) fn spawn(
     (commands, receiver): (mpsc::Sender<Command>, mpsc::Receiver<Command>),
     peers: Vec<mpsc::WeakSender<Command>>,
 ) -> io::Result<WorkerHandle> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let (report, failure) = std::sync::mpsc::sync_channel(1);
     let thread =
         std::thread::Builder::new().name(format!("worker-{}", options.index)).spawn(move || {
             if let Some(cpu) = options.cpu {
                 pin(cpu);
             }
-            let local = LocalSet::new();
-            local
-                .block_on(&runtime, async move { Worker::new(options, peers).run(receiver).await });
+            // A local runtime runs tasks that are not `Send` without the second scheduler of a `LocalSet`.
+            match Builder::new_current_thread().enable_all().build_local(LocalOptions::default()) {
+                Ok(runtime) => {
+                    drop(report);
+                    runtime.block_on(async { Worker::new(options, peers).run(receiver).await });
+                }
+                Err(error) => drop(report.send(error)),
+            }
         })?;
+    if let Ok(error) = failure.recv() {
+        return Err(error);
+    }
     Ok(WorkerHandle { commands, thread })
 }
 

@@ -17,6 +17,8 @@ const OVERHEAD_BYTES: usize = 1_024;
 #[derive(Default)]
 struct Recent {
     entries: HashMap<Vec<u8>, Rc<Lookup>>,
+    /// Scratch space for the key that is looked up.
+    key: Vec<u8>,
     bytes: usize,
     emptied_at_ms: u64,
 }
@@ -25,14 +27,19 @@ thread_local! {
     static RECENT: RefCell<Recent> = RefCell::default();
 }
 
-pub(super) fn get(key: &[u8], now_ms: u64) -> Option<Rc<Lookup>> {
+/// Looks up the concatenation of `parts`.
+pub(super) fn get<const N: usize>(parts: [&[u8]; N], now_ms: u64) -> Option<Rc<Lookup>> {
     RECENT.with_borrow_mut(|recent| {
         // The clock can also be set back.
         if now_ms.abs_diff(recent.emptied_at_ms) >= VALIDITY_MS {
             recent.entries.clear();
             (recent.bytes, recent.emptied_at_ms) = (0, now_ms);
         }
-        recent.entries.get(key).cloned()
+        recent.key.clear();
+        for part in parts {
+            recent.key.extend_from_slice(part);
+        }
+        recent.entries.get(&recent.key).cloned()
     })
 }
 

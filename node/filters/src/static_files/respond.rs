@@ -19,6 +19,9 @@ pub(super) fn file(request: &RequestHead, file: &Representation) -> Response {
         head: ResponseHead { status, headers: file.headers.clone() },
         body,
     };
+    if !conditions.iter().any(|(name, _)| may_be_condition(name)) {
+        return respond(200, file.content.clone().into());
+    }
     if is_get || request.method == Method::HEAD {
         if has_changed(conditions, file) {
             return Response::new(412);
@@ -48,6 +51,11 @@ pub(super) fn file(request: &RequestHead, file: &Representation) -> Response {
             response
         }
     }
+}
+
+/// True for `Range` and for every `If-*` header. One pass is cheaper than looking up each of them.
+fn may_be_condition(name: &[u8]) -> bool {
+    name.first().is_some_and(|first| matches!(first | 0x20, b'i' | b'r'))
 }
 
 /// Steps 1 and 2 of §13.2.2.

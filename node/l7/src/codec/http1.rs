@@ -10,6 +10,7 @@ mod member;
 pub mod parse;
 mod repair;
 pub mod scanner;
+mod search;
 pub(super) mod syntax;
 
 pub(crate) use client::{encode_response, parse_request};

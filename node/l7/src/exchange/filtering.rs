@@ -41,7 +41,7 @@ const CHECK_INTERVAL_MS: u64 = 1_000;
 /// The filters of an accepted request, before they run.
 pub(crate) struct PendingFilters<'a> {
     chain: Chain<'a>,
-    /// The filters of the virtual server and of the matching rules.
+    /// The filters of the matching rules.
     sets: Vec<&'a CompiledFilters>,
     client: ballast_filters::Client,
     destination: Destination,
@@ -61,15 +61,16 @@ impl<'a> PendingFilters<'a> {
         if (own.is_none() && of_rules.is_empty()) || routing.is_some_and(|it| it.skips_filters) {
             return None;
         }
-        let sets: Vec<_> = own.into_iter().chain(of_rules.iter().copied()).collect();
+        let sets = own.into_iter().chain(of_rules.iter().copied());
         let destination = match routing.and_then(|it| it.answer.as_ref()).map(Answer::failure) {
             None => Destination::Pool(pool.name()),
             Some(None) => Destination::Rule,
             Some(Some(failure)) => Destination::Rejected(failure.reason),
         };
-        let chain = FilterSet::chain(sets.iter().map(|filters| &filters.set), &destination)?;
-        let client = inbound.for_filters(session.peer, session.local);
-        Some(Box::new(Self { chain, sets, client, destination }))
+        let chain = FilterSet::chain(sets.map(|filters| &filters.set), &destination)?;
+        let client =
+            inbound.for_filters(session.worker.originals.take(), session.peer, session.local);
+        Some(Box::new(Self { chain, sets: of_rules.to_vec(), client, destination }))
     }
 }
 
@@ -94,6 +95,10 @@ pub(super) struct FilteredResponse {
 impl Filtering<'_> {
     pub(super) fn detail(&self) -> Detail {
         Rc::clone(&self.detail)
+    }
+
+    pub(super) fn expects_response(&self) -> bool {
+        self.chain.expects_response()
     }
 
     pub(super) fn discard_response(&mut self) {
@@ -240,6 +245,7 @@ impl Exchange<'_> {
             Err(ending) => ending,
         };
         self.record.note_filters(filters.log());
+        session.worker.originals.give(std::mem::take(&mut filters.cx.client.request));
         ending
     }
 

@@ -166,8 +166,9 @@ impl Exchange<'_> {
         filters: Option<&mut Filtering<'_>>,
     ) -> Ending {
         let detail = filters.as_ref().map(|filters| filters.detail());
-        if let Some(filters) = filters {
-            match self.filter_local_response(filters, reply, local).await {
+        local.is_filtered |= filters.is_some();
+        if let Some(filters) = filters.filter(|filters| filters.expects_response()) {
+            match Box::pin(self.filter_local_response(filters, reply, local)).await {
                 Some(filtered) => local = filtered,
                 None => return Ending::Abort,
             }

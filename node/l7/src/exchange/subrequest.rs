@@ -48,6 +48,7 @@ pub(super) struct WorkerHost<'a> {
     pub(super) pool: Rc<WorkerPool>,
     /// The context of the client's request, if that pool speaks FastCGI or uwsgi.
     pub(super) cgi: Option<Rc<CgiContext>>,
+    /// The filters of the matching rules.
     pub(super) sets: Vec<&'a CompiledFilters>,
     /// The persistence that a rule set in place of the virtual server's.
     pub(super) persistence: Option<&'a Persistence>,
@@ -56,7 +57,9 @@ pub(super) struct WorkerHost<'a> {
 impl WorkerHost<'_> {
     /// A pool that the settings of the filters reference.
     pub(super) fn pool(&self, name: &str) -> Option<Rc<WorkerPool>> {
-        let slot = self.sets.iter().rev().find_map(|filters| filters.pool(name))?;
+        let mut sets =
+            self.sets.iter().copied().rev().chain(self.session.server.filters.as_deref());
+        let slot = sets.find_map(|filters| filters.pool(name))?;
         Some(self.session.worker.pools.of(slot))
     }
 }

@@ -77,7 +77,11 @@ pub(super) struct DryRun<'a> {
 
 impl<'a> DryRun<'a> {
     pub(super) fn new(inbound: &Inbound<'a, '_>) -> Self {
-        let client = inbound.for_filters(SocketAddr::new(inbound.source, 0), inbound.client.local);
+        let client = inbound.for_filters(
+            RequestHead::default(),
+            SocketAddr::new(inbound.source, 0),
+            inbound.client.local,
+        );
         let (server, mut head) = (inbound.server, client.request.clone());
         // These are part of the cache key, in this order.
         if server.http.forwarded_for != ForwardedFor::Off {

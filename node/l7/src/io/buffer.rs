@@ -23,6 +23,7 @@ pub(crate) struct BufferPool {
 
 impl BufferPool {
     /// Storage of [`BUFFER_BYTES`].
+    #[inline]
     pub(crate) fn take(&self) -> Box<[u8]> {
         let mut idle = self.idle.borrow_mut();
         let storage = idle.pop();
@@ -31,6 +32,7 @@ impl BufferPool {
     }
 
     /// Takes storage back.
+    #[inline]
     pub(crate) fn give(&self, storage: Box<[u8]>) {
         if storage.len() == BUFFER_BYTES {
             self.idle.borrow_mut().push(storage);
@@ -61,6 +63,7 @@ pub(crate) struct Buffer {
 
 impl Buffer {
     /// The bytes it holds.
+    #[inline]
     pub(crate) fn data(&self) -> &[u8] {
         &self.storage[self.start..self.end]
     }
@@ -96,6 +99,7 @@ impl Buffer {
     }
 
     /// Borrows storage from `pool` if it has none.
+    #[inline]
     pub(crate) fn acquire(&mut self, pool: &BufferPool) {
         if self.storage.is_empty() {
             self.storage = pool.take();
@@ -103,6 +107,7 @@ impl Buffer {
     }
 
     /// Gives the storage back to `pool` if it holds nothing.
+    #[inline]
     pub(crate) fn release(&mut self, pool: &BufferPool) {
         if self.is_empty() && !self.storage.is_empty() {
             pool.give(std::mem::take(&mut self.storage));
@@ -144,6 +149,7 @@ impl Buffer {
     }
 
     /// The space behind the bytes it holds, to be filled and then [`Buffer::filled`].
+    #[inline]
     pub(crate) fn space(&mut self) -> &mut [u8] {
         if self.is_spent() {
             self.clear();

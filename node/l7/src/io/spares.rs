@@ -29,9 +29,15 @@ impl Reusable for Headers {
     }
 }
 
-impl Reusable for Box<RequestHead> {
+impl Reusable for RequestHead {
     fn reset(&mut self) -> usize {
         self.target.reset() + self.headers.reset()
+    }
+}
+
+impl<T: Reusable> Reusable for Box<T> {
+    fn reset(&mut self) -> usize {
+        T::reset(self)
     }
 }
 

@@ -138,7 +138,7 @@ impl Record {
             fields.user = earlier.user;
         }
         self.reason = self.reason.or(fields.reason);
-        self.filters = Some(Box::new(fields));
+        self.filters = self.is_described().then(|| Box::new(fields));
     }
 
     /// Keeps what is known of a request with an invalid head: its method, target and version, and the fields that

@@ -54,6 +54,8 @@ pub(crate) struct HttpWorker {
     /// For clients of HTTP/2 that are far away.
     pub(crate) lent_windows: Rc<Lent>,
     pub(crate) heads: Spares<Box<RequestHead>>,
+    /// For the copy of the client's head that filters get.
+    pub(crate) originals: Spares<RequestHead>,
     pub(crate) headers: Spares<Headers>,
     texts: Spares<Vec<u8>>,
     tasks: RefCell<JoinSet<()>>,
@@ -78,6 +80,7 @@ impl HttpWorker {
             date: DateCache::default(),
             lent_windows: Rc::default(),
             heads: Spares::default(),
+            originals: Spares::default(),
             headers: Spares::default(),
             texts: Spares::default(),
             tasks: RefCell::default(),

@@ -2,7 +2,7 @@
 //!
 //! Invariant: every line of a complete head ends in CRLF, and only the last one is empty.
 
-use super::syntax;
+use super::search::{BLOCK_BYTES, line_feeds};
 use crate::codec::head::HeadError;
 
 /// Finds the end of a head in bytes that arrive piece by piece, reading each byte once.
@@ -41,25 +41,27 @@ impl HeadScanner {
     /// A line ends in a bare LF.
     pub fn advance(&mut self, input: &[u8]) -> Result<Scan, HeadError> {
         let Self { mut scanned_bytes, mut line_start, mut line_count } = *self;
-        let scan = loop {
-            let Some(lf) = syntax::line_feed(input, scanned_bytes) else {
-                scanned_bytes = input.len();
-                break Scan::Partial;
-            };
-            if lf == line_start || input[lf - 1] != b'\r' {
-                return Err(HeadError::BareLf);
+        while scanned_bytes < input.len() {
+            let mut found = line_feeds(input, scanned_bytes);
+            while found != 0 {
+                let lf = scanned_bytes + found.trailing_zeros() as usize;
+                found &= found - 1;
+                if lf == line_start || input[lf - 1] != b'\r' {
+                    return Err(HeadError::BareLf);
+                }
+                if lf - line_start == 1 {
+                    let length = lf + 1;
+                    *self = Self { scanned_bytes: length, line_start: length, line_count };
+                    return Ok(match line_count.checked_sub(1) {
+                        Some(field_count) => Scan::Complete { length, field_count },
+                        None => Scan::EmptyLine,
+                    });
+                }
+                (line_start, line_count) = (lf + 1, line_count + 1);
             }
-            let is_empty = lf - line_start == 1;
-            (scanned_bytes, line_start) = (lf + 1, lf + 1);
-            if is_empty {
-                break match line_count.checked_sub(1) {
-                    Some(field_count) => Scan::Complete { length: lf + 1, field_count },
-                    None => Scan::EmptyLine,
-                };
-            }
-            line_count += 1;
-        };
-        *self = Self { scanned_bytes, line_start, line_count };
-        Ok(scan)
+            scanned_bytes += BLOCK_BYTES;
+        }
+        *self = Self { scanned_bytes: input.len(), line_start, line_count };
+        Ok(Scan::Partial)
     }
 }

@@ -1,24 +1,13 @@
 //! The grammar of heads, byte by byte (RFC 9112 §3 to §5): start lines and field lines.
 //!
-//! Every request and response goes through here, so bytes are looked at eight at a time where the
-//! grammar allows.
-//!
 //! Invariant: what is taken here `httparse` takes too, but for minor versions that it does not know, and finds the
 //! same parts in it; tests and a fuzz target compare.
 
 use ballast_http::{Field, FieldName, Span};
-use memchr::memchr;
 
+use super::search::{control, word_end};
 use crate::codec::head::HeadError;
 use crate::codec::response::StatusLine;
-
-/// `1` in each byte, and `0x80`.
-const ONES: u64 = 0x0101_0101_0101_0101;
-const HIGHS: u64 = 0x80 * ONES;
-
-/// Bytes looked at word by word for the end of a line; longer lines are left to `memchr`, which is
-/// faster once it runs.
-const SHORT_LINE_BYTES: usize = 48;
 
 /// Whether a byte may stand in a token (RFC 9110 §5.6.2).
 static TOKEN: [bool; 256] = {
@@ -145,9 +134,13 @@ pub(crate) fn is_token(text: &[u8]) -> bool {
 }
 
 /// Where the token that begins `at` ends.
+#[inline(always)]
 fn token_end(head: &[u8], at: usize) -> usize {
-    let count = head[at..].iter().take_while(|byte| TOKEN[usize::from(**byte)]).count();
-    at + count
+    let mut end = word_end(head, at);
+    while head.get(end).is_some_and(|byte| TOKEN[usize::from(*byte)]) {
+        end += 1;
+    }
+    end
 }
 
 /// Where the CRLF is that ends the line; none where something stands before it that neither a field's
@@ -174,52 +167,6 @@ fn trimmed(head: &[u8], mut start: usize, mut end: usize) -> Span {
         end -= 1;
     }
     Span::new(start, end)
-}
-
-/// Where the first control character at or behind `at` is (RFC 5234 appendix B.1, `CTL`).
-fn control(head: &[u8], mut at: usize) -> usize {
-    while let Some(bytes) = head.get(at..).and_then(<[u8]>::first_chunk) {
-        let word = u64::from_le_bytes(*bytes);
-        // The lowest byte that is marked is one that is meant; those above it may be by carry.
-        let low = word.wrapping_sub(0x20 * ONES) & !word & HIGHS;
-        let found = low | zeros(word ^ (0x7f * ONES));
-        if found != 0 {
-            return at + found.trailing_zeros() as usize / 8;
-        }
-        at += 8;
-    }
-    let rest = head.get(at..).unwrap_or_default();
-    at + rest.iter().take_while(|byte| !byte.is_ascii_control()).count()
-}
-
-/// Marks the bytes that are zero; reliable for the lowest.
-fn zeros(word: u64) -> u64 {
-    word.wrapping_sub(ONES) & !word & HIGHS
-}
-
-/// Where the first LF at or behind `at` is.
-#[inline]
-pub(crate) fn line_feed(bytes: &[u8], mut at: usize) -> Option<usize> {
-    let line_feeds = |word: u64| zeros(word ^ (u64::from(b'\n') * ONES));
-    if let Some(line) = bytes.get(at..).and_then(<[u8]>::first_chunk::<SHORT_LINE_BYTES>) {
-        for (number, word) in line.as_chunks().0.iter().enumerate() {
-            let found = line_feeds(u64::from_le_bytes(*word));
-            if found != 0 {
-                return Some(at + 8 * number + found.trailing_zeros() as usize / 8);
-            }
-        }
-        at += SHORT_LINE_BYTES;
-        return memchr(b'\n', &bytes[at..]).map(|found| at + found);
-    }
-    let (words, rest) = bytes.get(at..)?.as_chunks();
-    for word in words {
-        let found = line_feeds(u64::from_le_bytes(*word));
-        if found != 0 {
-            return Some(at + found.trailing_zeros() as usize / 8);
-        }
-        at += 8;
-    }
-    rest.iter().position(|byte| *byte == b'\n').map(|found| at + found)
 }
 
 #[cfg(test)]

@@ -148,7 +148,7 @@ async fn run(
     request.filters = Some(Box::new(PendingFilters {
         chain: Chain::of(FilterName::Cors, filter),
         sets: Vec::new(),
-        client: inbound.for_filters(session.peer, session.local),
+        client: inbound.for_filters(RequestHead::default(), session.peer, session.local),
         destination: Destination::Pool("p".into()),
     }));
     connection.begin_request(length, parsed.body, false);

@@ -27,18 +27,18 @@ pub(crate) struct Inbound<'a, 'r> {
 }
 
 impl Inbound<'_, '_> {
-    /// A copy of the request for filters. `address` is the client's, and `local` the one that it connected to.
+    /// A copy of the request for filters, stored in the empty `request`. `address` is the client's, and `local` the one
+    /// that it connected to.
     pub(crate) fn for_filters(
         &self,
+        mut request: RequestHead,
         address: SocketAddr,
         local: SocketAddr,
     ) -> ballast_filters::Client {
         let Self { client, raw, head, fields, .. } = *self;
-        let mut request = RequestHead {
-            method: head.http_method(raw),
-            target: head.origin_target(raw).to_vec(),
-            headers: HeadersRef { bytes: raw, fields }.into(),
-        };
+        request.method = head.http_method(raw);
+        request.target.extend_from_slice(head.origin_target(raw));
+        request.headers.extend_from(HeadersRef { bytes: raw, fields }, |_| true);
         // HTTP/1.0 can have the host in the target alone.
         if let Some(host) = head.host.filter(|_| head.is_http_10) {
             request.headers.set("Host", host.of_head(raw));

@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::super::scanner::{HeadScanner, Scan};
+use super::super::search::{BLOCK_BYTES, line_feeds};
 use super::*;
 
 type Found = (Vec<(Vec<u8>, Vec<u8>)>, Vec<Vec<u8>>);
@@ -121,7 +122,11 @@ proptest! {
         bytes.iter_mut().take(at).filter(|byte| **byte == b'\n').for_each(|byte| *byte = 0x0b);
         for from in 0..=bytes.len() {
             let first = (from..bytes.len()).find(|at| bytes[*at] == b'\n');
-            prop_assert_eq!(line_feed(&bytes, from), first);
+            let found = (from..bytes.len()).step_by(BLOCK_BYTES).find_map(|at| {
+                let bits = line_feeds(&bytes, at);
+                (bits != 0).then(|| at + bits.trailing_zeros() as usize)
+            });
+            prop_assert_eq!(found, first);
         }
     }
 }

@@ -1,79 +1,97 @@
-//! How a worker shares its CPU with others: whether it interrupts them for each message.
+//! Gives a worker precedence over the threads that share its CPU, such as those that apply a change or render metrics.
 //!
-//! A thread that sleeps between messages interrupts whoever else runs on its CPU as soon as the next one is
-//! there. That answers soonest. Where a worker is busy, and the clients or members that it serves run beside it,
-//! it costs each of them a switch for every message: two workers that shared their CPUs with the load served
-//! 91,000 requests/s that way, and 105,000 to 113,000 when they let it finish its turn (`SCHED_BATCH`, sched(7)).
+//! At equal priority, a request waits until such a thread has used its time slice, which takes milliseconds. With a
+//! higher weight and a short slice, a waking worker preempts it. It is not real-time scheduling: next to a saturated
+//! worker, a thread still gets a tenth of the CPU.
 //!
-//! Invariant: only the usual policies are changed into one another: who gave the thread another one has decided.
+//! Invariant: a scheduling policy that the operator chose is not changed, and threads that a worker starts do not
+//! inherit a negative nice value.
+#![expect(unsafe_code, reason = "rustix has no sched_setattr")]
 
 use std::io;
-use std::time::{Duration, Instant};
 
-use rustix::time::{ClockId, clock_gettime};
+/// How far a worker's nice value is below that of the process.
+const NICE_STEP: i32 = 10;
+/// The shortest slice that the kernel accepts, in ns. Linux ignores it before 6.12.
+const SLICE_NS: u64 = 100_000;
 
-mod kernel;
-
-/// A worker that has more than this share of a CPU lets others finish.
-const BUSY_SHARE: f64 = 0.25;
-/// One that has less interrupts again. Far below, for a worker that waits for its turn gets less of the CPU.
-const CALM_SHARE: f64 = 0.1;
-
-/// The scheduling of the calling thread.
-#[derive(Debug)]
-pub(crate) struct Scheduling {
-    /// When it was looked at last, and how much CPU time the thread had had by then.
-    at: Instant,
-    used: Duration,
-}
-
-/// The kernel's usual policies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Policy {
-    /// Interrupts others when it wakes (`SCHED_OTHER`).
-    Interrupts,
-    /// Lets them finish their turn (`SCHED_BATCH`).
-    LetsFinish,
-}
-
-impl Policy {
-    /// What suits a thread that has had that share of a CPU.
-    fn after(self, share: f64) -> Self {
-        match self {
-            Self::Interrupts if share > BUSY_SHARE => Self::LetsFinish,
-            Self::LetsFinish if share < CALM_SHARE => Self::Interrupts,
-            _ => self,
-        }
+/// Raises the priority of the calling thread.
+///
+/// # Errors
+/// The process lacks `CAP_SYS_NICE`. The thread then gets only the short slice.
+pub(crate) fn prefer_this_thread() -> io::Result<()> {
+    // SAFETY: no memory is passed; 0 means the calling thread.
+    if unsafe { libc::sched_getscheduler(0) } != libc::SCHED_OTHER {
+        return Ok(());
     }
+    let nice = rustix::process::getpriority_process(None)?;
+    set(nice - NICE_STEP).or_else(|error| set(nice).and(Err(error)))
 }
 
-impl Scheduling {
-    pub(crate) fn new() -> Self {
-        Self { at: Instant::now(), used: used() }
-    }
-
-    /// Adapts it to how busy the thread was since the last call.
-    ///
-    /// # Errors
-    /// What the kernel said.
-    pub(crate) fn adapt(&mut self) -> io::Result<()> {
-        let last = std::mem::replace(self, Self::new());
-        let elapsed = self.at.duration_since(last.at);
-        if elapsed.is_zero() {
-            return Ok(());
-        }
-        let share = self.used.saturating_sub(last.used).div_duration_f64(elapsed);
-        let Some(policy) = kernel::policy()? else { return Ok(()) };
-        let suitable = policy.after(share);
-        if suitable == policy { Ok(()) } else { kernel::set_policy(suitable) }
-    }
-}
-
-/// The CPU time that the calling thread has had.
-fn used() -> Duration {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
-    Duration::try_from(time).unwrap_or_default()
+/// The kernel clamps `nice` to its range.
+fn set(nice: i32) -> io::Result<()> {
+    let attributes = libc::sched_attr {
+        size: size_of::<libc::sched_attr>() as u32,
+        sched_policy: libc::SCHED_OTHER.unsigned_abs(),
+        sched_flags: libc::SCHED_FLAG_RESET_ON_FORK.unsigned_abs().into(),
+        sched_nice: nice,
+        sched_priority: 0,
+        sched_runtime: SLICE_NS,
+        sched_deadline: 0,
+        sched_period: 0,
+    };
+    // SAFETY: the pointer is to a live value of the stated size; 0 means the calling thread.
+    let result = unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use std::process::Command;
+    use std::thread;
+
+    use rustix::process::{getpriority_process, setpriority_process};
+    use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
+
+    use super::*;
+
+    fn nice() -> i32 {
+        getpriority_process(None).unwrap()
+    }
+
+    fn on_a_thread(test: fn()) {
+        thread::spawn(test).join().unwrap();
+    }
+
+    #[test]
+    fn a_worker_is_preferred_and_the_threads_that_it_starts_are_not() {
+        on_a_thread(|| {
+            setpriority_process(None, 0).expect("this test needs root");
+            prefer_this_thread().expect("this test needs root");
+            assert_eq!(nice(), -NICE_STEP);
+            on_a_thread(|| assert_eq!(nice(), 0));
+        });
+    }
+
+    #[test]
+    fn without_the_capability_the_priority_stays() {
+        on_a_thread(|| {
+            let (before, mut sets) = (nice(), capabilities(None).unwrap());
+            sets.effective.remove(CapabilitySet::SYS_NICE);
+            set_capabilities(None, sets).unwrap();
+            let error = prefer_this_thread().unwrap_err();
+            assert_eq!((error.kind(), nice()), (io::ErrorKind::PermissionDenied, before));
+        });
+    }
+
+    #[test]
+    fn a_policy_that_the_operator_chose_stays() {
+        on_a_thread(|| {
+            let (before, thread) = (nice(), rustix::thread::gettid().to_string());
+            let chosen = Command::new("chrt").args(["--batch", "--pid", "0", &thread]).status();
+            assert!(chosen.expect("chrt is needed, from Debian's util-linux").success());
+            prefer_this_thread().unwrap();
+            assert_eq!(nice(), before);
+        });
+    }
+}

@@ -30,9 +30,8 @@ use crate::heartbeat::{BEAT_INTERVAL, Heartbeats};
 use crate::listener::ListenSocket;
 use crate::moved::MovedSession;
 use crate::reconcile::{Displaced, Listener};
-use crate::scheduling::Scheduling;
-use crate::stall;
 use crate::stream::ClientStream;
+use crate::{scheduling, stall};
 
 mod listening;
 
@@ -189,6 +188,11 @@ pub(crate) fn spawn(
         std::thread::Builder::new().name(format!("worker-{}", options.index)).spawn(move || {
             if let Some(cpu) = options.cpu {
                 pin(cpu);
+            }
+            if let Err(error) = scheduling::prefer_this_thread()
+                && options.index == 0
+            {
+                tracing::info!(%error, "workers run at normal priority; grant CAP_SYS_NICE for lower tail latency");
             }
             // A local runtime runs tasks that are not `Send` without the second scheduler of a `LocalSet`.
             match Builder::new_current_thread().enable_all().build_local(LocalOptions::default()) {
@@ -456,11 +460,10 @@ impl Worker {
         }));
     }
 
-    /// Shows that this thread is alive, and adapts its scheduling to its load.
+    /// Shows that this thread is alive.
     async fn beat(self: Rc<Self>) {
         let mut interval = tokio::time::interval(BEAT_INTERVAL);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut scheduling = Some(Scheduling::new());
         let mut sleep_count = stall::sleep_count();
         loop {
             let due = interval.tick().await;
@@ -468,10 +471,6 @@ impl Worker {
             // Where the kernel does not tell, lateness alone counts.
             let has_slept = sleep_count > before;
             self.shared.heartbeats.beat(self.context.index, due.elapsed(), has_slept);
-            if let Some(Err(error)) = scheduling.as_mut().map(Scheduling::adapt) {
-                tracing::debug!(%error, "cannot adjust a worker's scheduling");
-                scheduling = None;
-            }
         }
     }
 

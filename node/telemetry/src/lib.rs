@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access_log;
+pub mod address;
 pub mod clock;
 pub mod counters;
 pub mod histogram;

@@ -26,7 +26,7 @@ pub(super) fn context(
     original_target: &[u8],
     is_http_10: bool,
 ) -> Rc<CgiContext> {
-    let port = session.facts.port_text().parse().unwrap_or(session.local.port());
+    let port = session.facts.port;
     Rc::new(CgiContext {
         original_target: original_target.into(),
         client: session.peer,

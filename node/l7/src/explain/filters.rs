@@ -89,7 +89,7 @@ impl<'a> DryRun<'a> {
             let forwarded_host = inbound.client.forwarded_host.as_deref();
             for (name, value) in [
                 ("X-Forwarded-Proto", inbound.client.scheme.as_bytes()),
-                ("X-Forwarded-Port", inbound.client.port_text().as_bytes()),
+                ("X-Forwarded-Port", inbound.client.port_text()),
                 ("X-Forwarded-Host", forwarded_host.unwrap_or(client.request.authority())),
             ] {
                 head.headers.remove_with_aliases(name);

@@ -43,7 +43,7 @@ impl Forwarding<'_> {
                 if self.forwarded_for == ForwardedFor::Append {
                     push_values(bytes, received, FieldName::XForwardedFor);
                 }
-                bytes.extend_from_slice(client.address().as_bytes());
+                bytes.extend_from_slice(client.address());
             });
         }
         if !self.drops(b"x-forwarded-proto") {
@@ -54,11 +54,7 @@ impl Forwarding<'_> {
             );
         }
         if !self.drops(b"x-forwarded-port") {
-            out.push_unchecked(
-                FieldName::XForwardedPort,
-                b"X-Forwarded-Port",
-                client.port_text().as_bytes(),
-            );
+            out.push_unchecked(FieldName::XForwardedPort, b"X-Forwarded-Port", client.port_text());
         }
         if let Some(host) = client.forwarded_host.as_deref().or(host)
             && !self.drops(b"x-forwarded-host")

@@ -2,10 +2,10 @@
 //!
 //! Invariant: nothing here changes what a request asks for; it says who asks.
 
-use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
+use ballast_telemetry::address::push_ip;
 use ballast_virtual_servers::ClientIdentity;
 
 use crate::session::announced::Announced;
@@ -15,7 +15,7 @@ use crate::session::certificate;
 #[derive(Clone, Debug)]
 pub(crate) struct ClientFacts {
     /// The address and then the port, formatted once.
-    text: Box<str>,
+    text: Box<[u8]>,
     address_bytes: usize,
     /// `http` or `https`.
     pub(crate) scheme: &'static str,
@@ -53,12 +53,11 @@ impl ClientFacts {
             _ => local.port(),
         });
         let scheme = announced.scheme.unwrap_or(scheme);
-        let mut text = String::with_capacity(48);
-        // Writing to a String can't fail.
-        let _ = write!(text, "{}", address.to_canonical());
+        let mut text = Vec::with_capacity(24);
+        push_ip(&mut text, address.to_canonical());
         let address_bytes = text.len();
-        let _ = write!(text, "{port}");
-        let text = text.into_boxed_str();
+        text.extend_from_slice(itoa::Buffer::new().format(port).as_bytes());
+        let text = text.into_boxed_slice();
         Self {
             text,
             address_bytes,
@@ -82,7 +81,7 @@ impl ClientFacts {
     }
 
     /// Its address.
-    pub(crate) fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &[u8] {
         &self.text[..self.address_bytes]
     }
 
@@ -95,7 +94,7 @@ impl ClientFacts {
     }
 
     /// The port that it connected to, as members are told.
-    pub(crate) fn port_text(&self) -> &str {
+    pub(crate) fn port_text(&self) -> &[u8] {
         &self.text[self.address_bytes..]
     }
 }

@@ -270,9 +270,9 @@ impl RecordWriter<'_> {
         match plain {
             Plain::Attempts => self.number(b"", record.attempts.into()),
             // Writing to a `Vec` can't fail.
-            Plain::Client => drop(write!(self.out, "{}", record.client)),
+            Plain::Client => crate::address::push_socket(self.out, record.client),
             Plain::ClientAddress => {
-                drop(write!(self.out, "{}", record.client.ip().to_canonical()));
+                crate::address::push_ip(self.out, record.client.ip().to_canonical());
             }
             Plain::ClientPort => self.number(b"", record.client.port().into()),
             Plain::Detail => self.value(Some(record.detail.as_bytes())),

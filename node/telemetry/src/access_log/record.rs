@@ -185,8 +185,7 @@ impl<'a> RecordWriter<'a> {
         self.raw(b"\",\"virtual_server\":");
         self.text(record.virtual_server.as_bytes());
         self.raw(b",\"client\":\"");
-        // Writing to a `Vec` can't fail.
-        let _infallible = write!(self.out, "{}", record.client);
+        crate::address::push_socket(self.out, record.client);
         self.raw(b"\"");
         self.optional_text(b",\"request_id\":", record.request_id);
         if record.trace_id != 0 {
@@ -273,6 +272,9 @@ impl<'a> RecordWriter<'a> {
 
     /// What stands between the quotes of a JSON string.
     pub(super) fn string(&mut self, value: &[u8]) {
+        if value.iter().all(|byte| IS_PLAIN[usize::from(*byte)]) {
+            return self.raw(value);
+        }
         for chunk in value.utf8_chunks() {
             self.escaped(chunk.valid().as_bytes());
             if !chunk.invalid().is_empty() {
@@ -313,6 +315,17 @@ impl<'a> RecordWriter<'a> {
         self.raw(&[b'.', digit(ms / 100), digit(ms / 10), digit(ms), b'Z']);
     }
 }
+
+/// Whether a byte is ASCII and needs no escape in a JSON string.
+static IS_PLAIN: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = b' ';
+    while byte <= b'~' {
+        table[byte as usize] = byte != b'"' && byte != b'\\';
+        byte += 1;
+    }
+    table
+};
 
 fn second_text(seconds: u64) -> [u8; SECOND_TEXT_BYTES] {
     let (year, month, day) = civil_date(seconds / 86_400);

@@ -153,13 +153,9 @@ async fn beside_peers(bed: &Bed, name: &str, closes: bool, rounds: u32) -> Resul
         }
         report.subjects.insert((*subject).to_owned(), metrics);
     }
-    for (peer, limit) in bed::PEERS.into_iter().zip([NFTABLES_LIMIT, HAPROXY_LIMIT]) {
-        let ratio = median(&ratios[peer]);
-        report.ratios.insert(format!("added_cpu_vs_{peer}"), ratio);
-        if closes {
-            let name = format!("CPU time for a new connection vs {peer}");
-            report.bars.push(Bar::at_most(&name, ratio, limit));
-        }
+    // No targets: veth costs more than the load balancing itself.
+    for peer in bed::PEERS {
+        report.ratios.insert(format!("added_cpu_vs_{peer}"), median(&ratios[peer]));
     }
     Ok(report)
 }

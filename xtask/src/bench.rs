@@ -6,7 +6,6 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 use crate::build::{self, Profile};
-use crate::layout;
 use crate::setup::{self, Purpose};
 use crate::workspace;
 
@@ -24,10 +23,16 @@ pub(crate) fn run(
     }
     let tools = ["ballast-cli", "ballast-test-support", "ballast-perf"];
     build::packages(Profile::Release, &tools)?;
-    // The peers are measured as they are shipped, so is ballastd.
-    let ballastd = layout::ballastd()?;
+    // The same build as `cargo install` makes. Together with the tools, it would get their features.
+    build::packages(Profile::Release, &["ballastd"])?;
+    let ballastd = Profile::Release.folder().join("ballastd");
     let mut perf = build::program(Profile::Release, "ballast-perf");
     perf.env("BALLASTD", ballastd).env("BALLAST_BROWSER_DIR", workspace::browser_dir()).arg(name);
+    if name == "l7"
+        && let Some(peers) = setup::peers::current()?
+    {
+        perf.env("BALLAST_PEERS_DIR", peers);
+    }
     if let Some(rounds) = rounds {
         perf.args(["--rounds", &rounds.to_string()]);
     }

@@ -12,6 +12,7 @@ use crate::wasm;
 use crate::workspace;
 
 pub(crate) mod debian;
+pub(crate) mod peers;
 pub(crate) mod python;
 
 /// What the caller is about to do; each step includes the ones above it.

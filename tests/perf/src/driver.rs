@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::statistics::percentile;
 
+mod copy;
 mod device;
 pub(crate) mod handshakes;
 mod idle;
@@ -37,6 +38,8 @@ const ANSWER_MAX_BYTES: usize = 64 * 1024;
 pub(crate) enum Drive {
     /// Requests at a fixed rate, whatever the answers do, or as fast as answers come.
     Requests(requests::Options),
+    /// A proxy that only copies bytes.
+    Copy(copy::Options),
     /// A TLS handshake and one request per connection.
     Handshakes(handshakes::Options),
     /// Connections that ask once and then stay.
@@ -79,6 +82,9 @@ pub(crate) struct Outcome {
     pub(crate) duration_s: f64,
     pub(crate) p50_us: f64,
     pub(crate) p99_us: f64,
+    /// The 99.9th percentile. Only this driver reports it.
+    #[serde(default)]
+    pub(crate) p999_us: f64,
     /// Handshakes that resumed a session.
     #[serde(default)]
     pub(crate) resumed: u64,
@@ -95,6 +101,7 @@ impl Outcome {
             duration_s: began.elapsed().as_secs_f64(),
             p50_us: percentile(times_us, 0.5),
             p99_us: percentile(times_us, 0.99),
+            p999_us: percentile(times_us, 0.999),
             ..Self::default()
         }
     }
@@ -107,6 +114,7 @@ pub(crate) fn run(drive: &Drive) -> Result<()> {
     let outcome = match drive {
         Drive::Requests(options) => requests::run(options)?,
         Drive::Handshakes(options) => local.block_on(&runtime, handshakes::run(options))?,
+        Drive::Copy(options) => return copy::run(options),
         Drive::Udp(options) => udp::run(options)?,
         Drive::Idle(options) => {
             let held = local.block_on(&runtime, idle::open(options))?;

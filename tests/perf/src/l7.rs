@@ -13,7 +13,6 @@ use clap::Args;
 use tokio::net::TcpStream;
 
 use crate::Options;
-use crate::document::PACED_RATIO;
 use crate::driver::Outcome;
 use crate::procfs::Usage;
 use crate::report::{Bar, Report};
@@ -21,14 +20,18 @@ use crate::statistics::median;
 
 mod baseline;
 mod certificate;
+mod chores;
 mod content;
+mod document;
 mod drive;
 mod h2load;
+mod latency;
 mod load;
 mod memory;
 mod origin;
 mod peers;
-mod prompt;
+mod program;
+mod references;
 mod scenario;
 mod strace;
 mod subject;
@@ -38,7 +41,8 @@ use certificate::Certificate;
 use load::Load;
 use origin::Origin;
 pub(crate) use origin::start_nginx;
-use scenario::{Cost, Generator, SCENARIOS, Scenario};
+use references::FLOOR;
+use scenario::{Cost, FLOOR_LIMIT, Generator, SCENARIOS, Scenario};
 use subject::Subject;
 
 /// The proxies' CPU, and the one of origin and load.
@@ -59,13 +63,15 @@ const TRACE_S: u32 = 2;
 
 const START_LIMIT: Duration = Duration::from_secs(20);
 
-/// Length of a run at a fixed rate, and how many there are for each round: what the machine does beside
-/// shows in some, and the median is of all.
-const OPEN_LOOP_S: u32 = 2;
-const OPEN_LOOP_RUN_COUNT: u32 = 3;
+/// The names of ratios.
+const PEER_RATIO: &str = "cpu_vs_better_peer";
+const FLOOR_RATIO: &str = "cpu_vs_floor";
+const PACKAGED_RATIO: &str = "cpu_vs_packaged";
+/// What a request costs two workers relative to one, at the same rate.
+const PACED_RATIO: &str = "paced_cpu_vs_one_worker";
 
-/// The rate at which latencies are compared, relative to the slowest subject's capacity.
-const OPEN_LOOP_LOAD: f64 = 0.6;
+/// The name of a second build of Ballast.
+const PACKAGED: &str = "packaged";
 
 /// What a request of a kept connection may cost.
 const SYSCALL_LIMIT: f64 = 5.0;
@@ -82,12 +88,16 @@ const PEERS: [&str; 2] = ["haproxy", "nginx"];
 pub(crate) struct L7Options {
     #[command(flatten)]
     pub(crate) common: Options,
-    /// Rows to measure, separated by commas; all without it. `memory` and `two-workers` are rows too.
+    /// Rows to measure, separated by commas; all without it. `memory`, `two-workers`, `latency-idle` and
+    /// `latency-busy` are rows too.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Compares with another build of `ballastd` instead of the peers: no row may cost more than 2 % above it.
     #[arg(long, value_name = "BALLASTD", conflicts_with = "document")]
     baseline: Option<PathBuf>,
+    /// Also measures this build of `ballastd`, such as the one from `cargo xtask build --profile dist`.
+    #[arg(long, value_name = "BALLASTD", conflicts_with = "baseline")]
+    packaged: Option<PathBuf>,
     /// The document whose section `l7` is replaced.
     #[arg(long)]
     document: Option<PathBuf>,
@@ -106,6 +116,8 @@ struct Bench {
     load: Load,
     origin: Origin,
     subjects: Vec<Subject>,
+    /// The load for [`PACKAGED`], which has its own certificate.
+    packaged_load: Option<Load>,
 }
 
 fn expect_two_cpus() -> Result<()> {
@@ -129,10 +141,26 @@ pub(crate) async fn run(options: &L7Options, rounds: u32) -> Result<Report> {
     let lab = Lab::loopback()?;
     let origin = Origin::start(&lab).await?;
     let certificate = Certificate::issue(&lab)?;
-    let subjects = subject::all(&lab, &origin, &certificate).await?;
-    let load = Load { lab, certificate, members: origin.load.clone() };
-    let bench = Bench { load, origin, subjects };
+    let mut subjects = subject::all(&lab, &origin, &certificate).await?;
+    subjects.push(references::floor(&lab, &origin).await?);
+    if program::unpacked().is_some() {
+        subjects.push(references::caddy(&lab, &origin, &certificate).await?);
+    }
     let mut report = Report::new("l7", rounds);
+    let versions = subjects.iter().map(|subject| subject.version.clone());
+    report.versions = versions.filter(|version| !version.is_empty()).collect();
+    eprintln!("{}", report.versions.join(", "));
+    let mut packaged_load = None;
+    if let Some(program) = &options.packaged {
+        // A lab has room for one cluster.
+        let lab = Lab::loopback()?;
+        let certificate = Certificate::issue(&lab)?;
+        let subject = subject::build(&lab, &origin, &certificate, Some(program), true).await?;
+        subjects.push(Subject { name: PACKAGED, ..subject });
+        packaged_load = Some(Load { lab, certificate, members: origin.load.clone() });
+    }
+    let load = Load { lab, certificate, members: origin.load.clone() };
+    let bench = Bench { load, origin, subjects, packaged_load };
     for scenario in scenarios {
         report.add_row(bench.row(scenario, rounds).await.context(scenario.name)?);
     }
@@ -142,9 +170,17 @@ pub(crate) async fn run(options: &L7Options, rounds: u32) -> Result<Report> {
     if options.wants("two-workers") {
         report.add_row(bench.two_workers(rounds).await.context("two-workers")?);
     }
+    let Bench { subjects, origin, .. } = bench;
+    drop(subjects);
+    for (name, is_busy) in [("latency-idle", false), ("latency-busy", true)] {
+        if options.wants(name) {
+            let rows = latency::rows(&origin, is_busy, rounds).await.context(name)?;
+            rows.into_iter().for_each(|row| report.add_row(row));
+        }
+    }
     ensure!(!report.rows.is_empty(), "no row has such a name");
     if let Some(path) = &options.document {
-        crate::document::write_section(path, "l7", &crate::document::table(&report)?)?;
+        document::write(path, &report)?;
     }
     Ok(report)
 }
@@ -155,13 +191,11 @@ impl Bench {
         let has_it = |subject: &&Subject| subject.listeners.contains_key(&scenario.listener);
         let subjects: Vec<&Subject> = self.subjects.iter().filter(has_it).collect();
         let mut samples: BTreeMap<&str, Vec<Metrics>> = BTreeMap::new();
-        let mut ratios = Vec::new();
         // What only the first requests cost is nobody's.
         for subject in &subjects {
-            self.load.send(subject, scenario, TURN_S).await.context(subject.name)?;
+            self.measure(subject, scenario).await.context(subject.name)?;
         }
         for turn in 0..(rounds * TURN_COUNT) as usize {
-            let mut cpu = BTreeMap::new();
             for place in 0..subjects.len() {
                 // Another subject is first in each turn: none always follows the same one.
                 let subject = subjects[(turn + place) % subjects.len()];
@@ -170,36 +204,38 @@ impl Bench {
                 let is_sound = subject.is_ballast() || metrics["failures"] == 0.0;
                 ensure!(is_sound, "{} requests to {} failed", metrics["failures"], subject.name);
                 eprint!("{} {:.2}, ", subject.name, metrics[shown]);
-                cpu.insert(subject.name, metrics[scenario.cost.metric()]);
                 samples.entry(subject.name).or_default().push(metrics);
             }
             eprintln!("{unit} ({} {})", scenario.name, turn + 1);
-            let better = PEERS.iter().filter_map(|peer| cpu.get(peer).copied());
-            let better = better.fold(f64::INFINITY, f64::min);
-            ratios.push(cpu["ballast"] / better);
         }
         let mut report = Report::new(scenario.name, rounds);
         for (name, samples) in &samples {
             report.subjects.insert((*name).to_owned(), medians(samples));
         }
-        let ratio = median(&ratios);
-        report.ratios.insert("cpu_vs_better_peer".to_owned(), ratio);
+        let metric = scenario.cost.metric();
+        let ratio = report.compare(PEER_RATIO, &samples, metric, &PEERS).context("no peer")?;
+        report.compare(PACKAGED_RATIO, &samples, metric, &[PACKAGED]);
         if let Some(limit) = scenario.ratio_limit {
             report.bars.push(Bar::at_most("CPU per request vs the better peer", ratio, limit));
-        } else {
-            report.shown = Some((shown.to_owned(), unit.to_owned()));
         }
+        if let Some(ratio) = report.compare(FLOOR_RATIO, &samples, metric, &[FLOOR])
+            && scenario.has_floor
+        {
+            report.bars.push(Bar::at_most("CPU per request vs the floor", ratio, FLOOR_LIMIT));
+        }
+        report.shown = Some((shown.to_owned(), unit.to_owned()));
         let failures = samples["ballast"].iter().map(|metrics| metrics["failures"]).sum();
         report.bars.push(Bar::at_most("failed requests", failures, 0.0));
         if scenario.is_close_up {
-            self.look_closer(&mut report, rounds).await?;
+            self.look_closer(&mut report).await?;
         }
         Ok(report)
     }
 
     async fn measure(&self, subject: &Subject, scenario: &Scenario) -> Result<Metrics> {
         let before = Usage::of(subject.pid)?;
-        let outcome = self.load.send(subject, scenario, TURN_S).await?;
+        let load = self.packaged_load.as_ref().filter(|_| subject.name == PACKAGED);
+        let outcome = load.unwrap_or(&self.load).send(subject, scenario, TURN_S).await?;
         metrics(scenario, &outcome, &Usage::of(subject.pid)?.since(before))
     }
 
@@ -210,39 +246,15 @@ impl Bench {
         metrics(&SCENARIOS[0], &outcome, &Usage::of(subject.pid)?.since(before))
     }
 
-    /// Latency at a rate that all can serve, and what a request costs beside CPU time.
-    async fn look_closer(&self, report: &mut Report, rounds: u32) -> Result<()> {
-        let capacity = report.subjects.values().map(|metrics| metrics["requests_per_s"]);
-        let rate = capacity.fold(f64::INFINITY, f64::min) * OPEN_LOOP_LOAD;
-        let mut p99s: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
-        for round in 0..(rounds * OPEN_LOOP_RUN_COUNT) as usize {
-            for turn in 0..self.subjects.len() {
-                let subject = &self.subjects[(round + turn) % self.subjects.len()];
-                let outcome = self.load.send_promptly(subject, rate, OPEN_LOOP_S).await?;
-                ensure!(outcome.failures == 0, "{} failed at {rate:.0}/s", subject.name);
-                eprintln!(
-                    "open loop {}: {:<8} p50 {:.0} µs, p99 {:.0} µs at {rate:.0}/s",
-                    round + 1,
-                    subject.name,
-                    outcome.p50_us,
-                    outcome.p99_us
-                );
-                p99s.entry(subject.name).or_default().push(outcome.p99_us);
-            }
-        }
+    /// What a request costs besides CPU time.
+    async fn look_closer(&self, report: &mut Report) -> Result<()> {
         for subject in &self.subjects {
             let syscalls = strace::count(&self.load.lab, subject).await?;
             let metrics = report.subjects.entry(subject.name.to_owned()).or_default();
             metrics.insert("syscalls_per_request".to_owned(), syscalls);
-            metrics.insert("open_loop_p99_us".to_owned(), median(&p99s[subject.name]));
-            metrics.insert("open_loop_rate_per_s".to_owned(), rate);
         }
         let of = |subject: &str, metric: &str| report.subjects[subject][metric];
-        let better =
-            PEERS.iter().map(|peer| of(peer, "open_loop_p99_us")).fold(f64::INFINITY, f64::min);
-        let p99_ratio = of("ballast", "open_loop_p99_us") / better;
         let bars = [
-            Bar::at_most("p99 latency at equal load vs the better peer", p99_ratio, 1.0),
             Bar::at_most(
                 "system calls per request",
                 of("ballast", "syscalls_per_request"),
@@ -254,7 +266,6 @@ impl Bench {
                 CONTEXT_SWITCH_LIMIT,
             ),
         ];
-        report.ratios.insert("open_loop_p99_vs_better_peer".to_owned(), p99_ratio);
         report.bars.extend(bars);
         Ok(())
     }

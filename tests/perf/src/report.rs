@@ -6,6 +6,8 @@ use std::fs;
 
 use serde::Serialize;
 
+use crate::statistics::{median, median_interval};
+
 /// The result of a benchmark.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
@@ -19,6 +21,12 @@ pub(crate) struct Report {
     pub(crate) subjects: BTreeMap<String, BTreeMap<String, f64>>,
     /// What was compared within each round; medians over the rounds.
     pub(crate) ratios: BTreeMap<String, f64>,
+    /// The 95 % confidence intervals of ratios that have enough samples.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) intervals: BTreeMap<String, (f64, f64)>,
+    /// The versions of the subjects and their TLS libraries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) versions: Vec<String>,
     /// The metric that tells most, and its unit, where that is not CPU time per request.
     #[serde(skip)]
     pub(crate) shown: Option<(String, String)>,
@@ -54,10 +62,33 @@ impl Report {
             rounds,
             subjects: BTreeMap::new(),
             ratios: BTreeMap::new(),
+            intervals: BTreeMap::new(),
+            versions: Vec::new(),
             shown: None,
             bars: Vec::new(),
             rows: Vec::new(),
         }
+    }
+
+    /// Records and returns the median ratio of Ballast's `metric` to that of the best of `others`, turn by turn. The best
+    /// is chosen by its median: the minimum of each turn would count the others' noise against Ballast.
+    pub(crate) fn compare(
+        &mut self,
+        name: &str,
+        samples: &BTreeMap<&str, Vec<BTreeMap<String, f64>>>,
+        metric: &str,
+        others: &[&str],
+    ) -> Option<f64> {
+        let values = |subject: &str| -> Option<Vec<f64>> {
+            Some(samples.get(subject)?.iter().map(|turn| turn[metric]).collect())
+        };
+        let best = others.iter().filter_map(|other| values(other));
+        let best = best.min_by(|a, b| median(a).total_cmp(&median(b)))?;
+        let ratios: Vec<_> =
+            values("ballast")?.iter().zip(best).map(|(own, best)| own / best).collect();
+        self.intervals.extend(median_interval(&ratios).map(|interval| (name.to_owned(), interval)));
+        self.ratios.insert(name.to_owned(), median(&ratios));
+        Some(median(&ratios))
     }
 
     /// Adds a part; its bars are bars of the whole.
@@ -99,7 +130,12 @@ impl fmt::Display for Report {
             writeln!(f)?;
         }
         for (name, ratio) in &self.ratios {
-            writeln!(f, "{name:<30}{ratio:>14.3}")?;
+            let interval =
+                self.intervals.get(name).map(|(low, high)| format!(" ({low:.3} to {high:.3})"));
+            writeln!(f, "{name:<30}{ratio:>14.3}{}", interval.unwrap_or_default())?;
+        }
+        for version in &self.versions {
+            writeln!(f, "{version}")?;
         }
         for bar in &self.bars {
             let mark = if bar.holds { "✓" } else { "✗" };
@@ -132,4 +168,22 @@ fn machine() -> String {
     // Without what whoever built it added.
     let kernel = kernel.trim().split('-').next().unwrap_or_default();
     format!("{cores} × {model}, Linux {kernel}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_peer_is_the_better_one_in_all_turns() {
+        let turns = |values: [f64; 3]| values.map(|it| [("us".to_owned(), it)].into()).to_vec();
+        let samples = BTreeMap::from([
+            ("ballast", turns([4.0, 4.0, 4.0])),
+            ("a", turns([2.0, 8.0, 8.0])),
+            ("b", turns([9.0, 2.0, 9.0])),
+        ]);
+        let mut report = Report::new("row", 1);
+        assert_eq!(report.compare("ratio", &samples, "us", &["a", "b", "absent"]), Some(0.5));
+        assert_eq!(report.compare("ratio", &samples, "us", &["absent"]), None);
+    }
 }

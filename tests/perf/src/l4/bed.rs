@@ -69,7 +69,7 @@ impl Bed {
         let lab = Lab::namespaces()?;
         let member = host(&lab, "member", 21).await?;
         let answer = "server { listen 80 backlog=4096; location / { return 200 \"well\\n\"; } }";
-        let nginx = start_nginx(&member, LOAD_CPU, answer, "").await?;
+        let nginx = start_nginx(&member, LOAD_CPU, answer)?;
         let (cluster, pid) = ballast(&lab, &member).await?;
         let nftables = nftables(&lab, &member).await?;
         let haproxy = host(&lab, HAPROXY, 42).await?;

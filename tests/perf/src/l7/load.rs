@@ -10,9 +10,13 @@ use super::scenario::{
     Generator, HOST_RULE_COUNT, Listener, Scenario, USER_COUNT, USER_FIELD, rule_host,
 };
 use super::subject::Subject;
-use super::{LOAD_CPU, drive, h2load, prompt, wrk};
+use super::{LOAD_CPU, drive, h2load, wrk};
 use crate::driver::Outcome;
 
+/// Keeps other processes from delaying the load generator, which would count as the proxy's latency. Requires root.
+const REALTIME_LOAD_CPU: &[&str] = &["taskset", "-c", "1", "chrt", "--fifo", "1"];
+
+#[derive(Clone)]
 pub(super) struct Load {
     pub(super) lab: Lab,
     pub(super) certificate: Certificate,
@@ -68,20 +72,9 @@ impl Load {
     ) -> Result<Outcome> {
         let address = subject.address(Listener::Direct);
         let options = ["--rate".to_owned(), rate.to_string()];
-        drive::requests(&self.lab, prompt::load(), address, &self.members, &options, seconds).await
-    }
-
-    /// As [`Self::send_at`], to a proxy that nothing else on this machine interrupts either.
-    pub(super) async fn send_promptly(
-        &self,
-        subject: &Subject,
-        rate: f64,
-        seconds: u32,
-    ) -> Result<Outcome> {
-        prompt::set(&self.lab, subject.pid, true).await?;
-        let outcome = self.send_at(subject, rate, seconds).await;
-        prompt::set(&self.lab, subject.pid, false).await?;
-        outcome
+        let wrapper =
+            if rustix::process::geteuid().is_root() { REALTIME_LOAD_CPU } else { LOAD_CPU };
+        drive::requests(&self.lab, wrapper, address, &self.members, &options, seconds).await
     }
 }
 

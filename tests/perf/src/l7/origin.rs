@@ -4,12 +4,13 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::Result;
 use ballast_test_support::{Host, Lab, Process};
 
 use super::content::{LARGE_PAGE, SMALL_PAGE};
-use super::{LOAD_CPU, LOAD_CPU_INDEX, listening};
+use super::{LOAD_CPU, LOAD_CPU_INDEX, listening, program};
 use crate::driver::udp::Echo;
 
 /// Members of pools that choose among some.
@@ -50,7 +51,7 @@ impl Origin {
              \"The quick brown fox jumps over the lazy dog, and back again.\\n\"; }} }}",
             dir.display()
         );
-        let process = start_nginx(host, LOAD_CPU, &server, "").await?;
+        let process = start_nginx(host, LOAD_CPU, &server)?;
         listening(address).await?;
         let datagrams = Echo::start(host.socket(host.free_port()?), LOAD_CPU_INDEX)?;
         let mut load = Vec::new();
@@ -61,18 +62,22 @@ impl Origin {
     }
 }
 
+/// Starts the installed nginx as a member.
+pub(crate) fn start_nginx(host: &Host, cpu: &[&str], http: &str) -> Result<Process> {
+    run_nginx(host, host.command_with(cpu, "nginx"), http, "")
+}
+
 /// nginx as one process with everything it writes below the host's folder; without `stream` it serves HTTP
 /// alone.
-pub(crate) async fn start_nginx(
+pub(super) fn run_nginx(
     host: &Host,
-    cpu: &[&str],
+    mut command: Command,
     http: &str,
     stream: &str,
 ) -> Result<Process> {
     let dir = host.dir()?;
     let config = dir.join("nginx.conf");
     fs::write(&config, configuration(&dir, http, stream))?;
-    let mut command = host.command_with(cpu, "nginx");
     command.arg("-c").arg(&config).arg("-e").arg(dir.join("error.log"));
     Process::start("nginx", command, &dir.join("nginx.log"))
 }
@@ -80,9 +85,11 @@ pub(crate) async fn start_nginx(
 fn configuration(dir: &Path, http: &str, stream: &str) -> String {
     let dir = dir.display();
     let (module, stream) = match stream {
-        "" => ("", String::new()),
+        "" => Default::default(),
         stream => {
-            ("load_module modules/ngx_stream_module.so; ", format!("stream {{\n{stream}}}\n"))
+            let prefix = program::unpacked().map(|root| root.join("usr/lib/nginx"));
+            let module = prefix.unwrap_or_default().join("modules/ngx_stream_module.so");
+            (format!("load_module {}; ", module.display()), format!("stream {{\n{stream}}}\n"))
         }
     };
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]

@@ -16,7 +16,7 @@ use super::certificate::Certificate;
 use super::origin::{self, Origin};
 use super::scenario::{HOST_RULE_COUNT, Listener, USER_FIELD, rule_host};
 use super::subject::{Running, Subject};
-use super::{PROXY_CPU, listening};
+use super::{PROXY_CPU, listening, program};
 
 const SUITE: &str = "TLS_AES_256_GCM_SHA384";
 
@@ -27,6 +27,7 @@ pub(super) async fn haproxy(
     lab: &Lab,
     origin: &Origin,
     certificate: &Certificate,
+    more_sections: &str,
 ) -> Result<Subject> {
     let host = lab.host("haproxy", 41)?;
     let dir = host.dir()?;
@@ -43,11 +44,16 @@ pub(super) async fn haproxy(
     }
     fs::write(dir.join("hosts.map"), map)?;
     let config = dir.join("haproxy.cfg");
-    fs::write(&config, haproxy_configuration(&listeners, origin, &dir, &pem)?)?;
-    let mut command = host.command_with(PROXY_CPU, "haproxy");
+    fs::write(&config, haproxy_configuration(&listeners, origin, &dir, &pem)? + more_sections)?;
+    let mut command = program::command(&host, PROXY_CPU, "haproxy")?;
     command.arg("-db").arg("-f").arg(&config);
     let process = Process::start("haproxy", command, &dir.join("haproxy.log"))?;
-    of_process("haproxy", listeners, process).await
+    let build = program::output(&host, "haproxy", "-vv").await?;
+    let version = program::word_after(&build, "HAProxy version")?;
+    let openssl = program::word_after(&build, ": OpenSSL")?;
+    let version =
+        format!("HAProxy {} (OpenSSL {openssl})", version.split('-').next().unwrap_or(version));
+    of_process("haproxy", version, listeners, process).await
 }
 
 fn haproxy_configuration(
@@ -72,7 +78,7 @@ fn haproxy_configuration(
         let scheme = if listener.is_tls() { "https" } else { "http" };
         write!(
             text,
-            "frontend {}\n  bind {bind}\n  \
+            "frontend front-{}\n  bind {bind}\n  \
              http-request set-header X-Forwarded-Proto {scheme}\n  \
              http-request set-header X-Forwarded-Host %[req.hdr(host)]\n  \
              http-request set-header X-Forwarded-Port %[dst_port]\n",
@@ -151,8 +157,12 @@ pub(super) async fn nginx(
     fs::write(&key, &certificate.key_pem)?;
     let http = nginx_configuration(&listeners, origin, &dir, (chain, key))?;
     let stream = nginx_streams(&listeners, origin);
-    let process = origin::start_nginx(&host, PROXY_CPU, &http, &stream).await?;
-    of_process("nginx", listeners, process).await
+    let command = program::command(&host, PROXY_CPU, "nginx")?;
+    let process = origin::run_nginx(&host, command, &http, &stream)?;
+    let build = program::output(&host, "nginx", "-V").await?;
+    let (version, openssl) =
+        (program::word_after(&build, "nginx/")?, program::word_after(&build, "OpenSSL")?);
+    of_process("nginx", format!("nginx {version} (OpenSSL {openssl})"), listeners, process).await
 }
 
 fn nginx_streams(listeners: &BTreeMap<Listener, SocketAddr>, origin: &Origin) -> String {
@@ -253,8 +263,9 @@ fn nginx_configuration(
     Ok(text)
 }
 
-async fn of_process(
+pub(super) async fn of_process(
     name: &'static str,
+    version: String,
     listeners: BTreeMap<Listener, SocketAddr>,
     process: Process,
 ) -> Result<Subject> {
@@ -263,7 +274,14 @@ async fn of_process(
     }
     let pid = process.id();
     let cookie = format!("{COOKIE}=o1");
-    Ok(Subject { name, pid, listeners, cookie, running: Running::Process { _process: process } })
+    Ok(Subject {
+        name,
+        version,
+        pid,
+        listeners,
+        cookie,
+        running: Running::Process { _process: process },
+    })
 }
 
 /// How nginx calls the field that names clients.

@@ -163,7 +163,9 @@ pub(super) struct Scenario {
     pub(super) cost: Cost,
     /// The cost relative to the better peer, at most; none for rows that are measured and no more.
     pub(super) ratio_limit: Option<f64>,
-    /// Whether system calls, context switches and the latency at a fixed rate are looked at too.
+    /// Whether it is also held to [`FLOOR_LIMIT`].
+    pub(super) has_floor: bool,
+    /// Whether system calls and context switches are looked at too.
     pub(super) is_close_up: bool,
 }
 
@@ -175,7 +177,18 @@ const KEEP_ALIVE: Generator = requests(64);
 
 const fn row(name: &'static str, listener: Listener, generator: Generator) -> Scenario {
     let (cost, ratio_limit) = (Cost::Request, Some(1.0));
-    Scenario { name, listener, generator, cost, ratio_limit, is_close_up: false }
+    Scenario { name, listener, generator, cost, ratio_limit, has_floor: false, is_close_up: false }
+}
+
+/// The most CPU time relative to a proxy that only copies bytes.
+pub(super) const FLOOR_LIMIT: f64 = 1.1;
+
+const fn plaintext(name: &'static str, listener: Listener, generator: Generator) -> Scenario {
+    Scenario { has_floor: true, ..row(name, listener, generator) }
+}
+
+const fn encrypted(name: &'static str, listener: Listener, generator: Generator) -> Scenario {
+    Scenario { ratio_limit: Some(0.65), ..row(name, listener, generator) }
 }
 
 const fn filtered(name: &'static str, listener: Listener, page: Page) -> Scenario {
@@ -196,25 +209,22 @@ pub(super) const SCENARIOS: [Scenario; 20] = [
     Scenario {
         ratio_limit: Some(0.9),
         is_close_up: true,
-        ..row("keep-alive", Listener::Direct, KEEP_ALIVE)
+        ..plaintext("keep-alive", Listener::Direct, KEEP_ALIVE)
     },
-    Scenario {
-        ratio_limit: Some(0.9),
-        ..row("tls-keep-alive", Listener::Tls, Generator::Wrk { path: "/" })
-    },
-    row("close", Listener::Direct, Generator::Requests { connections: 64, closes: true }),
-    row("body-16k", Listener::Plain, Generator::Wrk { path: "/16k" }),
+    encrypted("tls-keep-alive", Listener::Tls, Generator::Wrk { path: "/" }),
+    plaintext("close", Listener::Direct, Generator::Requests { connections: 64, closes: true }),
+    plaintext("body-16k", Listener::Plain, Generator::Wrk { path: "/16k" }),
     row("body-1m", Listener::Bulk, Generator::Wrk { path: "/1m" }),
-    row("http2", Listener::Http2, Generator::H2load),
-    row("tls-full", Listener::Tls, Generator::Handshakes { resumed: false }),
-    row("tls-resumed", Listener::Tls, Generator::Handshakes { resumed: true }),
+    encrypted("http2", Listener::Http2, Generator::H2load),
+    encrypted("tls-full", Listener::Tls, Generator::Handshakes { resumed: false }),
+    encrypted("tls-resumed", Listener::Tls, Generator::Handshakes { resumed: true }),
     row("host-rules", Listener::HostRules, KEEP_ALIVE),
     row("cookie", Listener::Cookie, KEEP_ALIVE),
-    row("access-log", Listener::Logged, KEEP_ALIVE),
+    plaintext("access-log", Listener::Logged, KEEP_ALIVE),
     filtered("cache-hit", Listener::Cache, SMALL_PAGE),
     filtered("static-file", Listener::Static, SMALL_PAGE),
     filtered("gzip", Listener::Gzip, LARGE_PAGE),
-    measured("many", Listener::Direct, requests(1_000), Cost::Request),
+    plaintext("many", Listener::Direct, requests(1_000)),
     measured("learned", Listener::ByHeader, KEEP_ALIVE, Cost::Request),
     measured("learned-source", Listener::BySource, KEEP_ALIVE, Cost::Request),
     measured("bandwidth", Listener::Bulk, Generator::Large { path: "/64m" }, Cost::Bandwidth),

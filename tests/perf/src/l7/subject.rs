@@ -25,6 +25,8 @@ const STOP_LIMIT: Duration = Duration::from_secs(60);
 /// A proxy under test.
 pub(super) struct Subject {
     pub(super) name: &'static str,
+    /// The product, its version and its TLS library. Empty for the floor.
+    pub(super) version: String,
     pub(super) pid: u32,
     pub(super) listeners: BTreeMap<Listener, SocketAddr>,
     /// What a client sends that has been there before.
@@ -115,8 +117,10 @@ async fn node(
         Some(address) => given_cookie(*address, &origin.load).await?,
         None => String::new(),
     };
+    let cluster_version = cluster.client().node_status().await?.version;
     let running = Running::Cluster { cluster: Box::new(cluster) };
-    Ok(Subject { name, pid, listeners, cookie, running })
+    let version = format!("Ballast {cluster_version} (rustls)");
+    Ok(Subject { name, version, pid, listeners, cookie, running })
 }
 
 fn declaration(
@@ -237,7 +241,7 @@ pub(super) async fn all(
 ) -> Result<Vec<Subject>> {
     Ok(vec![
         ballast(lab, origin, certificate, PROXY_CPU, 1, true).await?,
-        peers::haproxy(lab, origin, certificate).await?,
+        peers::haproxy(lab, origin, certificate, "").await?,
         peers::nginx(lab, origin, certificate).await?,
     ])
 }

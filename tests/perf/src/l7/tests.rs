@@ -8,7 +8,8 @@ async fn peers_answer_every_kind_of_request_and_their_costs_are_seen() -> Result
     let origin = Origin::start(&lab).await?;
     let certificate = Certificate::issue(&lab)?;
     let peers = [
-        peers::haproxy(&lab, &origin, &certificate).await?,
+        peers::haproxy(&lab, &origin, &certificate, "").await?,
+        references::floor(&lab, &origin).await?,
         peers::nginx(&lab, &origin, &certificate).await?,
     ];
     let load = Load { lab, certificate, members: origin.load.clone() };

@@ -13,6 +13,9 @@ pub(super) const MARK: u64 = 1 << 32;
 /// What those of a listener are marked with, beside its index.
 const LISTENER: u64 = MARK | 1 << 31;
 
+/// A proxy may open a connection for each client at once. If the queue overflowed, it would wait a second to resend a SYN.
+const BACKLOG_COUNT: i32 = 4_096;
+
 /// As long as what the benchmark's other member says.
 const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 62\r\n\
                         Connection: keep-alive\r\n\r\n\
@@ -30,6 +33,7 @@ impl Members {
         let mut members = Self { listeners: Vec::new(), connections: Vec::new() };
         for address in addresses {
             let listener = TcpListener::bind(address).context("listening as a member")?;
+            rustix::net::listen(&listener, BACKLOG_COUNT)?;
             listener.set_nonblocking(true)?;
             let data = epoll::EventData::new_u64(LISTENER | members.listeners.len() as u64);
             epoll::add(poll, &listener, data, epoll::EventFlags::IN)?;

@@ -267,8 +267,15 @@ async fn edits_that_are_forwarded_together_have_each_their_own_outcome() {
 async fn changes_are_told_after_they_can_be_read() {
     let node = first_node().await;
     let mut changes = node.store().changes();
+    let setup_index = node.store().snapshot().index;
     let index = applied(node.store(), "m").await;
-    let change = timeout(PATIENCE, changes.recv()).await.unwrap().unwrap();
+    // The setup's last change is sent after its snapshot, so it may arrive after the subscription.
+    let change = loop {
+        let change = timeout(PATIENCE, changes.recv()).await.unwrap().unwrap();
+        if change.index > setup_index {
+            break change;
+        }
+    };
     assert_eq!((change.index, change.origin.actor.as_str()), (index, "test"));
     assert_eq!(change.changed[0].to_string(), "monitors/m");
     assert!(node.store().snapshot().index >= change.index);

@@ -21,6 +21,7 @@ pub(crate) fn run(
     if name == "console" {
         setup::browser()?;
     }
+    let peers = if name == "l7" { setup::peers::current()? } else { None };
     let tools = ["ballast-cli", "ballast-test-support", "ballast-perf"];
     build::packages(Profile::Release, &tools)?;
     // The same build as `cargo install` makes. Together with the tools, it would get their features.
@@ -28,9 +29,7 @@ pub(crate) fn run(
     let ballastd = Profile::Release.folder().join("ballastd");
     let mut perf = build::program(Profile::Release, "ballast-perf");
     perf.env("BALLASTD", ballastd).env("BALLAST_BROWSER_DIR", workspace::browser_dir()).arg(name);
-    if name == "l7"
-        && let Some(peers) = setup::peers::current()?
-    {
+    if let Some(peers) = peers {
         perf.env("BALLAST_PEERS_DIR", peers);
     }
     if let Some(rounds) = rounds {

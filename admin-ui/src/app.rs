@@ -197,6 +197,7 @@ fn Navigation() -> impl IntoView {
         Kind::Pool,
         Kind::Monitor,
         Kind::Policy,
+        Kind::Script,
         Kind::Certificate,
         Kind::AcmeAccount,
         Kind::Region,

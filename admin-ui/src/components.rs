@@ -5,6 +5,7 @@
 mod badge;
 mod button;
 mod chart;
+mod code;
 mod dialog;
 mod field;
 mod files;
@@ -19,6 +20,7 @@ mod toast;
 pub(crate) use badge::{Badge, ConditionBadge, HealthBadge, Tone};
 pub(crate) use button::{Button, Look};
 pub(crate) use chart::{Chart, Frame, Happened, HealthBar, Past, Sparkline, clock_to_s};
+pub(crate) use code::highlighted;
 pub(crate) use dialog::{Dialog, show_while};
 pub(crate) use field::{
     Fault, Labelled, SelectField, TextField, focus_first, focus_first_fault, fresh_id,

@@ -12,6 +12,7 @@ mod lists;
 mod policy;
 mod rule_form;
 mod rule_table;
+mod script_test;
 mod state;
 
 use std::sync::OnceLock;

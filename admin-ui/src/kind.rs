@@ -92,6 +92,14 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
                 "地区是一组 IP 网段（IP 地址组），供策略匹配。",
             ],
         ),
+        Kind::Script => (
+            ["script", "脚本"],
+            ["Scripts", "脚本"],
+            [
+                "A script is Lua code that inspects, modifies or responds to connections and HTTP requests.",
+                "脚本是一段 Lua 代码，用于检查、修改或响应连接和 HTTP 请求。",
+            ],
+        ),
         Kind::Token => (
             ["token", "令牌"],
             ["Tokens", "令牌"],

@@ -37,6 +37,7 @@ mod past;
 mod pasted;
 mod plot;
 mod rates;
+mod script;
 mod site;
 mod snippets;
 mod summary;

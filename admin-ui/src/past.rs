@@ -342,6 +342,9 @@ fn deed(action: &str, subject: &str) -> String {
             return say!("Created a token to replace {subject}", "创建了用于替换 {subject} 的令牌");
         }
         "purge_cache" => return say!("Purged the cache: {subject}", "清除了缓存：{subject}"),
+        "write_shared" => {
+            return say!("Wrote to a shared table: {subject}", "写入了共享表：{subject}");
+        }
         "download_backup" => either("Downloaded a backup", "下载了备份"),
         "download_support_bundle" => either("Downloaded a support bundle", "下载了支持包"),
         "edit" => either("Changed", "更改了"),

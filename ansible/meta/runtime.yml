@@ -23,6 +23,7 @@ action_groups:
     - pool_member
     - region
     - resource_info
+    - script
     - token
     - traffic_group
     - user

@@ -23,10 +23,27 @@ pools:
       monitors: [health]
       members: [{address: 10.0.0.23, port: 8080}]
 
+scripts:
+  - name: flash-sale
+    spec:
+      source: |
+        function on_request()
+          if request.method() ~= "POST" or request.path() ~= "/checkout" then return end
+          local stock = tonumber(shared.get("stock"))
+          if not stock then return end -- no sale
+          if stock <= 0 then respond(410, "Sold out\n") end
+          local ok, wait = limit("checkout", math.max(1, stock / 10))
+          if not ok then respond(429, "Please try again\n", {["Retry-After"] = tostring(wait)}) end
+        end
+
 policies:
   - name: paths
     spec:
       rules:
+        - name: checkout
+          when: {path: {prefix: /checkout}}
+          filters:
+            lua: {scripts: [flash-sale]}
         - name: api
           when: {path: {prefix: /api}}
           action: {pool: api}

@@ -163,6 +163,12 @@ fn follow(shared: &Shared, store: &Store) -> TaskGroup {
     group.spawn("cache purge forwarding", |stop| {
         traffic::purges::forward(Arc::clone(&traffic.filters.purges), store.clone(), stop)
     });
+    group.spawn("shared table sync", |stop| {
+        let (scripts, store) = (Arc::clone(&traffic.filters.scripts), store.clone());
+        async move {
+            stop.run_until_cancelled(ballast_api::sync_shared_tables(&scripts, &store)).await;
+        }
+    });
     group.spawn("configuration watch", |stop| {
         traffic::follow(Arc::clone(traffic), ha.clone(), store.watch(), stop)
     });

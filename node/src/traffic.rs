@@ -101,6 +101,8 @@ impl Traffic {
         let (records, handlers) = Records::start(config, &rate_limits, inheritance.is_held)?;
         let pin_to_cpus = if config.pin_workers { machine::usable_cpus() } else { Vec::new() };
         let filters = Arc::new(config.filters.services());
+        let limits = Arc::clone(&rate_limits);
+        filters.scripts.set_limiter(Arc::new(move |key, rate| limits.check_key(key, rate)));
         let active_members_path = failback::path(&config.state_dir);
         let plane = DataPlane::start_with(
             DataPlaneConfig {

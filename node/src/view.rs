@@ -24,6 +24,7 @@ use ballast_model::server_test::ServerTestReport;
 use ballast_model::status::{NodeStatus, PlaneStatus, RaftStatus, UnavailableRoot};
 use ballast_model::tail::TailFilter;
 use ballast_raft_store::{Identity, Store};
+use ballast_script::ScriptStore;
 use ballast_telemetry::process::write_process;
 use ballast_telemetry::{Metrics, TailReader};
 use ballast_timeline::{Ask, Measured};
@@ -217,6 +218,7 @@ impl NodeView for View {
             listeners: traffic.map(|t| t.plane.listener_statuses()).unwrap_or_default(),
             members: traffic.map(Traffic::member_statuses).unwrap_or_default(),
             unavailable_roots: self.file_roots.unavailable(),
+            scripts: self.scripts().map(ScriptStore::statuses).unwrap_or_default(),
             pool_outages: traffic.map(Traffic::pool_outages).unwrap_or_default(),
             virtual_servers: traffic.map(|t| t.plane.virtual_server_statuses()).unwrap_or_default(),
             raft,
@@ -398,6 +400,10 @@ impl NodeView for View {
 
     fn rule_hits(&self, query: &RuleHitsQuery) -> NodeRuleHits {
         self.traffic.as_ref().map(|traffic| traffic.rule_hits(query)).unwrap_or_default()
+    }
+
+    fn scripts(&self) -> Option<&ScriptStore> {
+        self.traffic.as_ref().map(|traffic| &*traffic.filters.scripts)
     }
 
     fn cache_stats(&self, virtual_server: &str) -> CacheStats {

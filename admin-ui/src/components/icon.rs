@@ -38,6 +38,7 @@ pub(crate) enum Symbol {
     Policies,
     Pools,
     Regions,
+    Scripts,
     Remove,
     Search,
     Settings,
@@ -73,6 +74,7 @@ impl Symbol {
             Self::Measurements => "M2 2v12h12M4.5 10.5 7 7l2.25 2L13.5 4",
             Self::Monitors => "M1.5 8.5h3l1.75-5 3 9 1.75-4h3.5",
             Self::Policies => "M2.5 2.5h4v4h-4ZM9.5 9.5h4v4h-4ZM4.5 6.5v5h5M6.5 4.5h7",
+            Self::Scripts => "M5 4.5 1.5 8 5 11.5M11 4.5 14.5 8 11 11.5M9 3 7 13",
             Self::Regions => {
                 "M8 14.25S3 9.75 3 6.5a5 5 0 0 1 10 0c0 3.25-5 7.75-5 7.75ZM8 5a1.5 1.5 0 1 0 0 3 1.5 1.5 0 0 0 0-3"
             }
@@ -153,6 +155,7 @@ pub(crate) fn symbol_of(kind: Kind) -> Symbol {
         Kind::Policy => Symbol::Policies,
         Kind::Pool => Symbol::Pools,
         Kind::Region => Symbol::Regions,
+        Kind::Script => Symbol::Scripts,
         Kind::Token => Symbol::Tokens,
         Kind::TrafficGroup => Symbol::HighAvailability,
         Kind::User => Symbol::Users,

@@ -9,6 +9,7 @@ use super::conflicts::{changed_by, conflict_dialog};
 use super::deleting::DeleteDialog;
 use super::fields::fields;
 use super::policy::InlineRules;
+use super::script_test;
 use super::state::{FormState, Merged};
 use super::{Content, Editor, Opened, Subject};
 use crate::components::{Button, Concerns, Copyable, Dialog, Failure, Icon, Loading, Look, Symbol};
@@ -105,6 +106,7 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject) -> impl IntoView {
     view! {
         <form class="editor" novalidate=true on:submit=save on:keydown=on_key>
             {fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)])}
+            {(kind == Kind::Script).then(|| script_test::panel(state))}
             {foot(state, view! { <Button text=texts().cancel press=move || editor.leave() /> }.into_any())}
         </form>
         {(kind == Kind::Policy).then(|| conflict_dialog(state))}

@@ -9,7 +9,7 @@ use leptos::prelude::*;
 use serde_json::Value;
 
 use super::claims::claims;
-use super::inputs::{choice, moment, optional_toggle, select, text, toggle};
+use super::inputs::{choice, code, moment, optional_toggle, select, text, toggle};
 use super::lists::{names, rows, several};
 use super::rule_form::{FILTERS, server_filters};
 use super::rule_table::rule_table;
@@ -93,6 +93,7 @@ pub(super) fn control(place: Place) -> AnyView {
     match (state.kind, field.name.as_str()) {
         (Kind::Policy, "rules") => return rule_table(state),
         (Kind::Policy, "claims") => return claims(place),
+        (Kind::Script, "source") => return code(place),
         (Kind::Monitor, "use_password") => return stored_password(place),
         (Kind::TrafficGroup, "address")
             if place.at.with_untracked(|at| at.starts_with("/spec/addresses/")) =>

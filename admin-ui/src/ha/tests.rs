@@ -55,6 +55,7 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
         members: Vec::new(),
         pool_outages: Vec::new(),
         unavailable_roots: Vec::new(),
+        scripts: Vec::new(),
         virtual_servers: Vec::new(),
         ha: Some(HaStatus { groups, ..HaStatus::default() }),
     });

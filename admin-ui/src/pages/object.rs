@@ -1,6 +1,8 @@
 //! One resource of any kind: what it declares, whom it names, who names it, and its text for other tools.
 
 mod entries;
+mod script;
+mod shared_table;
 mod tabs;
 
 use ballast_model::diagnostic::Subject;
@@ -94,10 +96,12 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
     let entries = match kind {
         Kind::CredentialSet => Some(entries::credentials(document_in(read))),
         Kind::Monitor => Some(entries::checked_members(name.clone())),
+        Kind::Script => Some(script::cards(name.clone(), document_in(read))),
         _ => None,
     };
     let own = (kind == Kind::Certificate).then(|| certificate_of(&name, read));
-    let problems = (kind == Kind::JwtProvider).then(|| problems_of(kind, name.clone()));
+    let problems =
+        matches!(kind, Kind::JwtProvider | Kind::Script).then(|| problems_of(kind, name.clone()));
     let rules = (kind == Kind::Policy).then(|| view! { <PolicyRules name=name.clone() /> });
     view! {
         <BackToAll kind />

@@ -27,6 +27,7 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             members: Vec::new(),
             pool_outages: Vec::new(),
             unavailable_roots: Vec::new(),
+            scripts: Vec::new(),
             virtual_servers: vec![VirtualServerStatus {
                 name: "www".to_owned(),
                 requests_total: *requests_total,

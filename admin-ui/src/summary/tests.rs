@@ -58,6 +58,7 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
             members: members.clone(),
             pool_outages: Vec::new(),
             unavailable_roots: Vec::new(),
+            scripts: Vec::new(),
             virtual_servers: Vec::new(),
         }),
         error: None,

@@ -13,6 +13,7 @@ from ._options import (
     policy,
     pool,
     region,
+    script,
     traffic_group,
     virtual_server,
 )
@@ -29,6 +30,7 @@ PLURALS = {
     "policy": "policies",
     "pool": "pools",
     "region": "regions",
+    "script": "scripts",
     "token": "tokens",
     "traffic_group": "traffic-groups",
     "user": "users",
@@ -44,6 +46,7 @@ DECLARED = {
     "policy": ("policies", policy.OPTIONS),
     "pool": ("pools", pool.OPTIONS),
     "region": ("regions", region.OPTIONS),
+    "script": ("scripts", script.OPTIONS),
     "traffic-group": ("traffic_groups", traffic_group.OPTIONS),
     "virtual-server": ("virtual_servers", virtual_server.OPTIONS),
 }

@@ -485,6 +485,7 @@ options:
               - basic_auth
               - api_key
               - forward_auth
+              - lua
               - substitution
               - url_mapping
               - cache_purge
@@ -635,6 +636,18 @@ options:
                     C(rate_limit). If omitted, the access log uses the first copied header whose name ends in C(-User)
                     or C(-Username).
                 type: str
+          lua:
+            description:
+              - Runs Lua scripts, after authentication and before the cache.
+              - Runs scripts for HTTP requests.
+            type: dict
+            suboptions:
+              scripts:
+                description:
+                  - Names of the scripts (1 to 8). They see requests in this order, and responses in reverse order.
+                type: list
+                elements: str
+                required: true
           static_files:
             description:
               - Serves files from a directory on the node.

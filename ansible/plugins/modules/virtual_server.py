@@ -105,6 +105,11 @@ options:
           - Client networks to match, such as C(192.0.2.0/24) (up to 256).
         type: list
         elements: str
+  connection_scripts:
+    description:
+      - Scripts whose C(on_connect) handler runs for each new connection, after C(connection_rules) (up to 8).
+    type: list
+    elements: str
   enabled:
     description:
       - >-
@@ -706,6 +711,7 @@ options:
               - basic_auth
               - api_key
               - forward_auth
+              - lua
               - substitution
               - url_mapping
               - cache_purge
@@ -856,6 +862,18 @@ options:
                     C(rate_limit). If omitted, the access log uses the first copied header whose name ends in C(-User)
                     or C(-Username).
                 type: str
+          lua:
+            description:
+              - Runs Lua scripts, after authentication and before the cache.
+              - Runs scripts for HTTP requests.
+            type: dict
+            suboptions:
+              scripts:
+                description:
+                  - Names of the scripts (1 to 8). They see requests in this order, and responses in reverse order.
+                  - Required unless it is already set.
+                type: list
+                elements: str
           static_files:
             description:
               - Serves files from a directory on the node.

@@ -17,6 +17,9 @@
       ballast.lb.policy: {name: shop, state: absent}
     - name: Delete a JWT provider
       ballast.lb.jwt_provider: {name: login, state: absent}
+    - name: Delete a script
+      ballast.lb.script: {name: tag, state: absent}
+
     - name: Delete a credential set
       ballast.lb.credential_set: {name: staging, state: absent}
     - name: Delete regions

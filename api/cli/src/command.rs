@@ -27,6 +27,7 @@ mod node;
 mod region;
 mod restore;
 mod schema;
+mod script;
 mod status;
 mod support_bundle;
 mod tail;
@@ -90,6 +91,8 @@ enum Command {
     Backup(backup::Backup),
     #[command(subcommand)]
     Cache(cache::Cache),
+    #[command(subcommand)]
+    Script(script::Script),
     Capture(capture::Capture),
     #[command(subcommand)]
     Certificate(certificate::Certificate),
@@ -199,6 +202,7 @@ impl Cli {
             Command::Audit(command) => command.run(&context).await,
             Command::Backup(command) => command.run(&context).await,
             Command::Cache(command) => command.run(&context).await,
+            Command::Script(command) => command.run(&context).await,
             Command::Capture(command) => command.run(&context).await,
             Command::Connections(command) => command.run(&context).await,
             Command::Certificate(command) => command.run(&context).await,

@@ -69,6 +69,7 @@ impl NodeView for View {
             members: Vec::new(),
             pool_outages: Vec::new(),
             unavailable_roots: Vec::new(),
+            scripts: Vec::new(),
             virtual_servers: Vec::new(),
         }
     }

@@ -45,6 +45,7 @@ mod options;
 mod packets;
 mod preserve;
 mod resources;
+mod script;
 mod server_test;
 mod sessions;
 mod sign_in;

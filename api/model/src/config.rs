@@ -19,6 +19,7 @@ use crate::spec::monitor::MonitorSpec;
 use crate::spec::node::NodeSpec;
 use crate::spec::policy::{PolicySpec, RegionSpec};
 use crate::spec::pool::PoolSpec;
+use crate::spec::script::ScriptSpec;
 use crate::spec::token::TokenSpec;
 use crate::spec::traffic_group::TrafficGroupSpec;
 use crate::spec::user::UserSpec;
@@ -363,6 +364,8 @@ kinds! {
     Pool, pools, PoolSpec, "pool", "pools";
     /// A named IP list (CIDR set).
     Region, regions, RegionSpec, "region", "regions";
+    /// A Lua script for connections and HTTP requests.
+    Script, scripts, ScriptSpec, "script", "scripts", serde(skip_serializing_if = "Table::is_empty");
     /// An API token.
     Token, tokens, TokenSpec, "token", "tokens";
     /// Floating IP addresses (VIPs) that fail over together.
@@ -411,6 +414,7 @@ impl Kind {
                 | Self::Policy
                 | Self::Pool
                 | Self::Region
+                | Self::Script
                 | Self::TrafficGroup
                 | Self::VirtualServer
         )

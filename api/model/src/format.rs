@@ -398,6 +398,13 @@ pub const ADDED: &[Added] = &[
         pointer: "/spec/http/tcp_keep_alive_s",
         is_used: |_| true,
     },
+    Added { since: OPERATIONS, kind: Kind::Script, pointer: "/spec", is_used: |_| true },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::VirtualServer,
+        pointer: "/spec/connection_scripts",
+        is_used: |_| true,
+    },
     // more ADDED
 ];
 

@@ -41,6 +41,7 @@ pub mod problem;
 pub mod resource;
 #[cfg(feature = "openapi")]
 mod schema;
+pub mod script;
 pub mod server_test;
 pub mod sign_in;
 pub mod spec;
@@ -105,6 +106,7 @@ pub use spec::pool::retry::{RetryCause, RetryPolicy};
 pub use spec::pool::tls::PoolTls;
 pub use spec::pool::{AdminState, Algorithm, MemberSpec, PoolSpec};
 pub use spec::scope::{LabelSelector, Scope};
+pub use spec::script::{OnScriptError, ScriptLimits, ScriptSpec};
 pub use spec::tls::TlsVersion;
 pub use spec::tls::suite::{CipherSuite, KeyExchangeGroup};
 pub use spec::token::TokenSpec;

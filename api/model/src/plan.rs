@@ -20,6 +20,7 @@ use crate::spec::jwt_provider::JwtProviderSpec;
 use crate::spec::monitor::MonitorSpec;
 use crate::spec::policy::{PolicySpec, RegionSpec};
 use crate::spec::pool::{AdminState, PoolSpec};
+use crate::spec::script::ScriptSpec;
 use crate::spec::traffic_group::TrafficGroupSpec;
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
 
@@ -66,6 +67,9 @@ pub struct Declaration {
     pub pools: Vec<Draft<PoolSpec>>,
     /// Regions.
     pub regions: Vec<Draft<RegionSpec>>,
+    /// Scripts. Omitted when empty, for compatibility with older clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub scripts: Vec<Draft<ScriptSpec>>,
     /// Traffic groups.
     pub traffic_groups: Vec<Draft<TrafficGroupSpec>>,
     /// Virtual servers.
@@ -140,6 +144,7 @@ impl Declaration {
             policies: drafts(&config.policies),
             pools: drafts(&config.pools),
             regions: drafts(&config.regions),
+            scripts: drafts(&config.scripts),
             traffic_groups: drafts(&config.traffic_groups),
             virtual_servers: drafts(&config.virtual_servers),
         }
@@ -160,6 +165,7 @@ impl Declaration {
             .chain(list(Kind::Region, self.regions, AnyDraft::Region))
             .chain(list(Kind::CredentialSet, self.credential_sets, AnyDraft::CredentialSet))
             .chain(list(Kind::JwtProvider, self.jwt_providers, AnyDraft::JwtProvider))
+            .chain(list(Kind::Script, self.scripts, AnyDraft::Script))
             .chain(list(Kind::Policy, self.policies, AnyDraft::Policy))
             .chain(list(Kind::AcmeAccount, self.acme_accounts, AnyDraft::AcmeAccount))
             .chain(list(Kind::Certificate, self.certificates, AnyDraft::Certificate))

@@ -11,6 +11,7 @@ pub mod node;
 pub mod policy;
 pub mod pool;
 pub mod scope;
+pub mod script;
 pub mod tls;
 pub mod token;
 pub mod traffic_group;

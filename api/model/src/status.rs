@@ -98,6 +98,9 @@ pub struct NodeStatus {
     /// Root directories that this node cannot serve static files from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unavailable_roots: Vec<UnavailableRoot>,
+    /// The cost and errors of each script.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scripts: Vec<crate::script::ScriptStatus>,
     /// Traffic counters for each virtual server since this node started.
     pub virtual_servers: Vec<VirtualServerStatus>,
     /// The status of each JWT provider's keys on this node.

@@ -158,7 +158,7 @@ pub async fn purge_on_peers(
 }
 
 /// Each traffic node's name and response. `local` is this node's.
-async fn gather<T: Clone + DeserializeOwned>(
+pub(crate) async fn gather<T: Clone + DeserializeOwned>(
     store: &Store,
     (path, request): (&str, &impl Serialize),
     timeout: Duration,

@@ -32,12 +32,13 @@ use pruning::Pruning;
 pub(crate) use pruning::some;
 
 /// What a declaration may hold, so that what is named stands before what names it.
-const DECLARED: [Kind; 10] = [
+const DECLARED: [Kind; 11] = [
     Kind::Monitor,
     Kind::Pool,
     Kind::Region,
     Kind::CredentialSet,
     Kind::JwtProvider,
+    Kind::Script,
     Kind::Policy,
     Kind::AcmeAccount,
     Kind::Certificate,

@@ -49,6 +49,7 @@ mod resources;
 mod route;
 mod routes;
 mod scope;
+mod scripts;
 mod serve;
 mod server_test;
 mod sessions;
@@ -90,6 +91,7 @@ pub use auth::token_uses::{TokenUse, TokenUses};
 pub use backup::back_up;
 pub use cache::purge_on_peers;
 pub use peer::{Applied, peer_router, peer_status};
+pub use scripts::sync_shared_tables;
 pub use serve::{ServeError, serve};
 pub use status::audit::AuditExport;
 pub use status::rule_hits::{NodeRuleHits, RuleHitsQuery};
@@ -227,6 +229,11 @@ pub trait NodeView: Send + Sync + 'static {
     /// This node's hit counts of policy rules.
     fn rule_hits(&self, _query: &RuleHitsQuery) -> NodeRuleHits {
         NodeRuleHits::default()
+    }
+
+    /// The node's scripts. A witness has none.
+    fn scripts(&self) -> Option<&ballast_script::ScriptStore> {
+        None
     }
 
     /// The statistics of a virtual server's cache on this node.

@@ -30,6 +30,9 @@ use ballast_model::limits::{
 use ballast_model::measurements::Measurements;
 use ballast_model::packets::connections::ConnectionList;
 use ballast_model::packets::{PacketQuestion, PacketReport};
+use ballast_model::script::{
+    ScriptTest, ScriptTestReport, SharedEntries, SharedWrite, SharedWriteReport,
+};
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
 use ballast_model::sign_in::{
     ProviderTestReport, ProviderTestRequest, SignInOptions, TicketRequest,
@@ -39,7 +42,8 @@ use ballast_model::status::{ClusterStatus, NodeStatus};
 use ballast_model::{
     AcmeAccountSpec, CertificateSpec, CredentialSetSpec, Declaration, Draft, IdentityProviderSpec,
     JwtProviderSpec, Kind, MemberSpec, MonitorSpec, NodeSpec, Plan, PolicySpec, PoolSpec, Problem,
-    RegionSpec, Resource, TokenSpec, TrafficGroupSpec, UndoneChange, UserSpec, VirtualServerSpec,
+    RegionSpec, Resource, ScriptSpec, TokenSpec, TrafficGroupSpec, UndoneChange, UserSpec,
+    VirtualServerSpec,
 };
 use serde_json::{Map, Value, json};
 use utoipa::OpenApi;
@@ -75,6 +79,7 @@ pub(crate) use text::DocumentText;
     Draft<PolicySpec>,
     Draft<PoolSpec>,
     Draft<RegionSpec>,
+    Draft<ScriptSpec>,
     Draft<TokenSpec>,
     Draft<UserSpec>,
     Draft<VirtualServerSpec>,
@@ -112,6 +117,7 @@ pub(crate) use text::DocumentText;
     Page<Resource<PolicySpec>>,
     Page<Resource<PoolSpec>>,
     Page<Resource<RegionSpec>>,
+    Page<Resource<ScriptSpec>>,
     Page<Resource<TokenSpec>>,
     Page<Resource<UserSpec>>,
     Page<Resource<VirtualServerSpec>>,
@@ -136,6 +142,7 @@ pub(crate) use text::DocumentText;
     Resource<PolicySpec>,
     Resource<PoolSpec>,
     Resource<RegionSpec>,
+    Resource<ScriptSpec>,
     Resource<TokenSpec>,
     Resource<UserSpec>,
     Resource<VirtualServerSpec>,
@@ -144,6 +151,11 @@ pub(crate) use text::DocumentText;
     CacheReport,
     PurgeReport,
     PurgeRequest,
+    ScriptTest,
+    ScriptTestReport,
+    SharedEntries,
+    SharedWrite,
+    SharedWriteReport,
     ServerTestReport,
     ServerTestRequest,
     SecondFactorConfirmation,
@@ -397,6 +409,7 @@ pub(crate) fn schema_of(wrapper: &str, kind: Kind) -> Value {
     let spec = match kind {
         Kind::AcmeAccount => "AcmeAccountSpec",
         Kind::Certificate => "CertificateSpec",
+        Kind::Script => "ScriptSpec",
         Kind::CredentialSet => "CredentialSetSpec",
         Kind::IdentityProvider => "IdentityProviderSpec",
         Kind::JwtProvider => "JwtProviderSpec",

@@ -93,6 +93,7 @@ pub(crate) async fn prepare(
                 errors.within("tls", |errors| authorities("ca_pem", pem, errors));
             }
         }),
+        AnyDraft::Script(draft) => crate::scripts::prepare(app, config, draft, errors).await,
         AnyDraft::Token(draft) => {
             let is_new = config.tokens.get(&draft.name).is_none();
             return Ok(is_new.then(|| new_token(&mut draft.spec)));

@@ -199,6 +199,7 @@ fn pins(scope: &Scope, state: &State, draft: &AnyDraft) -> bool {
         | AnyDraft::Monitor(_)
         | AnyDraft::Node(_)
         | AnyDraft::Region(_)
+        | AnyDraft::Script(_)
         | AnyDraft::TrafficGroup(_)
         | AnyDraft::VirtualServer(_) => false,
     }

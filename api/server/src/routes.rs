@@ -55,6 +55,7 @@ pub(crate) fn routes() -> Vec<Route> {
         ("support", vec![support::route()]),
         (Kind::VirtualServer.plural(), vec![server_test::route()]),
         (Kind::VirtualServer.plural(), crate::cache::routes()),
+        (Kind::Script.plural(), crate::scripts::routes()),
         ("sessions", of_sessions()),
         ("sign-in", identity::routes()),
         ("account", account::routes()),
@@ -294,12 +295,13 @@ fn of_kind(kind: Kind) -> Vec<Route> {
         | Kind::Policy
         | Kind::Pool
         | Kind::Region
+        | Kind::Script
         | Kind::TrafficGroup
         | Kind::VirtualServer => EDITOR,
         Kind::IdentityProvider | Kind::Node | Kind::Token | Kind::User => ADMIN,
     };
     let body_max_bytes = match kind {
-        Kind::CredentialSet | Kind::Policy | Kind::Region => LARGE_BODY_MAX_BYTES,
+        Kind::CredentialSet | Kind::Policy | Kind::Region | Kind::Script => LARGE_BODY_MAX_BYTES,
         _ => BODY_MAX_BYTES,
     };
     let parameters = if kind.is_declarable() { PROVISIONAL_WRITE } else { WRITE };

@@ -182,6 +182,7 @@ pub(crate) fn check_secrets(scope: &Scope, config: &Config, draft: &AnyDraft) ->
             AnyDraft::CredentialSet(draft) => has_secret(&draft.spec),
             AnyDraft::JwtProvider(draft) => has_secret(&draft.spec),
             AnyDraft::Monitor(draft) => has_secret(&draft.spec),
+            AnyDraft::Script(draft) => has_secret(&draft.spec),
             _ => false,
         };
     if !is_guess {

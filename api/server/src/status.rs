@@ -218,6 +218,7 @@ pub(crate) fn problems(
     problems.extend(unforwarded);
     problems.extend(listener_problems(nodes));
     problems.extend(crate::file_roots::problems(config, nodes));
+    problems.extend(crate::scripts::problems(config, nodes));
     problems.extend(server_errors::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
     problems.extend(certificate_problems(nodes, true));
@@ -487,6 +488,9 @@ impl Observed {
                 let mut providers = status.jwt_providers.iter();
                 json!({ "keys": providers.find(|provider| provider.name == name) })
             })),
+            AnyResource::Script(_) => Some(per_node(
+                &|status| json!({ "script": status.scripts.iter().find(|script| script.name == name) }),
+            )),
             AnyResource::Certificate(certificate) => {
                 let mut value = per_node(&|status| {
                     let mut used = status.certificates.iter();

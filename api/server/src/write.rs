@@ -400,6 +400,7 @@ fn holds_plain_secret(edit: &Edit) -> bool {
         }
         AnyDraft::IdentityProvider(draft) => draft.spec.secret.is_some(),
         AnyDraft::CredentialSet(draft) => draft.spec.has_plaintext(),
+        AnyDraft::Script(draft) => draft.spec.secret.is_some(),
         AnyDraft::JwtProvider(draft) => {
             draft.spec.hmac.as_ref().is_some_and(|hmac| hmac.secret.is_some())
         }

@@ -3,10 +3,12 @@
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ballast_http::{Request, RequestHead, Response};
 use ballast_model::FilterName;
+use ballast_policy::jwt::Claims;
 use ballast_policy::limiter::{Admission, Rate};
 use ballast_telemetry::FailureReason;
 use futures_util::future::LocalBoxFuture;
@@ -124,6 +126,12 @@ pub struct Context<'a> {
     pub destination: Destination,
     /// How the request is rewritten for the member.
     pub route: Route,
+    /// The client's TLS connection to this node.
+    pub tls: Option<crate::Tls>,
+    /// The claims of the JWT that a rule has verified. Only set if a script may read them.
+    pub claims: Option<Rc<Claims>>,
+    /// Whether a script has chosen the pool or member, so that the cache must not be used.
+    pub(crate) is_rerouted: Cell<bool>,
     host: &'a dyn Host,
     pub(crate) failure: Cell<Option<FailureReason>>,
     is_authenticated: Cell<bool>,
@@ -148,6 +156,9 @@ impl<'a> Context<'a> {
             client,
             destination,
             route: Route::default(),
+            tls: None,
+            claims: None,
+            is_rerouted: Cell::new(false),
             host,
             failure: Cell::new(None),
             is_authenticated: Cell::new(false),

@@ -80,6 +80,10 @@ impl Rejection {
 pub struct Selection {
     /// A pool that replaces the one that the rules chose. The filter's settings must reference it.
     pub pool: Option<String>,
+    /// The preferred member, as `address:port`. If it is unknown or unavailable, the pool balances as usual.
+    pub member: Option<String>,
+    /// A persistence key that replaces the configured persistence, and its idle timeout in seconds.
+    pub persistence: Option<(Vec<u8>, u32)>,
     /// FastCGI or uwsgi parameters that are added to the pool's, or replace them.
     pub parameters: Vec<(&'static str, Vec<u8>)>,
 }

@@ -30,12 +30,14 @@ mod cache;
 mod compression;
 mod cors;
 mod error_pages;
+mod lua;
 mod static_files;
 mod substitution;
 mod transform;
 mod url_mapping;
 
 pub use auth::CredentialStore;
+pub use ballast_script::{ScriptStore, Tls};
 pub use buffer::{Buffered, Overflow};
 pub use cache::{CacheResult, CacheStore, PeerPurge, PurgeQueue};
 pub use chain::{Chain, Outcome};

@@ -36,6 +36,7 @@ register! {
     BasicAuth, basic_auth => crate::auth::BasicAuthFilter;
     ApiKey, api_key => crate::auth::ApiKeyFilter;
     ForwardAuth, forward_auth => crate::auth::ForwardAuthFilter;
+    Lua, lua => crate::lua::LuaFilter;
 }
 
 /// The compiled filters of a virtual server or a rule.

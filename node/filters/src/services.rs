@@ -12,6 +12,8 @@ pub struct Services {
     pub purges: std::sync::Arc<crate::PurgeQueue>,
     /// What the compression filter has done.
     pub compression: std::sync::Arc<crate::CompressionCounters>,
+    /// The compiled scripts, with their shared tables.
+    pub scripts: std::sync::Arc<crate::ScriptStore>,
     /// The directories that files may be served from.
     pub directories: std::sync::Arc<crate::files::Directories>,
 }

@@ -12,9 +12,10 @@
 use std::rc::Rc;
 
 use ballast_balance::Priority;
-use ballast_filters::Route;
+use ballast_filters::{FilterSet, Route};
 use ballast_model::spec::policy::RequestTimeouts;
-use ballast_model::{Persistence, PoolSpec};
+use ballast_model::{FilterName, Persistence, PoolSpec};
+use ballast_policy::jwt::Claims;
 use ballast_policy::limiter::Admission;
 use ballast_policy::{Decision, Limit, Overrides, RequestView, SeenFields, Side, Verdict};
 use ballast_telemetry::trace::{UUID_BYTES, uuid_text, uuid7};
@@ -78,6 +79,8 @@ pub(crate) struct Routing<'a> {
     pub(crate) requires_token: bool,
     /// The token's `sub` claim, for the access log.
     pub(crate) user: Option<Box<str>>,
+    /// All its claims, if a script may read them.
+    pub(crate) claims: Option<Rc<Claims>>,
     /// Whether no filter runs: ACME challenges and HTTPS redirects come before authentication.
     pub(crate) skips_filters: bool,
     /// The pool that gets a copy.
@@ -158,6 +161,17 @@ pub(crate) fn decide<'a>(
                 let has_filters = inbound.server.filters.is_some() || !routing.filters.is_empty();
                 if has_filters && !routing.target.is_empty() {
                     routing.prefixes = Some(Box::new(prefixes(&ruling.decision)));
+                }
+                if has_filters && routing.requires_token {
+                    let sets = inbound
+                        .server
+                        .filters
+                        .as_deref()
+                        .into_iter()
+                        .chain(routing.filters.iter().copied());
+                    if FilterSet::enables(sets.map(|it| &it.set), FilterName::Lua) {
+                        routing.claims = ruling.decision.claims().cloned().map(Rc::new);
+                    }
                 }
                 persistence::follow_ruling(traffic.session, inbound, &ruling, routing);
             }

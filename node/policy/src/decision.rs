@@ -295,6 +295,11 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
         self.subject.claims?.subject()
     }
 
+    /// The claims of the token, once it was verified.
+    pub fn claims(&self) -> Option<&Claims> {
+        self.subject.claims
+    }
+
     /// The changes to the header that the member gets, in order.
     pub fn request_edits(&self) -> impl Iterator<Item = &'p HeaderEdit> {
         self.extras().flat_map(|extras| &extras.request_edits)

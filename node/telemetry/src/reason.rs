@@ -331,6 +331,12 @@ reasons! {
     /// The node is out of file descriptors, memory, ports or streams.
     Overload, Node, "overload", "503, closed",
         "Run `ballastctl status` to see which. Raise that limit, or add a node.";
+    /// A script with `on_error: fail_closed` raised an error, exceeded a limit or could not read a body.
+    ScriptFailed, Configuration, "script_failed", "500, 413, 415, 502, reset",
+        "Run `ballastctl get script NAME`, or see `detail` in the access log.";
+    /// A script closed a new connection, or responded with a status of 400 or above.
+    ScriptRejected, Configuration, "script_rejected", "the script's, reset",
+        "No action needed if this was intended. `ballastctl explain` shows what the script does.";
     /// The node is overloaded and is shedding load in favor of virtual servers with a higher `priority`.
     Shed, Node, "shed", "503, closed",
         "Add a node.";

@@ -25,6 +25,7 @@ use ballast_telemetry::{CounterRegistry, PoolCounters};
 use crate::challenges::ChallengeStore;
 use crate::compile::member_tls::MemberTlsStore;
 use crate::connection_rules::ConnectionRules;
+use crate::connection_scripts::ConnectionScripts;
 use crate::filters::{self, Inputs};
 use crate::passthrough::Passthrough;
 use crate::policy::{PolicySet, PolicyStore, ProviderMap, SetSources};
@@ -74,6 +75,7 @@ struct Sources {
     route_pool_ids: Vec<u64>,
     /// Of the regions that connection rules reference.
     region_versions: Vec<(u64, u64)>,
+    script_revisions: Vec<u64>,
     /// Uid and revision of each certificate.
     certificates: Vec<(String, u64)>,
     /// Of the answers to authorities.
@@ -150,6 +152,10 @@ impl Compiler {
         let mut outcome = Outcome::default();
         self.filter_services.credentials.update(config);
         let have_policies_changed = self.policies.take_up(config, now_ms, &self.unseal);
+        if have_policies_changed {
+            let unseal = |sealed: &_| (self.unseal)(sealed).ok();
+            self.filter_services.scripts.update(config, &unseal, &|it| self.policies.region(it));
+        }
         let is_same = !have_policies_changed
             && self.source.as_ref().is_some_and(|(servers, certificates)| {
                 servers.is_same(&config.virtual_servers)
@@ -379,13 +385,18 @@ impl Compiler {
         let inputs = Inputs { config, pools, services, unseal: &self.unseal };
         let http =
             self.policies.set(inputs, &server.spec, &sources.policies).and_then(|policies| {
-                Ok((policies, inputs.compile(&server.spec.http.filters)?.map(Arc::new)))
+                let scripts = services.scripts.scripts(&server.spec.connection_scripts)?;
+                Ok((policies, inputs.compile(&server.spec.http.filters)?.map(Arc::new), scripts))
             });
         let mut compiled = Compiled { slot, protocol, sources, tls, error: None };
         match self.compile_tls(config, server, &mut compiled).and(http) {
-            Ok((policies, filters)) => {
+            Ok((policies, filters, scripts)) => {
                 let made = self.virtual_server(server, pool, policies, compiled.tls.as_ref());
-                let made = VirtualServer { filters, ..made };
+                let made = VirtualServer {
+                    filters,
+                    connection_scripts: ConnectionScripts(scripts),
+                    ..made
+                };
                 compiled.slot.store(Some(Arc::new(made)));
             }
             Err(error) => {
@@ -492,9 +503,10 @@ impl Compiler {
         let routes = server.spec.tls_passthrough.iter().flat_map(Passthrough::pool_names);
         let route_pools = routes.filter_map(|name| self.pool_slots.get(name));
         let regions = server.spec.connection_rules.iter().flat_map(|rule| &rule.regions);
-        let filter_pools = filters::pools(&server.spec.http.filters, &self.pool_slots);
+        let filter_pools = filters::pools(config, &server.spec.http.filters, &self.pool_slots);
         Sources {
             revision: server.revision,
+            script_revisions: filters::script_revisions(config, &server.spec),
             pool_id: pool.id,
             region_versions: regions
                 .filter_map(|name| self.policies.region_version(name))
@@ -543,6 +555,7 @@ impl Compiler {
             connection_rules: ConnectionRules::new(&spec.connection_rules, |name| {
                 self.policies.region(name)
             }),
+            connection_scripts: ConnectionScripts::default(),
             source_limits: spec.source_limits.is_set().then(|| spec.source_limits.clone()),
             priority: spec.priority,
             queue_priority: spec.queue_priority,

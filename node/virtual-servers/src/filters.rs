@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ballast_filters::{Environment, FilterSet, Services};
-use ballast_model::{Config, Filters, Kind};
+use ballast_model::{Config, Filters, Kind, VirtualServerSpec};
 
 use crate::slot::PoolSlot;
 use crate::tls::Unseal;
@@ -42,20 +42,33 @@ impl Inputs<'_> {
         let Self { config, services, .. } = self;
         let unseal = |sealed: &_| (self.unseal)(sealed).ok().map(|plain| plain.to_vec());
         let set = FilterSet::compile(settings, &Environment { config, services, unseal: &unseal })?;
-        Ok(Some(CompiledFilters { set, pools: pools(settings, self.pools) }))
+        Ok(Some(CompiledFilters { set, pools: pools(config, settings, self.pools) }))
     }
 }
 
-/// The slots of the pools that `settings` reference.
+/// The slots of the pools that `settings` reference, directly or through scripts.
 pub(crate) fn pools(
+    config: &Config,
     settings: &Filters,
     all: &BTreeMap<String, Arc<PoolSlot>>,
 ) -> BTreeMap<String, Arc<PoolSlot>> {
     let mut pools = BTreeMap::new();
-    settings.visit_references(|_, kind, name| {
-        if let (Kind::Pool, Some(slot)) = (kind, all.get(name)) {
-            pools.insert(name.to_owned(), Arc::clone(slot));
+    let mut add =
+        |name: &str| pools.extend(all.get(name).map(|it| (name.to_owned(), Arc::clone(it))));
+    settings.visit_references(|_, kind, name| match kind {
+        Kind::Pool => add(name),
+        Kind::Script => {
+            let script = config.scripts.get(name);
+            script.iter().flat_map(|script| &script.spec.pools).for_each(|pool| add(pool));
         }
+        _ => {}
     });
     pools
+}
+
+/// The revisions of the scripts that `server` itself references.
+pub(crate) fn script_revisions(config: &Config, server: &VirtualServerSpec) -> Vec<u64> {
+    let names = server.http.filters.lua.iter().flat_map(|lua| &lua.scripts);
+    let names = names.chain(&server.connection_scripts);
+    names.filter_map(|name| Some(config.scripts.get(name)?.revision)).collect()
 }

@@ -12,6 +12,7 @@ pub mod challenges;
 pub mod client_tls;
 pub mod compile;
 pub mod connection_rules;
+pub mod connection_scripts;
 mod filters;
 pub mod member_tls;
 pub mod passthrough;

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use ballast_model::config::Table;
 use ballast_model::spec::policy::Secrets;
 use ballast_model::{
-    Config, JwtProviderSpec, Kind, PolicySpec, RegionSpec, Resource, Spec, VirtualServerSpec,
+    Config, JwtProviderSpec, Kind, PolicySpec, RegionSpec, Resource, ScriptSpec, Spec,
+    VirtualServerSpec,
 };
 use ballast_policy::{CompiledPolicy, CompiledRegion, PoolIndex};
 
@@ -95,6 +96,7 @@ pub(crate) struct SetSources {
     /// The same, and until when it has the networks that it has.
     regions: Vec<(String, u64, u64)>,
     providers: Vec<String>,
+    script_revisions: Vec<u64>,
     /// The identity headers of the virtual server's own filters, which rules can disable.
     identity_headers: Vec<String>,
     pools: Vec<u64>,
@@ -124,7 +126,7 @@ struct KnownRegion {
     compiled: CompiledRegion,
 }
 
-type Source = (Table<PolicySpec>, Table<RegionSpec>, Table<JwtProviderSpec>);
+type Source = (Table<PolicySpec>, Table<RegionSpec>, Table<JwtProviderSpec>, Table<ScriptSpec>);
 
 /// What a policy names, so that ten thousand rules are walked once for each revision.
 #[derive(Debug)]
@@ -143,8 +145,9 @@ impl PolicyStore {
     ) -> bool {
         self.found.clear();
         let is_same = !self.is_due(now_ms)
-            && self.source.as_ref().is_some_and(|(policies, regions, providers)| {
-                policies.is_same(&config.policies)
+            && self.source.as_ref().is_some_and(|(policies, regions, providers, scripts)| {
+                scripts.is_same(&config.scripts)
+                    && policies.is_same(&config.policies)
                     && regions.is_same(&config.regions)
                     && providers.is_same(&config.jwt_providers)
             });
@@ -165,8 +168,12 @@ impl PolicyStore {
         self.providers = providers;
         let uids: BTreeSet<&str> = config.policies.iter().map(|p| p.uid.as_str()).collect();
         self.names.retain(|uid, _| uids.contains(uid.as_str()));
-        self.source =
-            Some((config.policies.clone(), config.regions.clone(), config.jwt_providers.clone()));
+        self.source = Some((
+            config.policies.clone(),
+            config.regions.clone(),
+            config.jwt_providers.clone(),
+            config.scripts.clone(),
+        ));
         true
     }
 
@@ -218,6 +225,12 @@ impl PolicyStore {
                     let region = config.regions.get(&name);
                     let until_ms = self.regions.get(&name).map_or(0, |region| region.until_ms);
                     sources.regions.extend(region.map(|r| (r.uid.clone(), r.revision, until_ms)));
+                }
+                Kind::Script => {
+                    let Some(script) = config.scripts.get(&name) else { continue };
+                    sources.script_revisions.push(script.revision);
+                    let slots = script.spec.pools.iter().filter_map(|name| pools.get(name));
+                    sources.pools.extend(slots.map(|slot| slot.id));
                 }
                 Kind::JwtProvider => {
                     let provider = config.jwt_providers.get(&name);

@@ -14,10 +14,11 @@ use ballast_model::{
     ServerTls, SourceLimits, TcpSettings, UdpSettings,
 };
 use ballast_telemetry::rule_hits::RuleCounters;
-use ballast_telemetry::{PoolCounters, VirtualServerCounters};
+use ballast_telemetry::{FailureReason, PoolCounters, VirtualServerCounters};
 
 use crate::challenges::Challenges;
 use crate::connection_rules::ConnectionRules;
+use crate::connection_scripts::ConnectionScripts;
 use crate::filters::CompiledFilters;
 use crate::passthrough::Passthrough;
 use crate::policy::PolicySet;
@@ -68,6 +69,8 @@ pub struct VirtualServer {
     pub connection_limit: u32,
     /// Its allow and deny rules, if it has any.
     pub connection_rules: Option<ConnectionRules>,
+    /// The scripts that run for each new connection.
+    pub connection_scripts: ConnectionScripts,
     /// The limits per source, if any is set.
     pub source_limits: Option<SourceLimits>,
     /// How important its traffic is when the node is overloaded.
@@ -77,6 +80,17 @@ pub struct VirtualServer {
 }
 
 impl VirtualServer {
+    /// Why a connection from `client` would be refused by a connection rule or script, for `explain`.
+    pub fn explain_refusal(&self, client: std::net::IpAddr) -> Option<(FailureReason, String)> {
+        if let Some(rules) = &self.connection_rules
+            && let Err(reason) = rules.check(client)
+        {
+            let number = rules.position(client).map_or(0, |index| index + 1);
+            return Some((reason, format!("connection rule {number} matches {client}")));
+        }
+        self.connection_scripts.explain((client, 0).into())
+    }
+
     /// The query parameters that carry API keys or tokens. Logs must not show their values.
     pub fn secret_parameters(&self) -> impl Iterator<Item = &str> + Clone {
         let own = self.http.filters.api_key.as_ref().and_then(|it| it.query.as_ref());
@@ -199,7 +213,7 @@ impl VirtualServerSlot {
 pub struct Admission {
     slot: Arc<VirtualServerSlot>,
     /// The source limit that the connection exceeds, if it is admitted only to get a 429 response.
-    pub excess: Option<ballast_telemetry::FailureReason>,
+    pub excess: Option<FailureReason>,
 }
 
 impl Admission {

@@ -8,7 +8,7 @@
 //!
 //! Invariant: an [`Arrival`] is counted as open, everywhere that counts it, until it is dropped.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
@@ -81,7 +81,7 @@ impl Shared {
         };
         // The client is not known before its header is read, and the proxy that sends the header has no such limits.
         if !is_announced {
-            admission.excess = open.count_source(slot.id, server, peer.ip())?;
+            admission.excess = open.count_source(slot.id, server, *peer)?;
         }
         Ok((admission, open))
     }
@@ -90,15 +90,15 @@ impl Shared {
         &self,
         group: GroupId,
         server: &VirtualServer,
-        source: IpAddr,
+        source: SocketAddr,
     ) -> Result<Option<SourceHold>, FailureReason> {
-        if let Some(rules) = &server.connection_rules
-            && rules.check(source)?.skips_source_limits
-        {
+        let allowed = server.connection_rules.as_ref().map(|rules| rules.check(source.ip()));
+        let is_exempt = allowed.transpose()?.is_some_and(|allowed| allowed.skips_source_limits);
+        server.connection_scripts.check(source)?;
+        let Some(limits) = server.source_limits.as_ref().filter(|_| !is_exempt) else {
             return Ok(None);
-        }
-        let Some(limits) = &server.source_limits else { return Ok(None) };
-        self.sources.admit(group, source, limits, self.sources.now_us())
+        };
+        self.sources.admit(group, source.ip(), limits, self.sources.now_us())
     }
 }
 
@@ -180,7 +180,7 @@ impl OpenCount {
         &mut self,
         group: GroupId,
         server: &VirtualServer,
-        source: IpAddr,
+        source: SocketAddr,
     ) -> Result<Option<FailureReason>, FailureReason> {
         use FailureReason::{SourceConnectionLimit, SourceRateLimit};
         let responds = server.source_limits.as_ref().is_some_and(|it| !it.on_excess.is_close());

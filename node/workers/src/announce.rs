@@ -78,10 +78,11 @@ impl Connection {
             Ok(Announced::Local) => match &self.server.connection_rules {
                 Some(rules) => rules.check(self.peer.ip()).map(drop),
                 None => Ok(()),
-            },
+            }
+            .and_then(|()| self.server.connection_scripts.check(self.peer)),
             Ok(Announced::Client { source, destination }) => {
                 (self.peer, self.local) = (source, destination);
-                let counted = open.count_source(group, &self.server, source.ip());
+                let counted = open.count_source(group, &self.server, source);
                 counted.map(|excess| self.admission.excess = excess)
             }
             Err(reason) => Err(reason),

@@ -445,20 +445,15 @@ impl Control {
         let port = request.port.or_else(|| declared.spec.port_numbers().next());
         let request = &ExplainRequest { port, ..request.clone() };
         let report = self.handlers.of(server.protocol)?.explain(&server, request, pressure)?;
-        let report = match server.connection_rules.as_ref().map(|it| (it, it.check(request.source)))
-        {
-            Some((rules, Err(reason))) => ExplainReport {
-                verdict: format!(
-                    "rejected: connection rule {} matches {}",
-                    rules.position(request.source).map_or(0, |index| index + 1),
-                    request.source
-                ),
+        let report = match server.explain_refusal(request.source) {
+            Some((reason, why)) => ExplainReport {
+                verdict: format!("rejected: {why}"),
                 reason: Some(reason.code().to_owned()),
                 host: report.host,
                 path: report.path,
                 ..ExplainReport::default()
             },
-            _ => report,
+            None => report,
         };
         Some(ExplainReport { index: self.snapshot.index, ..report })
     }

@@ -26,6 +26,7 @@ mod quorum;
 mod recovery;
 mod released_clients;
 mod rule_hits;
+mod scripts;
 mod sharing;
 mod shortage;
 mod sign_in;

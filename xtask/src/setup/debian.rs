@@ -30,6 +30,8 @@ const fn program(name: &'static str, purpose: Purpose, program: &'static str) ->
 const PACKAGES: &[Package] = &[
     // Links, and compiles the cryptography; rustup brings no C compiler.
     program("gcc", Purpose::Build, "cc"),
+    // Compiles Luau.
+    program("g++", Purpose::Build, "c++"),
     Package {
         name: "libc6-dev",
         purpose: Purpose::Build,

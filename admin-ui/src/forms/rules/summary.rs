@@ -311,6 +311,8 @@ impl Line {
             let sources = ["root", "credential_set", "pool"].map(|field| &settings[field]);
             if let Some(source) = sources.into_iter().find(|it| it.is_string()) {
                 self.text(" (").value(source).text(")");
+            } else if is_set(&settings["scripts"]) {
+                self.text(" (").list(&settings["scripts"]).text(")");
             }
         }
         if is_set(&filters["disable"]) {

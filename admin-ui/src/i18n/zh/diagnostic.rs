@@ -253,6 +253,10 @@ fn serving(problem: &ServingProblem) -> String {
                 on(nodes)
             )
         }
+        ServingProblem::ScriptFailing { script, node, fails_open, error } => {
+            let effect = if *fails_open { "跳过了该脚本" } else { "被拒绝" };
+            format!("脚本 {script} 在节点 {node} 上运行失败，相关请求{effect}：{error}")
+        }
         ServingProblem::FileRootUnavailable { kind, name, node, root, cause: why } => {
             use ballast_model::status::RootFault;
             let kind =

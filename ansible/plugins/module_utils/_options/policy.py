@@ -216,6 +216,7 @@ OPTIONS = {
                             "basic_auth",
                             "api_key",
                             "forward_auth",
+                            "lua",
                             "substitution",
                             "url_mapping",
                             "cache_purge",
@@ -263,6 +264,10 @@ OPTIONS = {
                             "trust_forwarded_headers": {"type": "bool"},
                             "user_from": {"type": "str"},
                         },
+                    },
+                    "lua": {
+                        "type": "dict",
+                        "options": {"scripts": {"type": "list", "elements": "str", "required": True}},
                     },
                     "static_files": {
                         "type": "dict",

@@ -26,6 +26,7 @@ OPTIONS = {
             "sources": {"type": "list", "elements": "str"},
         },
     },
+    "connection_scripts": {"type": "list", "elements": "str"},
     "enabled": {"type": "bool"},
     "http": {
         "type": "dict",
@@ -197,6 +198,7 @@ OPTIONS = {
                             "basic_auth",
                             "api_key",
                             "forward_auth",
+                            "lua",
                             "substitution",
                             "url_mapping",
                             "cache_purge",
@@ -244,6 +246,7 @@ OPTIONS = {
                             "user_from": {"type": "str"},
                         },
                     },
+                    "lua": {"type": "dict", "options": {"scripts": {"type": "list", "elements": "str"}}},
                     "static_files": {
                         "type": "dict",
                         "options": {

@@ -12,6 +12,9 @@
 - name: Manage JWT providers
   ansible.builtin.import_tasks: ../../../tools/examples/jwt_provider.yml
 
+- name: Manage scripts
+  ansible.builtin.import_tasks: ../../../tools/examples/script.yml
+
 - name: Manage credential sets
   ansible.builtin.import_tasks: ../../../tools/examples/credential_set.yml
 

@@ -8,8 +8,9 @@ use ballast_model::status::{CertificateState, DnsStatus, MemberStatus};
 use ballast_model::words::counted;
 use ballast_model::{
     AcmeAccountSpec, CertificateSpec, CredentialSetSpec, DnsMember, Failback, IdentityProviderSpec,
-    JwtProviderSpec, Kind, MonitorKind, MonitorSpec, NodeSpec, PolicySpec, PoolSpec, RegionSpec,
-    Resource, Spec, TokenSpec, TrafficGroupSpec, UserSpec, VirtualServerSpec,
+    JwtProviderSpec, Kind, MonitorKind, MonitorSpec, NodeSpec, OnScriptError, PolicySpec, PoolSpec,
+    RegionSpec, Resource, ScriptSpec, Spec, TokenSpec, TrafficGroupSpec, UserSpec,
+    VirtualServerSpec,
 };
 use clap::Args;
 use serde::Deserialize;
@@ -132,6 +133,9 @@ pub(super) fn render_one(kind: Kind, value: Value, colours: bool) -> Result<Stri
         let set: Resource<CredentialSetSpec> = read(&value)?;
         text += &credentials::render(&set.spec, ballast_clock::now_ms(), colours);
     }
+    if kind == Kind::Script {
+        text += &super::script::render_status(&value["status"], colours);
+    }
     if kind == Kind::Policy {
         text += &rules::render(&value, colours);
     }
@@ -164,6 +168,7 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
         Kind::Policy => rows(values, &["RULES", "POOLS"], policy),
         Kind::Pool => rows(values, &["ALGORITHM", "MEMBERS", "MONITORS"], pool),
         Kind::Region => rows(values, &["NETWORKS"], region),
+        Kind::Script => rows(values, &["LINES", "ON ERROR", "POOLS"], script),
         Kind::Token => tokens(values),
         Kind::TrafficGroup => {
             let headings = &["VRID", "ADDRESSES", "HA ORDER", "ADVERTS", "FAILBACK", "STATE"];
@@ -281,6 +286,16 @@ fn identity_provider(spec: &IdentityProviderSpec) -> Vec<Field> {
 
 fn credential_set(spec: &CredentialSetSpec) -> Vec<Field> {
     vec![spec.users.len().to_string().into(), spec.api_keys.len().to_string().into()]
+}
+
+fn script(spec: &ScriptSpec) -> Vec<Field> {
+    let on_error =
+        if spec.on_error == OnScriptError::FailOpen { "fail open" } else { "fail closed" };
+    vec![
+        spec.source.lines().count().to_string().into(),
+        on_error.into(),
+        spec.pools.join(", ").into(),
+    ]
 }
 
 fn jwt_provider(spec: &JwtProviderSpec) -> Vec<Field> {

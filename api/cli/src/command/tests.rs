@@ -365,6 +365,7 @@ fn cluster_status() -> ClusterStatus {
         ],
         pool_outages: vec![],
         unavailable_roots: Vec::new(),
+        scripts: Vec::new(),
         virtual_servers: vec![],
     };
     let reports = [

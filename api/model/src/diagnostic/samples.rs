@@ -201,6 +201,12 @@ fn serving() -> impl Iterator<Item = ServingProblem> {
             address: "10.0.0.1:80".to_owned(),
             error: error(),
         },
+        ServingProblem::ScriptFailing {
+            script: "flash-sale".to_owned(),
+            node: node(),
+            fails_open: false,
+            error: error(),
+        },
         ServingProblem::FileRootUnavailable {
             kind: crate::Kind::Policy,
             name: "sites".to_owned(),

@@ -39,6 +39,14 @@ diagnoses! {
             address: String,
             error: String,
         }
+        /// A script has failed within the last minute. With `fail_closed` those clients were refused; with `fail_open`
+        /// they were served without the script.
+        ScriptFailing(Warning, "script_failing") {
+            script: String,
+            node: String,
+            fails_open: bool,
+            error: String,
+        }
         /// A node cannot use a directory of static files, whose requests then get 503, or of error pages. `kind` and
         /// `name` identify the virtual server or policy.
         FileRootUnavailable(Critical, "file_root_unavailable") {
@@ -179,6 +187,7 @@ impl Diagnosis for ServingProblem {
             Self::FileRootUnavailable { kind, name, node, .. } => {
                 Subject::new(*kind, name).on(node)
             }
+            Self::ScriptFailing { script, node, .. } => Subject::new(Kind::Script, script).on(node),
             Self::HealthUnknown { pool, .. } => Subject::new(Kind::Pool, pool),
             Self::JwtKeysNotFetched { provider, node, .. } => {
                 Subject::new(Kind::JwtProvider, provider).on(node)
@@ -220,6 +229,13 @@ impl fmt::Display for ServingProblem {
                 f,
                 "virtual server {virtual_server}: node {node} is not listening on {address}: {error}"
             ),
+            Self::ScriptFailing { script, node, fails_open, error } => {
+                let effect = if *fails_open { "served without it" } else { "refused" };
+                write!(
+                    f,
+                    "script {script} is failing on node {node}, and those clients are {effect}: {error}"
+                )
+            }
             Self::FileRootUnavailable { kind, name, node, root, cause } => write!(
                 f,
                 "{}: node {node} cannot serve files from {root}: {cause}",

@@ -86,8 +86,9 @@ fn what_uses_nothing_new_is_written_as_ever() {
         ),
         (Kind::AcmeAccount, json!({ "directory_url": "https://ca.example.com/directory" })),
     ];
-    // Those nodes are never sent a credential set.
-    let mut kinds = Kind::ALL.iter().filter(|kind| **kind != Kind::CredentialSet);
+    // Those nodes are never sent a credential set or a script.
+    let mut kinds =
+        Kind::ALL.iter().filter(|kind| !matches!(kind, Kind::CredentialSet | Kind::Script));
     assert!(kinds.all(|kind| documents.iter().any(|(listed, _)| listed == kind)));
     insta::assert_json_snapshot!(documents.map(|(kind, spec)| put(kind, "a", &spec)));
 }

@@ -96,6 +96,7 @@ fn status(node: &str, parts: &[(&str, GroupState)]) -> NodeStatus {
         members: Vec::new(),
         pool_outages: Vec::new(),
         unavailable_roots: Vec::new(),
+        scripts: Vec::new(),
         virtual_servers: Vec::new(),
         ha: Some(ha),
     }

@@ -11,6 +11,7 @@ pub mod cache;
 pub mod compression;
 pub mod cors;
 pub mod error_pages;
+pub mod lua;
 pub mod static_files;
 pub mod substitution;
 pub mod url_mapping;
@@ -76,6 +77,7 @@ use cache::{Cache, CachePurge};
 use compression::Compression;
 use cors::Cors;
 use error_pages::ErrorPages;
+use lua::LuaScripts;
 use static_files::StaticFiles;
 use substitution::Substitution;
 use url_mapping::UrlMapping;
@@ -95,6 +97,8 @@ filters! {
     ApiKey, api_key: ApiKeyAuth;
     /// Authentication by an external service, such as Authelia, authentik or oauth2-proxy.
     ForwardAuth, forward_auth: ForwardAuth;
+    /// Runs Lua scripts, after authentication and before the cache.
+    Lua, lua: LuaScripts;
     /// Replaces strings in response bodies, and adds a default charset.
     Substitution, substitution: Substitution;
     /// Translates URLs and cookies between their public form and the member's, in redirects and WebDAV requests.

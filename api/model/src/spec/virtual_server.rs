@@ -120,6 +120,9 @@ pub struct VirtualServerSpec {
     /// the PROXY header.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub connection_rules: Vec<ConnectionRule>,
+    /// Scripts whose `on_connect` handler runs for each new connection, after `connection_rules` (up to 8).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub connection_scripts: Vec<String>,
     /// Connection limits per client IP address or subnet.
     #[serde(default)]
     pub source_limits: SourceLimits,
@@ -425,6 +428,7 @@ impl VirtualServerSpec {
             persistence: Persistence::None,
             connection_limit: None,
             connection_rules: Vec::new(),
+            connection_scripts: Vec::new(),
             source_limits: SourceLimits::default(),
             priority: Priority::default(),
             queue_priority: 0,

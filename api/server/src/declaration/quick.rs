@@ -37,6 +37,8 @@ struct Lists<'a> {
     #[serde(borrow)]
     regions: List<'a>,
     #[serde(borrow)]
+    scripts: List<'a>,
+    #[serde(borrow)]
     traffic_groups: List<'a>,
     #[serde(borrow)]
     virtual_servers: List<'a>,
@@ -55,6 +57,7 @@ pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
         (Kind::Region, lists.regions),
         (Kind::CredentialSet, lists.credential_sets),
         (Kind::JwtProvider, lists.jwt_providers),
+        (Kind::Script, lists.scripts),
         (Kind::Policy, lists.policies),
         (Kind::AcmeAccount, lists.acme_accounts),
         (Kind::Certificate, lists.certificates),

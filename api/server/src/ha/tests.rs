@@ -60,6 +60,7 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         members: Vec::new(),
         pool_outages: Vec::new(),
         unavailable_roots: Vec::new(),
+        scripts: Vec::new(),
         virtual_servers: Vec::new(),
     };
     NodeReport {

@@ -19,6 +19,7 @@ use crate::refusals::{OTHERS, network_of};
 
 const SIGN_IN: &str = "sign_in";
 const PURGE: &str = "purge_cache";
+const WRITE_SHARED: &str = "write_shared";
 pub(crate) const BACKUP: &str = "download_backup";
 pub(crate) const SUPPORT_BUNDLE: &str = "download_support_bundle";
 
@@ -61,6 +62,12 @@ pub(crate) async fn downloaded(call: &Call, action: &str) {
 pub(crate) async fn purged(call: &Call, subject: &str) {
     let role = call.caller.as_ref().map(|caller| caller.role).unwrap_or_default();
     record(call, PURGE, subject, call.origin(), role).await;
+}
+
+/// Records that the caller has written to the shared table of `script`.
+pub(crate) async fn wrote_shared(call: &Call, script: &str) {
+    let role = call.caller.as_ref().map(|caller| caller.role).unwrap_or_default();
+    record(call, WRITE_SHARED, script, call.origin(), role).await;
 }
 
 /// Commits all that is pending. What can't be committed now is kept for the next time.
@@ -117,7 +124,7 @@ impl Accesses {
 
     fn add(&self, mut access: Access) {
         let entries = &mut self.pending().entries;
-        let is_frequent = access.action == SIGN_IN || access.action == PURGE;
+        let is_frequent = [SIGN_IN, PURGE, WRITE_SHARED].contains(&access.action.as_str());
         let max_count = if is_frequent { SIGN_IN_MAX_COUNT } else { DOWNLOAD_MAX_COUNT };
         if entries.len() >= max_count && !entries.contains_key(&key(&access)) {
             access.origin = Origin { actor: OTHERS.to_owned(), ..Origin::default() };

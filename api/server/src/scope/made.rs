@@ -71,6 +71,7 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
         | Kind::Policy
         | Kind::Pool
         | Kind::Region
+        | Kind::Script
         | Kind::TrafficGroup
         | Kind::VirtualServer => None,
     }

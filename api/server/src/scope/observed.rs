@@ -58,6 +58,7 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     status.virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
     status.members.retain(|it| sees(Kind::Pool, &it.pool));
     status.pool_outages.retain(|it| sees(Kind::Pool, &it.pool));
+    status.scripts.retain(|it| sees(Kind::Script, &it.name));
     crate::file_roots::limit(config, status, |kind, name| self::sees(scope, config, kind, name));
     status.dns.retain(|it| sees(Kind::Pool, &it.pool));
     status.persistence_tables.retain(|it| sees(Kind::Pool, &it.pool));

@@ -38,6 +38,7 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         members: Vec::new(),
         pool_outages: Vec::new(),
         unavailable_roots: Vec::new(),
+        scripts: Vec::new(),
         virtual_servers: Vec::new(),
     };
     NodeReport {

@@ -130,6 +130,7 @@ impl NodeView for FakeView {
             members: Vec::new(),
             pool_outages: Vec::new(),
             unavailable_roots: Vec::new(),
+            scripts: Vec::new(),
             virtual_servers: Vec::new(),
         }
     }

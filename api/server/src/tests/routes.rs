@@ -26,7 +26,10 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
         ("sessions/current" | "plan" | "explain" | "explain/packet", _) | (_, "account") => {
             Some(Role::Viewer)
         }
-        ("tail" | "connections" | "virtual-servers/{name}/packets", _) => Some(Role::Operator),
+        (
+            "tail" | "connections" | "scripts/{name}/shared" | "virtual-servers/{name}/packets",
+            _,
+        ) => Some(Role::Operator),
         ("support-bundle", _) => Some(Role::Admin),
         _ if is_read => Some(Role::Viewer),
         ("apply" | "rollback", _) | (_, "unconfirmed") => Some(Role::Editor),
@@ -43,7 +46,7 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
         (
             _,
             "acme-accounts" | "certificates" | "jwt-providers" | "monitors" | "policies" | "pools"
-            | "credential-sets" | "regions" | "traffic-groups" | "virtual-servers",
+            | "credential-sets" | "regions" | "scripts" | "traffic-groups" | "virtual-servers",
         ) => Some(Role::Editor),
         _ => Some(Role::Admin),
     }

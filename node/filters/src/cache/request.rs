@@ -45,7 +45,7 @@ impl RequestFacts {
                 if head.method.is_safe() { Handling::OtherMethod } else { Handling::Invalidate };
             return facts;
         }
-        let mut is_bypassed = cx.client.is_upgrade || cx.has_request_body();
+        let mut is_bypassed = cx.client.is_upgrade || cx.has_request_body() || cx.is_rerouted.get();
         let (mut has_control, mut has_pragma, mut has_authorization) = (false, false, false);
         for (name, value) in head.headers.iter() {
             let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());

@@ -28,7 +28,7 @@ use crate::codec::response::ParsedResponse;
 use crate::io::peer::why_left;
 use crate::routing::grpc::GrpcForm;
 use crate::routing::stages::Inbound;
-use crate::routing::{Answer, Routing, member_has_tls};
+use crate::routing::{Answer, Routing, key, member_has_tls, persistence};
 use crate::session::Session;
 use crate::session::failure::Failure;
 use crate::session::pace::Pace;
@@ -212,6 +212,8 @@ impl Exchange<'_> {
         if let Some(prefixes) = request.routing.as_mut().and_then(|it| it.prefixes.take()) {
             cx.route = *prefixes;
         }
+        cx.tls = session.facts.tls(session.tls_version);
+        cx.claims = request.routing.as_mut().and_then(|routing| routing.claims.take());
         cx.route.member_has_tls =
             request.pool.with_spec(|pool| member_has_tls(pool, cx.client.scheme));
         if request.is_authenticated
@@ -294,14 +296,30 @@ impl Exchange<'_> {
         let selection = filters.chain.select_upstream(&filters.cx);
         if let Some(name) = &selection.pool {
             let pool = host.pool(name).ok_or_else(|| filters.failure(500, "unknown pool"))?;
-            // Persistence was looked up in the pool that the rules chose.
-            (request.pool, request.wanted.persistent, request.wanted.known) = (pool, None, None);
+            request.wanted.key =
+                pool.key(|it| key::of_request(it, &head.target, head.headers.view()));
+            request.routing.get_or_insert_default().pool = Some(Rc::clone(&pool));
+            request.pool = pool;
             let (target, is_http_10) =
                 (&filters.cx.client.request.target, request.parsed.is_http_10);
             request.cgi = request
                 .pool
                 .is_cgi()
                 .then(|| super::cgi::context(self.session, target, is_http_10));
+        }
+        if selection.pool.is_some() || selection.member.is_some() || selection.persistence.is_some()
+        {
+            let (routing, client) = (request.routing.as_ref(), &filters.cx.client);
+            let found = persistence::find_selected(
+                self.session,
+                routing,
+                &request.pool,
+                client,
+                &selection,
+            );
+            let wanted = &mut request.wanted;
+            (wanted.persistent, wanted.known, wanted.needs_cookie) =
+                (found.member, found.known, found.needs_cookie);
         }
         if let Some(cgi) = &request.cgi {
             cgi.parameters.get_or_init(|| selection.parameters);

@@ -1,6 +1,7 @@
 //! Runs the request phases of the filters for `explain`, without subrequests or other effects.
 
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ballast_filters::{
@@ -11,6 +12,7 @@ use ballast_http::{Request, RequestHead, Response};
 use ballast_model::ForwardedFor;
 use ballast_model::explain::ExplainReport;
 use ballast_policy::Side;
+use ballast_policy::jwt::Claims;
 use ballast_policy::limiter::{Admission, Rate};
 use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::{CompiledFilters, PoolSlot, VirtualServer};
@@ -71,6 +73,8 @@ pub(super) struct DryRun<'a> {
     /// The request after the rules' edits.
     head: RequestHead,
     route: Route,
+    tls: Option<ballast_filters::Tls>,
+    claims: Option<Rc<Claims>>,
     /// Whether the client has a certificate, or a rule has required a JWT.
     is_authenticated: bool,
 }
@@ -104,6 +108,8 @@ impl<'a> DryRun<'a> {
             client,
             head,
             route: Route::default(),
+            tls: inbound.client.tls(if server.tls.is_some() { "1.3" } else { "" }),
+            claims: None,
         }
     }
 
@@ -111,6 +117,7 @@ impl<'a> DryRun<'a> {
     pub(super) fn apply(&mut self, ruling: &PolicyRuling<'a, '_>, report: &mut ExplainReport) {
         self.sets.extend(ruling.filters());
         self.is_authenticated |= ruling.requires_token();
+        self.claims = ruling.decision.claims().cloned().map(Rc::new);
         let (decision, head, mut edits) = (&ruling.decision, &mut self.head, Vec::new());
         decision.defer_edits(Side::Request, &mut edits);
         ruling.policies.policy().apply_edits(&edits, None, &mut head.headers, &mut Vec::new());
@@ -140,7 +147,7 @@ impl<'a> DryRun<'a> {
         pool: &mut &'a Arc<PoolSlot>,
         report: &mut ExplainReport,
     ) -> Result<Option<u16>, Failure> {
-        let Self { server, sets, is_authenticated, client, head, mut route } = self;
+        let Self { server, sets, is_authenticated, client, head, mut route, tls, claims } = self;
         route.member_has_tls = member_has_tls(pool.current().load().spec(), client.scheme);
         let is_forwarded = matches!(destination, Destination::Pool(_));
         let Some(mut chain) = FilterSet::chain(sets.iter().map(|it| &it.set), &destination) else {
@@ -151,7 +158,7 @@ impl<'a> DryRun<'a> {
         };
         let host = DryHost { sets: &sets, now_ms };
         let mut cx = Context::new(&host, &server.name, client, destination);
-        cx.route = route;
+        (cx.route, cx.tls, cx.claims) = (route, tls, claims);
         if is_authenticated {
             cx.set_authenticated();
         }

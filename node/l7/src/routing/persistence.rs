@@ -107,6 +107,36 @@ pub(crate) fn find(
     }
 }
 
+/// Like [`find`], after a filter has selected the pool, a member or the persistence key.
+pub(crate) fn find_selected(
+    session: &Session,
+    routing: Option<&Routing<'_>>,
+    pool: &WorkerPool,
+    client: &ballast_filters::Client,
+    selection: &ballast_filters::Selection,
+) -> Belonging {
+    let member = selection.member.as_deref().and_then(|endpoint| {
+        pool.with_pool(|pool| {
+            let mut members = pool.members().iter();
+            members.find(|member| member.endpoint() == endpoint).map(|member| member.key())
+        })
+    });
+    if member.is_some() {
+        return Belonging { member, ..Belonging::default() };
+    }
+    let by_key;
+    let (persistence, variable) = match &selection.persistence {
+        Some((key, idle_timeout_s)) => {
+            // Not a valid variable name, so it cannot collide with one.
+            let name = "(script)".to_owned();
+            by_key = Persistence::Variable { name, idle_timeout_s: *idle_timeout_s };
+            (&by_key, Some(&key[..]))
+        }
+        None => (setting(session, routing), routing.and_then(|it| it.affinity.variable.as_deref())),
+    };
+    look_up(session, routing, pool, &Client::of_filters(persistence, client, variable))
+}
+
 fn look_up(
     session: &Session,
     routing: Option<&Routing<'_>>,

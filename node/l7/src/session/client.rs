@@ -80,6 +80,15 @@ impl ClientFacts {
         };
     }
 
+    /// Its TLS connection, as filters see it. `version` is empty without TLS.
+    pub(crate) fn tls(&self, version: &'static str) -> Option<ballast_filters::Tls> {
+        (!version.is_empty()).then(|| ballast_filters::Tls {
+            version,
+            server_name: self.server_name.clone(),
+            certificate_lines: self.identity_lines.clone(),
+        })
+    }
+
     /// Its address.
     pub(crate) fn address(&self) -> &[u8] {
         &self.text[..self.address_bytes]

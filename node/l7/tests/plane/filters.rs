@@ -18,6 +18,8 @@ mod auth;
 mod cache;
 #[path = "filters/compression.rs"]
 mod compression;
+#[path = "filters/lua.rs"]
+mod lua;
 #[path = "filters/static_files.rs"]
 mod static_files;
 

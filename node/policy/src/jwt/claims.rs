@@ -10,8 +10,14 @@ use super::{JwtError, VerifierSettings};
 pub struct Claims(Map<String, Value>);
 
 impl Claims {
-    pub(super) fn new(claims: Map<String, Value>) -> Self {
+    /// Wraps claims that were verified, or that a test provides.
+    pub fn new(claims: Map<String, Value>) -> Self {
         Self(claims)
+    }
+
+    /// All claims.
+    pub fn all(&self) -> &Map<String, Value> {
+        &self.0
     }
 
     /// The claim of that name, or the one that a JSON pointer (a name that starts with `/`) leads

@@ -98,6 +98,19 @@ families! {
         CACHE_MAX_BYTES = Gauge "ballast_cache_max_bytes" [];
     }
 
+    "Scripts" {
+        /// Calls of a script's handlers.
+        SCRIPT_CALLS_TOTAL = Counter "ballast_script_calls_total" ["script", "handler"];
+        /// Time spent in a script's handlers, without waiting for subrequests.
+        SCRIPT_SECONDS_TOTAL = Counter "ballast_script_seconds_total" ["script", "handler"];
+        /// Failed calls, by cause: `error`, `time`, `steps`, `memory` or `body`.
+        SCRIPT_ERRORS_TOTAL = Counter "ballast_script_errors_total" ["script", "cause"];
+        /// Entries in a script's shared table, including expired ones that have not been replaced yet.
+        SCRIPT_ENTRIES = Gauge "ballast_script_entries" ["script"];
+        /// Writes to a script's shared table that were refused because it was full.
+        SCRIPT_REFUSED_WRITES_TOTAL = Counter "ballast_script_refused_writes_total" ["script"];
+    }
+
     "Compression" {
         /// Compressed responses, by content coding: `gzip`, `br`, `zstd` or `deflate`.
         COMPRESSION_RESPONSES_TOTAL = Counter "ballast_compression_responses_total" ["coding"];

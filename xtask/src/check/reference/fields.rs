@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 /// The kinds in the order of the page: their schema's name, and their heading.
-const KINDS: [(&str, &str); 14] = [
+const KINDS: [(&str, &str); 15] = [
     ("VirtualServer", "Virtual server"),
     ("Pool", "Pool"),
     ("Monitor", "Monitor"),
@@ -18,6 +18,7 @@ const KINDS: [(&str, &str); 14] = [
     ("Region", "Region"),
     ("JwtProvider", "JWT provider"),
     ("CredentialSet", "Credential set"),
+    ("Script", "Script"),
     ("TrafficGroup", "Traffic group"),
     ("Node", "Node"),
     ("User", "User"),

@@ -32,7 +32,8 @@ pub(super) fn fail_closed(state: &mut Value) {
 }
 
 fn authenticates(filters: &Value) -> bool {
-    ["basic_auth", "api_key", "forward_auth"].iter().any(|name| filters.get(name).is_some())
+    // A script may be an access control too.
+    ["basic_auth", "api_key", "forward_auth", "lua"].iter().any(|name| filters.get(name).is_some())
 }
 
 fn unavailable(name: &Value, when: Option<&Value>) -> Value {

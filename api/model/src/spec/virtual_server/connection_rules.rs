@@ -6,6 +6,7 @@ use super::VirtualServerSpec;
 use crate::Cidr;
 use crate::config::{Kind, Reference};
 use crate::message;
+use crate::spec::script::{list_references, validate_scripts};
 use crate::validate::FieldErrors;
 
 /// Most rules of one virtual server.
@@ -73,6 +74,11 @@ impl ConnectionRule {
 
 impl VirtualServerSpec {
     pub(super) fn validate_connection_rules(&self, errors: &mut FieldErrors) {
+        validate_scripts(errors, "connection_scripts", &self.connection_scripts);
+        let fits = self.connection_scripts.is_empty() || !self.mode.forwards_packets();
+        errors.require(fits, "connection_scripts", "not_allowed", || {
+            message!("script.needs_proxy", "is only allowed when mode is proxy")
+        });
         let rules = &self.connection_rules;
         errors.count("connection_rules", rules.len(), 0, RULE_MAX_COUNT);
         let fits = rules.is_empty() || !self.mode.forwards_packets();
@@ -102,7 +108,9 @@ impl VirtualServerSpec {
     }
 
     pub(super) fn connection_rule_references(&self) -> impl Iterator<Item = Reference> + '_ {
-        self.connection_rules.iter().enumerate().flat_map(|(i, rule)| {
+        let scripts =
+            list_references("/spec/connection_scripts", Kind::Script, &self.connection_scripts);
+        let regions = self.connection_rules.iter().enumerate().flat_map(|(i, rule)| {
             rule.regions.iter().enumerate().map(move |(j, name)| {
                 Reference::new(
                     format!("/spec/connection_rules/{i}/regions/{j}"),
@@ -110,6 +118,7 @@ impl VirtualServerSpec {
                     name,
                 )
             })
-        })
+        });
+        regions.chain(scripts)
     }
 }

@@ -47,6 +47,16 @@ impl<'r> Client<'r> {
         Self { persistence, headers, target: head.target.of_head(raw), source, variable }
     }
 
+    /// Like [`new`](Self::new), from the filters' copy of the request.
+    pub(super) fn of_filters(
+        persistence: &'r Persistence,
+        client: &'r ballast_filters::Client,
+        variable: Option<&'r [u8]>,
+    ) -> Self {
+        let (headers, target) = (client.request.headers.view(), &client.request.target);
+        Self { persistence, headers, target, source: client.address.ip(), variable }
+    }
+
     /// The client's entry in persistence tables, if the request has what they use as the key. It is the same in every
     /// pool.
     pub(crate) fn known(&self, pool: &Pool) -> Option<Known> {

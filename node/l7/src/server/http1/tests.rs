@@ -37,6 +37,7 @@ fn server(members: Vec<ballast_model::MemberSpec>) -> VirtualServer {
         challenges: None,
         hsts: None,
         connection_rules: None,
+        connection_scripts: Default::default(),
         filters: None,
         udp: UdpSettings::default(),
         passthrough: None,

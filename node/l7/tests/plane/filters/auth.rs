@@ -39,7 +39,7 @@ pub(super) fn put_provider(site: &mut Site, secret: &str) {
     put(site, Kind::JwtProvider, "app", &json!({"hmac": {"secret_sealed": sealed}}));
 }
 
-fn token(secret: &str) -> String {
+pub(super) fn token(secret: &str) -> String {
     let parts = [r#"{"alg":"HS256"}"#, r#"{"sub":"ann","exp":4102444800}"#];
     let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());

@@ -1,0 +1,322 @@
+//! The test panel of the script editor: runs the unsaved script against a sample request.
+
+use ballast_client::{Client, ClientError, Method, Request};
+use ballast_model::script::{HandlerRun, ScriptError, ScriptTestReport};
+use ballast_model::{FieldError, Kind, Problem};
+use leptos::ev::KeyboardEvent;
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+use serde_json::{Map, Value, json};
+use web_sys::Element;
+
+use super::state::FormState;
+use crate::components::{Button, Failure, Icon, Labelled, Symbol, Table, TextField, fresh_id};
+use crate::i18n::{say, texts, words};
+use crate::script::{message_text, parse_headers};
+use crate::session::explain;
+use crate::{document, format};
+
+/// The name that a script runs under until it has one.
+const UNNAMED: &str = "draft";
+
+words! {
+    /// The labels of the panel.
+    Words {
+        actions: "Actions", "操作";
+        address: "Client address", "客户端地址";
+        body: "Request body", "请求体";
+        closed: "The connection is closed without a response.", "连接被关闭，不返回响应。";
+        failed: "Could not run the test", "无法运行测试";
+        forwarded: "Forwarded request", "转发的请求";
+        handler: "Handler", "处理函数";
+        handlers: "Handlers", "处理函数";
+        headers: "Request headers", "请求头";
+        headers_fault: "Enter one request header per line, as Name: value.", "请求头须每行一个，格式为“名称: 值”。";
+        hint: "Runs the script as shown above, without saving it or sending any traffic.", "运行上方的脚本，不会保存，也不会发送任何流量。";
+        host: "Host", "主机";
+        member_body: "Member's response body", "成员的响应正文";
+        member_status: "Member's status code", "成员的状态码";
+        method: "Method", "方法";
+        more: "Body, member response and shared table", "请求体、成员响应和共享表";
+        no_handlers: "No handler ran.", "没有处理函数运行。";
+        not_forwarded: "The request is not forwarded.", "请求未被转发。";
+        outdated: "The script has changed since this test.", "此次测试之后脚本已更改。";
+        over_limit: "Every call to limit() is over the limit", "每次调用 limit() 都视为超出限制";
+        path: "Path", "路径";
+        response: "Response to the client", "返回给客户端的响应";
+        run: "Run test", "运行测试";
+        shared: "Shared values (JSON)", "共享值（JSON）";
+        shared_fault: "The shared values must be a JSON object.", "共享值必须是 JSON 对象。";
+        status_fault: "The member's status code must be a number.", "成员的状态码必须是数字。";
+        time: "Time", "耗时";
+        title: "Test", "测试";
+    }
+}
+
+/// The inputs of the panel.
+#[derive(Clone, Copy)]
+struct Sample {
+    method: RwSignal<String>,
+    host: RwSignal<String>,
+    path: RwSignal<String>,
+    address: RwSignal<String>,
+    headers: RwSignal<String>,
+    body: RwSignal<String>,
+    member_status: RwSignal<String>,
+    member_body: RwSignal<String>,
+    shared: RwSignal<String>,
+    is_over_limit: RwSignal<bool>,
+}
+
+impl Sample {
+    fn new() -> Self {
+        let text = |text: &str| RwSignal::new(text.to_owned());
+        Self {
+            method: text("GET"),
+            host: text("example.com"),
+            path: text("/"),
+            address: text("192.0.2.1"),
+            headers: text(""),
+            body: text(""),
+            member_status: text("200"),
+            member_body: text(""),
+            shared: text(""),
+            is_over_limit: RwSignal::new(false),
+        }
+    }
+
+    /// A `ScriptTest` as JSON, so that the server reports invalid settings of the draft with their pointers.
+    fn test(self, spec: &Value) -> Result<Value, &'static str> {
+        let words = Words::chosen();
+        let trimmed = |text: RwSignal<String>| text.get_untracked().trim().to_owned();
+        let headers = parse_headers(&self.headers.get_untracked()).ok_or(words.headers_fault)?;
+        let status: u16 = trimmed(self.member_status).parse().map_err(|_| words.status_fault)?;
+        let shared = match trimmed(self.shared).as_str() {
+            "" => Value::Object(Map::new()),
+            text => serde_json::from_str(text)
+                .ok()
+                .filter(Value::is_object)
+                .ok_or(words.shared_fault)?,
+        };
+        Ok(json!({
+            "spec": spec,
+            "client": { "address": trimmed(self.address) },
+            "request": {
+                "method": trimmed(self.method),
+                "host": trimmed(self.host),
+                "path": trimmed(self.path),
+                "headers": headers,
+                "body": self.body.get_untracked(),
+            },
+            "response": { "status": status, "body": self.member_body.get_untracked() },
+            "shared": shared,
+            "is_over_limit": self.is_over_limit.get_untracked(),
+        }))
+    }
+}
+
+pub(super) fn panel(state: FormState) -> AnyView {
+    let (words, sample, session) = (Words::chosen(), Sample::new(), state.editor.session);
+    let (busy, tested) = (RwSignal::new(false), RwSignal::new(Value::Null));
+    let outcome = RwSignal::new(None::<Result<ScriptTestReport, Problem>>);
+    let run = move || {
+        if busy.get_untracked() {
+            return;
+        }
+        let draft = state.document.get_untracked();
+        outcome.set(None);
+        tested.set(draft["spec"].clone());
+        let test = match sample.test(&document::outgoing(state.forms, state.kind, &draft)["spec"]) {
+            Ok(test) => test,
+            Err(why) => return outcome.set(Some(Err(Problem::new(0, "invalid", "", why)))),
+        };
+        busy.set(true);
+        spawn_local(async move {
+            let name = draft["name"].as_str().filter(|name| !name.is_empty()).unwrap_or(UNNAMED);
+            match send(&session.client(), name, &test).await {
+                Err(error) if error.status() == Some(401) => session.expired(),
+                report => {
+                    outcome.try_set(Some(report.map_err(|error| explain(&error))));
+                }
+            }
+            busy.try_set(false);
+        });
+    };
+    // Enter in an input would otherwise submit the surrounding form and save the script.
+    let on_key = move |event: KeyboardEvent| {
+        let is_input = event_target::<Element>(&event).tag_name() == "INPUT";
+        if is_input && event.key() == "Enter" && !event.is_composing() {
+            event.prevent_default();
+            event.stop_propagation();
+            run();
+        }
+    };
+    let outdated = move || {
+        let is_changed = tested.with(|spec| state.document.with(|it| it["spec"] != *spec));
+        (is_changed && outcome.with(Option::is_some)).then_some(words.outdated)
+    };
+    let result = move || {
+        outcome.get().map(|outcome| match outcome {
+            Ok(it) => report(it, tested.read_untracked()["source"].as_str().unwrap_or_default()),
+            Err(problem) => failure(problem),
+        })
+    };
+    view! {
+        <section class="stack script-test" aria-label=words.title on:keydown=on_key>
+            <h2>{words.title}</h2>
+            <p class="hint">{words.hint}</p>
+            {inputs(sample)}
+            <div class="button-row start">
+                <Button text=words.run busy press=run />
+                <span class="quiet small">{outdated}</span>
+            </div>
+            <div class="stack" aria-live="polite">{result}</div>
+        </section>
+    }
+    .into_any()
+}
+
+async fn send(client: &Client, name: &str, test: &Value) -> Result<ScriptTestReport, ClientError> {
+    let path = [Kind::Script.plural(), name, "test"];
+    client.send(&Request::api(Method::POST, path).json(test)?).await?.json()
+}
+
+fn inputs(sample: Sample) -> AnyView {
+    let words = Words::chosen();
+    let request = vec![
+        line(words.method, sample.method),
+        line(words.host, sample.host),
+        line(words.path, sample.path),
+        line(words.address, sample.address),
+    ];
+    let more = vec![
+        area(words.body, sample.body, ""),
+        area(words.shared, sample.shared, r#"{"stock": 5}"#),
+        line(words.member_status, sample.member_status),
+        area(words.member_body, sample.member_body, ""),
+    ];
+    view! {
+        <div class="script-sample">{request}</div>
+        {area(words.headers, sample.headers, "X-Canary: 1")}
+        <details class="fold">
+            <summary>{words.more}</summary>
+            <div class="script-sample wide">{more}</div>
+            <label class="check">
+                <input type="checkbox" bind:checked=sample.is_over_limit />
+                <span>{words.over_limit}</span>
+            </label>
+        </details>
+    }
+    .into_any()
+}
+
+fn line(label: &'static str, value: RwSignal<String>) -> AnyView {
+    view! { <TextField label value /> }.into_any()
+}
+
+fn area(label: &'static str, value: RwSignal<String>, placeholder: &'static str) -> AnyView {
+    let (id, error) = (fresh_id(), Signal::stored(None::<String>));
+    view! {
+        <Labelled label id=id.clone() hint=None error>
+            <textarea
+                id=id
+                rows="2"
+                spellcheck="false"
+                autocapitalize="off"
+                placeholder=placeholder
+                on:input=move |event| value.set(event_target_value(&event))
+            ></textarea>
+        </Labelled>
+    }
+    .into_any()
+}
+
+fn failure(problem: Problem) -> AnyView {
+    let title = Words::chosen().failed;
+    if problem.errors.is_empty() {
+        return view! { <Failure title problem /> }.into_any();
+    }
+    let item = |error: &FieldError| {
+        let (pointer, text) = (error.pointer.clone(), (texts().fault)(error));
+        view! { <li><code>{pointer}</code> " " {text}</li> }
+    };
+    let items: Vec<_> = problem.errors.iter().map(item).collect();
+    notice(title.to_owned(), view! { <ul>{items}</ul> }.into_any())
+}
+
+fn report(report: ScriptTestReport, source: &str) -> AnyView {
+    let words = Words::chosen();
+    let error = report.error.map(|error| script_error(error, source));
+    let request = report.request.map(|it| {
+        let start = format!("{} {}\nhost: {}", it.method, it.path, it.host);
+        let mut headers = it.headers;
+        headers.remove("host");
+        message_text(&start, &headers, &it.body)
+    });
+    let response =
+        report.response.map(|it| message_text(&it.status.to_string(), &it.headers, &it.body));
+    view! {
+        {error}
+        {handlers(report.handlers)}
+        <div class="script-sample wide">
+            {message(words.forwarded, request, words.not_forwarded)}
+            {message(words.response, response, words.closed)}
+        </div>
+    }
+    .into_any()
+}
+
+fn script_error(error: ScriptError, source: &str) -> AnyView {
+    let title = match error.line {
+        Some(line) => say!("The script failed on line {line}", "脚本在第 {line} 行出错"),
+        None => say!("The script failed", "脚本出错"),
+    };
+    let code = error.line.and_then(|line| source.lines().nth(line.checked_sub(1)? as usize));
+    let code = code.map(|code| code.trim().to_owned());
+    let text = view! {
+        <p lang="en">{error.message}</p>
+        <code>{code}</code>
+    };
+    notice(title, text.into_any())
+}
+
+fn notice(title: String, text: AnyView) -> AnyView {
+    view! {
+        <div class="notice bad">
+            <Icon symbol=Symbol::Warning />
+            <div><strong>{title}</strong> {text}</div>
+        </div>
+    }
+    .into_any()
+}
+
+fn handlers(runs: Vec<HandlerRun>) -> AnyView {
+    let words = Words::chosen();
+    if runs.is_empty() {
+        return view! { <p class="quiet">{words.no_handlers}</p> }.into_any();
+    }
+    let heads = vec![(words.handler, ""), (words.time, "number"), (words.actions, "")];
+    let row = |run: HandlerRun| {
+        let time = format!("{} µs", format::count(run.time_us));
+        let actions =
+            if run.actions.is_empty() { "–".to_owned() } else { run.actions.join("\n") };
+        view! {
+            <tr>
+                <th scope="row"><code>{run.handler}</code></th>
+                <td class="number">{time}</td>
+                <td class="script-text" lang="en">{actions}</td>
+            </tr>
+        }
+    };
+    let rows = runs.into_iter().map(row).collect_view();
+    view! { <Table caption=words.handlers heads>{rows}</Table> }.into_any()
+}
+
+fn message(title: &'static str, text: Option<String>, absent: &'static str) -> AnyView {
+    let content = match text {
+        Some(text) => view! { <pre class="script-text">{text}</pre> }.into_any(),
+        None => view! { <p class="quiet">{absent}</p> }.into_any(),
+    };
+    view! { <div class="script-message" role="group" aria-label=title><strong>{title}</strong> {content}</div> }
+        .into_any()
+}

@@ -1,0 +1,34 @@
+//! Settings of the filter that runs scripts.
+
+use serde::{Deserialize, Serialize};
+
+use super::FilterSettings;
+use crate::config::Kind;
+use crate::message;
+use crate::spec::script::validate_scripts;
+use crate::validate::FieldErrors;
+
+/// Runs scripts for HTTP requests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LuaScripts {
+    /// Names of the scripts (1 to 8). They see requests in this order, and responses in reverse order.
+    pub scripts: Vec<String>,
+}
+
+impl FilterSettings for LuaScripts {
+    fn validate(&self, errors: &mut FieldErrors) {
+        errors.require(!self.scripts.is_empty(), "scripts", "required", || {
+            message!("field.required", "is required")
+        });
+        validate_scripts(errors, "scripts", &self.scripts);
+    }
+
+    fn visit_references(&self, visit: &mut dyn FnMut(&str, Kind, &str)) {
+        for (i, name) in self.scripts.iter().enumerate() {
+            visit(&format!("/scripts/{i}"), Kind::Script, name);
+        }
+    }
+}

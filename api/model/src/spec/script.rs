@@ -1,0 +1,196 @@
+//! Scripts: Luau programs that run for connections and HTTP requests.
+//!
+//! The source is compiled by the API server, because this crate also runs in browsers.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::{Kind, Reference};
+use crate::message;
+use crate::resource::Spec;
+use crate::spec::certificate::Sealed;
+use crate::validate::{self, FieldErrors};
+
+/// Maximum size of a script's source, in bytes.
+pub const SOURCE_MAX_BYTES: usize = 256 * 1024;
+/// The highest time limit of a call, in microseconds.
+pub const TIME_MAX_US: u32 = 10_000;
+/// The highest limit on a buffered body, in bytes.
+pub const BODY_MAX_BYTES: u32 = 1024 * 1024;
+/// Maximum number of scripts in one list.
+const SCRIPT_MAX_COUNT: usize = 8;
+/// Maximum number of pools, regions and parameters of a script.
+const LIST_MAX_COUNT: usize = 64;
+
+/// A Lua (Luau) script. It runs where a virtual server or a rule references it.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ScriptSpec {
+    /// Source code (up to 256 KiB). It defines handlers such as `on_request`.
+    pub source: String,
+    /// What happens when the script raises an error or exceeds a limit.
+    #[serde(default)]
+    pub on_error: OnScriptError,
+    /// Values that the script reads from the `parameters` table (up to 64, each up to 4,096 bytes).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub parameters: BTreeMap<String, String>,
+    /// Pools that the script may select or send subrequests to (up to 64).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<String>,
+    /// Regions that the script may pass to `client.in_region` (up to 64).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub regions: Vec<String>,
+    /// Key for `crypto.sign` (16 to 1,024 bytes). Write-only and stored encrypted; the script cannot read it. If omitted
+    /// in an update, the current key is kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// The key, encrypted with the cluster key. Set by the server only, never returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_sealed: Option<Sealed>,
+    /// Resource limits.
+    #[serde(default)]
+    pub limits: ScriptLimits,
+}
+
+/// What happens when a script fails.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum OnScriptError {
+    /// The request gets 500, or the connection is reset.
+    #[default]
+    FailClosed,
+    /// The failed handler's changes are discarded, and the request continues without the script.
+    FailOpen,
+}
+
+/// Resource limits of a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct ScriptLimits {
+    /// CPU time per handler call, in microseconds (100 to 10,000). Waiting for a subrequest does not count. The worker
+    /// serves nothing else during this time.
+    pub time_max_us: u32,
+    /// Steps per handler call (100 to 10,000,000). Each loop iteration, function call and return is one step.
+    pub step_max_count: u32,
+    /// Memory per worker, in bytes (1 to 64 MiB), including garbage that has not been collected yet.
+    pub memory_max_bytes: u32,
+    /// Size of a buffered request, response or subrequest body, in bytes (up to 1 MiB).
+    pub body_max_bytes: u32,
+    /// Entries in the script's shared table (1 to 100,000).
+    pub entry_max_count: u32,
+}
+
+impl Default for ScriptLimits {
+    fn default() -> Self {
+        Self {
+            time_max_us: 1_000,
+            step_max_count: 1_000_000,
+            memory_max_bytes: 16 << 20,
+            body_max_bytes: 64 << 10,
+            entry_max_count: 10_000,
+        }
+    }
+}
+
+impl ScriptSpec {
+    /// A script with the default settings.
+    pub fn new(source: impl Into<String>) -> Self {
+        Self { source: source.into(), ..Self::default() }
+    }
+}
+
+impl fmt::Debug for ScriptSpec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ScriptSpec").field("on_error", &self.on_error).finish_non_exhaustive()
+    }
+}
+
+impl Spec for ScriptSpec {
+    const KIND: Kind = Kind::Script;
+
+    fn validate(&self, errors: &mut FieldErrors) {
+        errors.length("source", self.source.len(), 1, SOURCE_MAX_BYTES);
+        errors.count("parameters", self.parameters.len(), 0, LIST_MAX_COUNT);
+        errors.within("parameters", |errors| {
+            for (name, value) in self.parameters.iter().take(LIST_MAX_COUNT) {
+                validate::name(errors, name, name);
+                errors.length(name, value.len(), 0, 4_096);
+            }
+        });
+        validate_names(errors, "pools", &self.pools, LIST_MAX_COUNT);
+        validate_names(errors, "regions", &self.regions, LIST_MAX_COUNT);
+        if let Some(secret) = &self.secret {
+            errors.length("secret", secret.len(), 16, 1_024);
+        }
+        let limits = self.limits;
+        errors.within("limits", |errors| {
+            errors.range("time_max_us", limits.time_max_us, 100, TIME_MAX_US);
+            errors.range("step_max_count", limits.step_max_count, 100, 10_000_000);
+            errors.range("memory_max_bytes", limits.memory_max_bytes, 1 << 20, 64 << 20);
+            errors.range("body_max_bytes", limits.body_max_bytes, 0, BODY_MAX_BYTES);
+            errors.range("entry_max_count", limits.entry_max_count, 1, 100_000);
+        });
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        let pools = list_references("/spec/pools", Kind::Pool, &self.pools);
+        pools.chain(list_references("/spec/regions", Kind::Region, &self.regions)).collect()
+    }
+
+    fn inherit(&mut self, previous: &Self) {
+        if self.secret.is_none() && self.secret_sealed.is_none() {
+            self.secret_sealed.clone_from(&previous.secret_sealed);
+        }
+    }
+
+    fn redact(&mut self) {
+        (self.secret, self.secret_sealed) = (None, None);
+    }
+
+    fn sealed(&self) -> Option<&Sealed> {
+        self.secret_sealed.as_ref()
+    }
+
+    fn sealed_mut(&mut self) -> Option<&mut Sealed> {
+        self.secret_sealed.as_mut()
+    }
+
+    fn server_only_field(&self) -> Option<&'static str> {
+        self.secret_sealed.as_ref().map(|_| "secret_sealed")
+    }
+}
+
+/// A reference for each of `names`, which are the list at `pointer`.
+pub(crate) fn list_references<'a>(
+    pointer: &'a str,
+    kind: Kind,
+    names: &'a [String],
+) -> impl Iterator<Item = Reference> + 'a {
+    let names = names.iter().enumerate();
+    names.map(move |(i, name)| Reference::new(format!("{pointer}/{i}"), kind, name))
+}
+
+/// Validates a list of scripts to run.
+pub(crate) fn validate_scripts(errors: &mut FieldErrors, segment: &str, names: &[String]) {
+    validate_names(errors, segment, names, SCRIPT_MAX_COUNT);
+}
+
+fn validate_names(errors: &mut FieldErrors, segment: &str, names: &[String], max_count: usize) {
+    errors.count(segment, names.len(), 0, max_count);
+    errors.within(segment, |errors| {
+        for (i, name) in names.iter().enumerate().take(max_count) {
+            validate::name(errors, &i.to_string(), name);
+            errors.require(!names[..i].contains(name), i, "duplicate", || {
+                message!("field.duplicate", "is a duplicate of an earlier entry")
+            });
+        }
+    });
+}

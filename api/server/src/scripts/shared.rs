@@ -1,0 +1,100 @@
+//! Reading and writing a script's shared table. Neither needs a quorum.
+
+use std::time::Duration;
+
+use axum::http::{Method, StatusCode};
+use ballast_model::script::{KEY_MAX_BYTES, SharedWrite, SharedWriteReport};
+use ballast_model::{FieldErrors, Kind, Role, message};
+use serde_json::json;
+
+use super::sync::{self, Stored};
+use crate::cache::gather;
+use crate::call::Call;
+use crate::failure::{self, Answer, Failure};
+use crate::history::accesses;
+use crate::openapi::schema;
+use crate::route::{Access, Route};
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+const BODY_MAX_BYTES: usize = 16 * 1024;
+
+pub(super) fn routes() -> [Route; 2] {
+    let (path, operator) = ("/api/v1/scripts/{name}/shared", Access::AtLeast(Role::Operator));
+    [
+        Route::new(Method::GET, path, operator, async |call| list(&call).await)
+            .described("read_shared_table", "Lists the entries of a script's shared table")
+            .for_limited()
+            .with_parameters(&["prefix"])
+            .with_own_parameters(|_| {
+                let schema = json!({ "type": "string", "maxLength": KEY_MAX_BYTES });
+                Some((schema, "Only keys that start with this"))
+            })
+            .answers("200", "The entries", schema("SharedEntries")),
+        Route::new(Method::POST, path, operator, async |call| write(&call).await)
+            .described("write_shared_table", "Sets or deletes an entry of a script's shared table")
+            .for_limited()
+            .reads(BODY_MAX_BYTES)
+            .takes(schema("SharedWrite"))
+            .answers("200", "The nodes that have the entry", schema("SharedWriteReport")),
+    ]
+}
+
+/// The script's uid. The table of a shared script holds the data of every team that uses it, so only its owners get it.
+fn uid(call: &Call) -> Answer<String> {
+    let snapshot = call.snapshot();
+    let script = snapshot.state.config.scripts.get(call.name());
+    let own = script.filter(|script| call.scope().owns(&script.labels));
+    own.map(|script| script.uid.clone()).ok_or_else(|| Failure::missing(Kind::Script, call.name()))
+}
+
+async fn list(call: &Call) -> Answer {
+    let query = (uid(call)?, call.parameter("prefix").unwrap_or_default().to_owned());
+    let mut entries = sync::list_here(&*call.app.node, &query);
+    if entries.is_none() {
+        let all = gather(&call.app.store, (sync::LIST, &query), TIMEOUT, Ok(entries)).await;
+        entries = all.into_iter().find_map(|(_, result)| result.ok().flatten());
+    }
+    failure::json(StatusCode::OK, &entries.ok_or_else(|| unavailable(call.name()))?)
+}
+
+async fn write(call: &Call) -> Answer {
+    let (name, request) = (call.name(), (uid(call)?, call.json::<SharedWrite>()?));
+    let mut errors = FieldErrors::default();
+    request.1.validate(&mut errors);
+    if !errors.is_empty() {
+        return Err(Failure::invalid(errors));
+    }
+    // Keys and values are left out, because they can be session IDs.
+    accesses::wrote_shared(call, name).await;
+    let local = Ok(sync::write_here(&*call.app.node, &request));
+    let (mut report, mut is_full) = (SharedWriteReport::default(), false);
+    for (node, result) in gather(&call.app.store, (sync::WRITE, &request), TIMEOUT, local).await {
+        is_full |= matches!(result, Ok(Stored::Full));
+        match result {
+            Ok(Stored::Yes) => report.nodes.push(node),
+            _ => report.pending_nodes.push(node),
+        }
+    }
+    match (report.nodes.is_empty(), is_full) {
+        (false, _) => failure::json(StatusCode::OK, &report),
+        (true, false) => Err(unavailable(name)),
+        (true, true) => {
+            let detail = message!(
+                "script.table_full",
+                "the shared table of script {name} is full; delete entries or raise \
+                 limits.entry_max_count",
+                name
+            );
+            Err(Failure::new(409, "table_full", "Table full", detail))
+        }
+    }
+}
+
+fn unavailable(name: &str) -> Failure {
+    let detail = message!(
+        "script.table_unavailable",
+        "no traffic node has the shared table of script {name} yet; check the nodes and try again",
+        name
+    );
+    Failure::new(409, "table_unavailable", "Table unavailable", detail)
+}

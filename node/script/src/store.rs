@@ -1,0 +1,123 @@
+//! The compiled scripts of a node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+use arc_swap::ArcSwap;
+use ballast_model::script::ScriptStatus;
+use ballast_model::{Config, Resource, ScriptSpec, Sealed};
+use ballast_policy::CompiledRegion;
+use ballast_policy::limiter::{Admission, Rate};
+
+use crate::exchange::Handler;
+use crate::script::{Bindings, Lasting, Script};
+use crate::table::SharedTable;
+
+/// Counts a request against the cluster-wide rate limit of a key.
+pub type Limiter = Arc<dyn Fn(&[u8], Rate) -> Admission + Send + Sync>;
+
+#[derive(Clone)]
+struct Entry {
+    revision: u64,
+    lasting: Arc<Lasting>,
+    compiled: Result<Arc<Script>, String>,
+}
+
+/// The compiled scripts of a node, with their shared tables and statistics.
+#[derive(Default)]
+pub struct ScriptStore {
+    by_name: ArcSwap<BTreeMap<String, Entry>>,
+    limiter: OnceLock<Limiter>,
+}
+
+impl fmt::Debug for ScriptStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.by_name.load().keys()).finish()
+    }
+}
+
+impl ScriptStore {
+    /// Sets the rate limits that scripts use. Call it once, before the first update.
+    pub fn set_limiter(&self, limiter: Limiter) {
+        self.limiter.get_or_init(|| limiter);
+    }
+
+    /// Compiles the scripts that have changed, and gives all of them their current regions.
+    pub fn update(
+        &self,
+        config: &Config,
+        unseal: &dyn Fn(&Sealed) -> Option<Vec<u8>>,
+        region: &dyn Fn(&str) -> Option<CompiledRegion>,
+    ) {
+        let (before, mut after) = (self.by_name.load(), BTreeMap::new());
+        for resource in config.scripts.iter() {
+            let known = before.get(&resource.name).filter(|it| it.lasting.uid == resource.uid);
+            let entry = match known {
+                Some(known) if known.revision == resource.revision => known.clone(),
+                _ => self.compile(resource, known, unseal),
+            };
+            if let Ok(script) = &entry.compiled {
+                let names = resource.spec.regions.iter();
+                let regions = names.filter_map(|name| Some((name.clone(), region(name)?)));
+                script.program.regions.store(Arc::new(regions.collect()));
+            }
+            after.insert(resource.name.clone(), entry);
+        }
+        self.by_name.store(Arc::new(after));
+    }
+
+    fn compile(
+        &self,
+        resource: &Resource<ScriptSpec>,
+        previous: Option<&Entry>,
+        unseal: &dyn Fn(&Sealed) -> Option<Vec<u8>>,
+    ) -> Entry {
+        let Resource { name, uid, spec, revision, .. } = resource;
+        let lasting = match previous {
+            Some(previous) => Arc::clone(&previous.lasting),
+            None => Arc::new(Lasting { uid: uid.clone(), ..Lasting::default() }),
+        };
+        lasting.table.set_capacity(spec.limits.entry_max_count as usize);
+        lasting.stats.forget_last_error();
+        let bindings = Bindings {
+            lasting: Arc::clone(&lasting),
+            limiter: self.limiter.get().cloned(),
+            secret: spec.secret_sealed.as_ref().and_then(unseal),
+        };
+        let compiled = Script::compile(name, spec, bindings, false).map(Arc::new);
+        let compiled = compiled.map_err(|error| format!("script {name} cannot be loaded: {error}"));
+        Entry { revision: *revision, lasting, compiled }
+    }
+
+    /// The scripts called `names`.
+    ///
+    /// # Errors
+    /// One is missing, or cannot be loaded on this node.
+    pub fn scripts(&self, names: &[String]) -> Result<Vec<Arc<Script>>, String> {
+        let by_name = self.by_name.load();
+        let find = |name: &String| match by_name.get(name) {
+            Some(entry) => entry.compiled.clone(),
+            None => Err(format!("script {name} does not exist")),
+        };
+        names.iter().map(find).collect()
+    }
+
+    /// The shared table of each script, by its uid.
+    pub fn tables(&self) -> BTreeMap<String, Arc<SharedTable>> {
+        let by_name = self.by_name.load();
+        by_name.values().map(|it| (it.lasting.uid.clone(), Arc::clone(&it.lasting.table))).collect()
+    }
+
+    /// The statistics of each script.
+    pub fn statuses(&self) -> Vec<ScriptStatus> {
+        let status = |(name, entry): (&String, &Entry)| {
+            let defines = |it: &Handler| entry.compiled.as_ref().is_ok_and(|own| own.defines(*it));
+            let mut status = entry.lasting.stats.status(Handler::ALL.into_iter().filter(defines));
+            status.name.clone_from(name);
+            (status.entry_count, status.refused_writes_total) = entry.lasting.table.counts();
+            status
+        };
+        self.by_name.load().iter().map(status).collect()
+    }
+}

@@ -1,0 +1,109 @@
+//! Scripts on a cluster: shared tables, rate limits, the status, and changes under load.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use ballast_model::NodeRole;
+use ballast_test_support::{Cluster, Lab, NodeOptions, wait_for};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+const LIMIT: Duration = Duration::from_secs(30);
+const SECRET: &str = "a key that scripts cannot read";
+const SOURCE: &str = "function on_connect() if shared.get('banned') then close() end end
+function on_request()
+  local path = request.path()
+  if path == '/set' then shared.set('note', request.query('value')) end
+  if path == '/once' and not limit('once', 1 / 3600) then respond(429) end
+  if path == '/sign' then redirect('/' .. crypto.hex(crypto.sign('sha256', 'x'))) end
+  if path == '/fail' then error('broken') end
+  respond(200, `{parameters.version} {shared.get('stock')} {shared.get('note')}`)
+end";
+
+fn configuration(port: u16, source: &str, version: u32) -> Value {
+    json!({
+        "scripts": [{"name": "shop", "spec": {"source": source, "secret": SECRET,
+            "parameters": {"version": format!("v{version}")}, "limits": {"time_max_us": 10_000}}}],
+        "virtual_servers": [{"name": "shop", "spec": {
+            "protocol": "http", "addresses": ["0.0.0.0"], "ports": [port],
+            "connection_scripts": ["shop"], "http": {"filters": {"lua": {"scripts": ["shop"]}}}}}],
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scripts_share_their_state_and_report_their_errors() -> Result<()> {
+    let (lab, options) = (Lab::loopback()?, NodeOptions::new(NodeRole::Traffic));
+    let mut cluster =
+        Cluster::form(&lab, &[("a", options.clone()), ("b", options)], |_| ()).await?;
+    let port = cluster.nodes[0].host().free_port()?;
+    let [a, b] = [0, 1].map(|node| SocketAddr::from((cluster.nodes[node].host().ip(), port)));
+    let invalid = cluster.apply(&configuration(port, "\nlocal x = = 1", 0)).await.err();
+    ensure!(format!("{invalid:?}").contains("line 2, column 11"), "{invalid:?}");
+    cluster.apply(&configuration(port, SOURCE, 0)).await?;
+
+    let ctl = cluster.ctl();
+    ctl.run(["script", "set", "shop", "stock", "7"]).await?;
+    ensure!(get(b, "/").await?.ends_with("v0 7 nil"));
+    get(a, "/set?value=hello").await?;
+    until(b, "/", "v0 7 hello").await?;
+    ensure!(ctl.run(["script", "entries", "shop"]).await?.contains("\"hello\""));
+    ensure!(get(a, "/once").await?.starts_with("HTTP/1.1 200 "));
+    ensure!(get(a, "/once").await?.starts_with("HTTP/1.1 429 "));
+
+    // The secret signs, but appears neither in reads nor through `explain`.
+    ensure!(get(a, "/sign").await?.starts_with("HTTP/1.1 302 "));
+    let explain = json!({"virtual_server": "shop", "host": "a", "path": "/sign"});
+    let report = cluster.client().explain(&serde_json::from_value(explain)?).await?;
+    ensure!(report.filters == ["lua: shop on_request: redirects"], "{:?}", report.filters);
+    ensure!(!ctl.json(&["get", "script", "shop"]).await?.to_string().contains("secret"));
+    ensure!(ctl.run(["script", "test", "shop", "--shared", "stock=3"]).await?.contains("v0 3 nil"));
+
+    ensure!(get(b, "/fail").await?.starts_with("HTTP/1.1 500 "));
+    let is_failure = |it: &ballast_model::Diagnostic| {
+        it.code == "script_failing" && it.parameters["error"] == "shop:7: broken"
+    };
+    cluster.wait_for_status("the error", LIMIT, |it| it.diagnostics.iter().any(is_failure)).await?;
+    ensure!(ctl.run(["get", "script", "shop"]).await?.contains("last: shop:7: broken"));
+
+    ctl.run(["script", "set", "shop", "banned", "true"]).await?;
+    ensure!(get(b, "/").await.unwrap_or_default().is_empty());
+    ctl.run(["script", "unset", "shop", "banned"]).await?;
+
+    // No request fails while the script is replaced, and the table outlasts revisions and a restart.
+    let replace = async {
+        for version in 1..=5 {
+            cluster.apply(&configuration(port, SOURCE, version)).await?;
+        }
+        anyhow::Ok(())
+    };
+    let load = async {
+        loop {
+            let response = get(b, "/").await?;
+            ensure!(response.ends_with(" 7 hello"), "{response}");
+            if response.ends_with("v5 7 hello") {
+                return Ok(());
+            }
+        }
+    };
+    tokio::time::timeout(LIMIT, async { tokio::try_join!(replace, load) }).await??;
+    cluster.node("b")?.restart(LIMIT).await?;
+    until(b, "/", "v5 7 hello").await
+}
+
+/// Waits for a response with this body.
+async fn until(address: SocketAddr, path: &str, body: &str) -> Result<()> {
+    let end = format!("\r\n\r\n{body}");
+    wait_for(body, LIMIT, async || get(address, path).await.is_ok_and(|it| it.ends_with(&end)))
+        .await
+}
+
+async fn get(address: SocketAddr, path: &str) -> Result<String> {
+    let mut stream = TcpStream::connect(address).await?;
+    let request = format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
+}

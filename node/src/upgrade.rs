@@ -35,6 +35,7 @@ mod lingering;
 mod moved;
 mod past;
 mod predecessor;
+mod shared_tables;
 
 pub(crate) use predecessor::PredecessorChannel;
 
@@ -195,7 +196,8 @@ impl Node {
             talk.pass(&sockets.open, false).await?;
             talk.pass(&sockets.kept, true).await?;
         }
-        let learned = self.pack_learned(Learned::All).await;
+        let mut tables = shared_tables::Sender::default();
+        let learned = self.pack_state(Learned::All, &mut tables).await;
         let parcels: Vec<_> = learned.iter().chain([&members]).map(AsFd::as_fd).collect();
         talk.say(&ToNew::Go { index }, &parcels).await?;
         talk.expect(&ToOld::Serving).await?;
@@ -215,7 +217,7 @@ impl Node {
         talk.until = Instant::now() + DONE_LIMIT;
         let rest = async {
             self.hand_sessions_over(talk).await?;
-            let changes = self.pack_learned(Learned::SinceThen).await;
+            let changes = self.pack_state(Learned::SinceThen, &mut tables).await;
             let changes: Vec<BorrowedFd<'_>> = changes.iter().map(AsFd::as_fd).collect();
             talk.say(&ToNew::Done, &changes).await
         };
@@ -249,6 +251,13 @@ impl Node {
         }
         tracing::info!(count, "handed over UDP sessions");
         Ok(())
+    }
+
+    /// The shared tables, if any, and then [`Self::pack_learned`]. The new process takes them from the end, and versions
+    /// without scripts take only the last.
+    async fn pack_state(&self, which: Learned, tables: &mut shared_tables::Sender) -> Vec<OwnedFd> {
+        let Some(learned) = self.pack_learned(which).await else { return Vec::new() };
+        tables.pack(self.shared.traffic.as_deref()).await.into_iter().chain([learned]).collect()
     }
 
     /// What is known of clients and rate limits; none on a node without traffic, or where it can't be had.

@@ -240,6 +240,19 @@ limits! {
         pub const TICKET_KEY_MAX_COUNT: usize = 3;
     }
 
+    "Scripts" {
+        /// Maximum size of a script's source, in bytes.
+        pub const SCRIPT_SOURCE_MAX_BYTES: usize = 256 * 1024;
+        /// Maximum scripts in a `lua` filter or in `connection_scripts`.
+        pub const SCRIPT_MAX_COUNT: usize = 8;
+        /// Maximum entries in each of a script's `pools`, `regions` and `parameters`.
+        pub const SCRIPT_LIST_MAX_COUNT: usize = 64;
+        /// Maximum `time_max_us` of a script.
+        pub const SCRIPT_TIME_MAX_US: u32 = 10_000;
+        /// Maximum `body_max_bytes` of a script.
+        pub const SCRIPT_BODY_MAX_BYTES: u32 = 1024 * 1024;
+    }
+
     "History and audit" {
         /// Maximum length of a change note, in bytes.
         pub const NOTE_MAX_BYTES: usize = 1_024;

@@ -35,6 +35,7 @@ mod monitors;
 mod paths;
 mod pools;
 mod rules;
+mod scripts;
 mod variables;
 mod warning;
 
@@ -202,6 +203,7 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
     warnings.extend(loops::warnings(config, drafts));
     warnings.extend(modes::warnings(config, drafts));
     warnings.extend(paths::warnings(config, drafts));
+    warnings.extend(scripts::warnings(config, drafts));
     let mut plan = Plan { index, items, ..Plan::default() };
     plan.warn(warnings);
     plan

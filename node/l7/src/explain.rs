@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use ballast_balance::{CookieName, CookieTag, NoMember, PickInput, PickState, Pool, Priority};
-use ballast_filters::Destination;
+use ballast_filters::{Destination, Selection};
 use ballast_http::HeadersRef;
 use ballast_model::explain::{ExplainReport, ExplainRequest, ExplainStep};
 use ballast_model::{Message, Persistence, message};
@@ -168,6 +168,7 @@ fn pass(
         persistence: &server.persistence,
         variable: None,
         priority: server.queue_priority,
+        selection: Selection::default(),
     };
     let mut dry_run = Some(DryRun::new(inbound));
     let mut body_max_bytes = server.http.body_max_bytes;
@@ -214,7 +215,7 @@ fn pass(
         Err(failure) => Destination::Rejected(failure.reason),
     };
     if let Some(dry_run) = dry_run
-        && let Some(status) = dry_run.run(destination, runner.now_ms, &mut route.slot, report)?
+        && let Some(status) = dry_run.run(destination, runner.now_ms, &mut route, report)?
     {
         return Ok(Some(status));
     }
@@ -236,6 +237,7 @@ struct Route<'a> {
     /// The value that `variable` persistence uses.
     variable: Option<Box<[u8]>>,
     priority: Priority,
+    selection: Selection,
 }
 
 impl<'a> Route<'a> {
@@ -303,7 +305,12 @@ impl<'a> Route<'a> {
         let tag = (self.slot.id != server.pool.id).then(|| pool.cookie_tag());
         report.pool = Some(pool.name().to_owned());
         report.members = pool.statuses(now_ms).collect();
-        let client = Client::new(self.persistence, inbound, self.variable.as_deref());
+        let by_key = persistence::of_selection(&self.selection);
+        let client = match &by_key {
+            Some((persistence, key)) => Client::new(persistence, inbound, Some(key)),
+            None => Client::new(self.persistence, inbound, self.variable.as_deref()),
+        };
+        let selected = persistence::selected_member(&pool, &self.selection);
         let own = match client.known(&pool) {
             Some(known) => pool.persistence_table().peek(known, now_ms),
             None => client.cookie(tag),
@@ -313,7 +320,7 @@ impl<'a> Route<'a> {
             true => None,
             false => client.inherited(&pool, siblings, now_ms),
         };
-        let persistent = inherited.or(own);
+        let persistent = selected.or(inherited).or(own);
         let key = pool.hash_key().and_then(|wanted| {
             key::of_request(wanted, head.target.of_head(raw), HeadersRef { bytes: raw, fields })
         });
@@ -333,6 +340,17 @@ impl<'a> Route<'a> {
         }
         report.member = Some(picked.member.name.to_string());
         let mut why = match (picked.persistent, persistent, self.persistence) {
+            (true, ..) if selected.is_some() => {
+                message!("explain.by_script", "selected by a script")
+            }
+            (false, ..) if self.selection.member.is_some() => message!(
+                "explain.script_member_unavailable",
+                "{why}; the member that the script selected is unavailable",
+                why = why_chosen(&pool, now_ms)
+            ),
+            (true, ..) if by_key.is_some() => {
+                message!("explain.by_script_key", "selected by persistence on a script's key")
+            }
             (true, ..) if inherited.is_some() => message!(
                 "explain.by_other_pool",
                 "selected because the client already has a persistent session on this server"

@@ -12,7 +12,7 @@ use ballast_policy::limiter::{Admission, Rate};
 
 use crate::exchange::Handler;
 use crate::script::{Bindings, Lasting, Script};
-use crate::table::SharedTable;
+use crate::table::{Record, SharedTable};
 
 /// Counts a request against the cluster-wide rate limit of a key.
 pub type Limiter = Arc<dyn Fn(&[u8], Rate) -> Admission + Send + Sync>;
@@ -107,6 +107,26 @@ impl ScriptStore {
     pub fn tables(&self) -> BTreeMap<String, Arc<SharedTable>> {
         let by_name = self.by_name.load();
         by_name.values().map(|it| (it.lasting.uid.clone(), Arc::clone(&it.lasting.table))).collect()
+    }
+
+    /// The changes to each table, by uid, for the process that replaces this one. `positions` records what was exported,
+    /// so that the next call returns only later changes.
+    pub fn export(&self, positions: &mut BTreeMap<String, u64>) -> BTreeMap<String, Vec<Record>> {
+        let changes = |(uid, table): (String, Arc<SharedTable>)| {
+            let position = positions.entry(uid.clone()).or_default();
+            let records;
+            (records, *position) = table.changes(*position, usize::MAX);
+            (uid, records)
+        };
+        self.tables().into_iter().map(changes).collect()
+    }
+
+    /// Merges another process's [`export`](Self::export).
+    pub fn import(&self, mut changes: BTreeMap<String, Vec<Record>>) {
+        let now_ms = ballast_clock::now_ms();
+        for (uid, table) in self.tables() {
+            changes.remove(&uid).into_iter().flatten().for_each(|it| table.merge(it, now_ms));
+        }
     }
 
     /// The statistics of each script.

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 
-use ballast_model::spec::script::TIME_MAX_US;
+use ballast_model::limits::SCRIPT_TIME_MAX_US;
 use mlua::chunk::{ChunkMode, Compiler};
 use mlua::{Function, IntoLuaMulti, Lua, LuaOptions, StdLib, Table, Thread, Value, VmState};
 
@@ -32,7 +32,7 @@ const REMOVED: [&str; 8] = [
 
 /// For the top level of a script when it is checked.
 pub(crate) const CHECK_ALLOWANCE: Allowance =
-    Allowance { time: Duration::from_micros(TIME_MAX_US as u64), step_count: 1_000_000 };
+    Allowance { time: Duration::from_micros(SCRIPT_TIME_MAX_US as u64), step_count: 1_000_000 };
 /// For the top level on a worker. It is higher, so that a script that passed the check also loads on a slower node.
 const LOAD_ALLOWANCE: Allowance =
     Allowance { time: CHECK_ALLOWANCE.time.saturating_mul(4), step_count: 1_000_000 };

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::moved;
+use super::{moved, shared_tables};
 use crate::assembly::Node;
 use crate::traffic::Traffic;
 use crate::traffic::known::Known;
@@ -52,6 +52,8 @@ pub(crate) struct Go {
     sockets: HandoverSockets,
     /// What is known of clients and rate limits, packed.
     learned: Option<OwnedFd>,
+    /// The shared tables of scripts, packed.
+    tables: Option<OwnedFd>,
 }
 
 impl PredecessorChannel {
@@ -96,7 +98,7 @@ impl PredecessorChannel {
         };
         let parcel = parcels.pop().context("the old process sent no member state")?;
         let known = tokio::task::spawn_blocking(move || unpack(parcel)).await??;
-        Ok(Go { index, known, sockets, learned: parcels.pop() })
+        Ok(Go { index, known, sockets, learned: parcels.pop(), tables: parcels.pop() })
     }
 
     /// Accepts clients, then takes the traffic groups over.
@@ -113,6 +115,7 @@ impl PredecessorChannel {
             if go.index > 0 {
                 traffic.wait_applied(go.index).await;
                 learn(traffic, go.learned).await;
+                shared_tables::receive(traffic, go.tables).await;
                 traffic.adopt_from_predecessor(&node.shared.config.name, &go.known).await;
             }
         }
@@ -156,7 +159,8 @@ impl PredecessorChannel {
                     traffic.plane.adopt_sessions(sessions.collect()).await;
                 }
                 (Ok((ToNew::Done, mut parcels)), Some(traffic)) => {
-                    return learn(traffic, parcels.pop()).await;
+                    learn(traffic, parcels.pop()).await;
+                    return shared_tables::receive(traffic, parcels.pop()).await;
                 }
                 (Ok((ToNew::Done, _)), None) => return,
                 (Ok((other, _)), _) => {

@@ -3,8 +3,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use ballast_client::{Client, Method, Request, Trust};
 use ballast_model::NodeRole;
+use ballast_model::script::{ScriptTest, SharedWrite};
 use ballast_test_support::{Cluster, Lab, NodeOptions, wait_for};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -90,6 +92,63 @@ async fn scripts_share_their_state_and_report_their_errors() -> Result<()> {
     tokio::time::timeout(LIMIT, async { tokio::try_join!(replace, load) }).await??;
     cluster.node("b")?.restart(LIMIT).await?;
     until(b, "/", "v5 7 hello").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_table_survives_an_upgrade_and_the_secret_a_restore() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut cluster = Cluster::one_node(&lab).await?;
+    let port = cluster.nodes[0].host().free_port()?;
+    let address = cluster.nodes[0].host().socket(port);
+    cluster.apply(&configuration(port, SOURCE, 0)).await?;
+    cluster.ctl().run(["script", "set", "shop", "stock", "7"]).await?;
+    cluster.nodes[0].upgrade(LIMIT).await?;
+    ensure!(get(address, "/").await?.ends_with("v0 7 nil"));
+
+    let signature = async || {
+        let response = get(address, "/sign").await?.to_lowercase();
+        response.lines().find(|it| it.starts_with("location")).map(str::to_owned).context(response)
+    };
+    let (first, dir) = (signature().await?, cluster.operator().dir()?.display().to_string());
+    let (backup, passphrase) = (format!("{dir}/lb.age"), format!("{dir}/passphrase"));
+    std::fs::write(&passphrase, "correct horse battery\n")?;
+    cluster.ctl().run(["backup", "create", &backup, "--passphrase-file", &passphrase]).await?;
+    let mut rotated = configuration(port, SOURCE, 0);
+    rotated["scripts"][0]["spec"]["secret"] = "another key for the same script".into();
+    cluster.apply(&rotated).await?;
+    ensure!(signature().await? != first);
+    let restore = ["restore", &backup, "--passphrase-file", &passphrase, "--wait", "--yes"];
+    let plan = cluster.ctl().json(&[&restore[..4], &["--dry-run"]].concat()).await?.to_string();
+    ensure!(plan.contains("credential_restored"), "{plan}");
+    cluster.ctl().run(restore).await?;
+    ensure!(signature().await? == first);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_scoped_account_gets_only_the_tables_of_its_own_scripts() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let scripts =
+        [("own", "team", "shop"), ("common", "shared", "true"), ("other", "team", "blog")];
+    let script = |(name, key, value): (&str, &str, &str)| json!({"name": name, "labels": {key: value}, "spec": {"source": "function on_log() end"}});
+    cluster.apply(&json!({"scripts": scripts.map(script)})).await?;
+    let token = json!({"name": "shop", "spec": {"role": "editor", "scope": ["team=shop"]}});
+    let request = Request::api(Method::POST, ["tokens"]).json(&token)?;
+    let token: Value = cluster.client().send(&request).await?.json()?;
+    let team = Client::builder(format!("https://{}", cluster.nodes[0].api()))
+        .trust(Trust::CaFingerprint(cluster.identity.ca_fingerprint_sha256.clone()))
+        .bearer(token["secret"].as_str().context("no secret")?)
+        .build()?;
+    for (name, ..) in scripts {
+        let written = team.write_shared(name, &SharedWrite::new("k", json!(1), None)).await;
+        let listed = team.shared_entries(name, "").await;
+        ensure!([written.is_ok(), listed.is_ok()] == [name == "own"; 2], "{name}: {written:?}");
+        let tested = team.test_script(name, &ScriptTest::default()).await;
+        ensure!(tested.is_ok() == (name != "other"), "{name}: {tested:?}");
+    }
+    ensure!(!team.metrics().await?.contains(r#"script="other""#));
+    Ok(())
 }
 
 /// Waits for a response with this body.

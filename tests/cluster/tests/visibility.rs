@@ -39,6 +39,7 @@ const CONDITIONAL: &[(&str, &str)] = &[
     ("ballast_packet_sysctl", "no virtual server is in a kernel mode"),
     ("ballast_pool_failures_total", "no request has failed"),
     ("ballast_pool_retries_total", "no request was sent again"),
+    ("ballast_script_errors_total", "there are no scripts"),
     ("ballast_virtual_server_failures_total", "no request has failed"),
 ];
 

@@ -33,6 +33,7 @@ mod peers;
 mod program;
 mod references;
 mod scenario;
+mod script;
 mod strace;
 mod subject;
 mod wrk;

@@ -51,6 +51,11 @@ const PACKAGES: &[Package] = &[
         purpose: Purpose::Bench,
         probe: Probe::File("/usr/lib/nginx/modules/ngx_stream_module.so"),
     },
+    Package {
+        name: "libnginx-mod-http-lua",
+        purpose: Purpose::Bench,
+        probe: Probe::File("/usr/lib/nginx/modules/ngx_http_lua_module.so"),
+    },
     program("wrk", Purpose::Bench, "wrk"),
     program("strace", Purpose::Bench, "strace"),
     program("valgrind", Purpose::Bench, "valgrind"),

@@ -12,13 +12,15 @@ use crate::process::{self, Step};
 use crate::workspace;
 
 const SUITES: [&str; 2] = ["sid", "experimental"];
-const PACKAGES: [&str; 4] = ["haproxy", "nginx", "libnginx-mod-stream", "caddy"];
+const PACKAGES: [&str; 5] =
+    ["haproxy", "nginx", "libnginx-mod-stream", "libnginx-mod-http-lua", "caddy"];
 /// The newest HAProxy branch is in experimental. Everything else comes from sid.
 const PREFERENCES: &str = "Package: haproxy\nPin: release a=experimental\nPin-Priority: 990\n";
 
 /// Returns the root of the unpacked packages, or `None` if they cannot be downloaded.
 pub(crate) fn current() -> Result<Option<PathBuf>> {
-    let root = workspace::tools_dir()?.join("peers");
+    // Change the name with `PACKAGES`, so that an earlier download is not reused.
+    let root = workspace::tools_dir()?.join("peers-2");
     if !root.is_dir()
         && let Err(error) = download(&root)
     {

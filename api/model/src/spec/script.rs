@@ -8,21 +8,14 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Kind, Reference};
+use crate::limits::{
+    SCRIPT_BODY_MAX_BYTES, SCRIPT_LIST_MAX_COUNT, SCRIPT_MAX_COUNT, SCRIPT_SOURCE_MAX_BYTES,
+    SCRIPT_TIME_MAX_US,
+};
 use crate::message;
 use crate::resource::Spec;
 use crate::spec::certificate::Sealed;
 use crate::validate::{self, FieldErrors};
-
-/// Maximum size of a script's source, in bytes.
-pub const SOURCE_MAX_BYTES: usize = 256 * 1024;
-/// The highest time limit of a call, in microseconds.
-pub const TIME_MAX_US: u32 = 10_000;
-/// The highest limit on a buffered body, in bytes.
-pub const BODY_MAX_BYTES: u32 = 1024 * 1024;
-/// Maximum number of scripts in one list.
-const SCRIPT_MAX_COUNT: usize = 8;
-/// Maximum number of pools, regions and parameters of a script.
-const LIST_MAX_COUNT: usize = 64;
 
 /// A Lua (Luau) script. It runs where a virtual server or a rule references it.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,25 +110,25 @@ impl Spec for ScriptSpec {
     const KIND: Kind = Kind::Script;
 
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.length("source", self.source.len(), 1, SOURCE_MAX_BYTES);
-        errors.count("parameters", self.parameters.len(), 0, LIST_MAX_COUNT);
+        errors.length("source", self.source.len(), 1, SCRIPT_SOURCE_MAX_BYTES);
+        errors.count("parameters", self.parameters.len(), 0, SCRIPT_LIST_MAX_COUNT);
         errors.within("parameters", |errors| {
-            for (name, value) in self.parameters.iter().take(LIST_MAX_COUNT) {
+            for (name, value) in self.parameters.iter().take(SCRIPT_LIST_MAX_COUNT) {
                 validate::name(errors, name, name);
                 errors.length(name, value.len(), 0, 4_096);
             }
         });
-        validate_names(errors, "pools", &self.pools, LIST_MAX_COUNT);
-        validate_names(errors, "regions", &self.regions, LIST_MAX_COUNT);
+        validate_names(errors, "pools", &self.pools, SCRIPT_LIST_MAX_COUNT);
+        validate_names(errors, "regions", &self.regions, SCRIPT_LIST_MAX_COUNT);
         if let Some(secret) = &self.secret {
             errors.length("secret", secret.len(), 16, 1_024);
         }
         let limits = self.limits;
         errors.within("limits", |errors| {
-            errors.range("time_max_us", limits.time_max_us, 100, TIME_MAX_US);
+            errors.range("time_max_us", limits.time_max_us, 100, SCRIPT_TIME_MAX_US);
             errors.range("step_max_count", limits.step_max_count, 100, 10_000_000);
             errors.range("memory_max_bytes", limits.memory_max_bytes, 1 << 20, 64 << 20);
-            errors.range("body_max_bytes", limits.body_max_bytes, 0, BODY_MAX_BYTES);
+            errors.range("body_max_bytes", limits.body_max_bytes, 0, SCRIPT_BODY_MAX_BYTES);
             errors.range("entry_max_count", limits.entry_max_count, 1, 100_000);
         });
     }

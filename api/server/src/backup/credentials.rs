@@ -58,7 +58,7 @@ pub(super) fn reconcile(
     effects.into_iter().map(warning).collect()
 }
 
-/// Warns if an earlier version of a credential set or JWT provider admits clients that `config` does not.
+/// Warns if an earlier version of a credential set, JWT provider or script admits clients that `config` does not.
 pub(crate) fn revived_for_clients(draft: &AnyDraft, config: &Config) -> Vec<Warning> {
     let (kind, name) = (draft.kind(), draft.name());
     let effects = match draft {
@@ -66,7 +66,7 @@ pub(crate) fn revived_for_clients(draft: &AnyDraft, config: &Config) -> Vec<Warn
             let none = CredentialSetSpec::default();
             of_set(&saved.spec, config.credential_sets.get(name).map_or(&none, |it| &it.spec))
         }
-        AnyDraft::JwtProvider(_) => {
+        AnyDraft::JwtProvider(_) | AnyDraft::Script(_) => {
             let present = config.resource(kind, name).map(|it| it.to_draft());
             let is_other = |saved| present.as_ref().and_then(AnyDraft::sealed) != Some(saved);
             let effect = || {

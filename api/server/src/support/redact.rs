@@ -54,7 +54,7 @@ const SHOWN: &[&str] = &[
 /// Fields whose texts are public and long: they are left out, and not looked for elsewhere.
 const PUBLIC: &[&str] = &["ca_pem", "chain_pem", "crl_pem", "ocsp_response"];
 /// Fields below which users choose the names of fields.
-const FREE: &[&str] = &["add", "claims", "jwks", "labels", "set"];
+const FREE: &[&str] = &["add", "claims", "jwks", "labels", "parameters", "set"];
 /// Shortest text that is looked for elsewhere, in bytes.
 const TEXT_MIN_BYTES: usize = 6;
 /// Shortest part of a text that is looked for by itself, in bytes.

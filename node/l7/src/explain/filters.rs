@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use ballast_filters::{
     Client, Context, Destination, FetchError, FilterSet, Host, Outcome, Reservation, Route,
@@ -15,7 +14,7 @@ use ballast_policy::Side;
 use ballast_policy::jwt::Claims;
 use ballast_policy::limiter::{Admission, Rate};
 use ballast_telemetry::FailureReason;
-use ballast_virtual_servers::{CompiledFilters, PoolSlot, VirtualServer};
+use ballast_virtual_servers::{CompiledFilters, VirtualServer};
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
@@ -139,15 +138,16 @@ impl<'a> DryRun<'a> {
         }
     }
 
-    /// Returns the status if a filter responds. Replaces `pool` if a filter selects another.
+    /// Returns the status if a filter responds. Updates `choice` with what the filters select.
     pub(super) fn run(
         self,
         destination: Destination,
         now_ms: u64,
-        pool: &mut &'a Arc<PoolSlot>,
+        choice: &mut super::Route<'a>,
         report: &mut ExplainReport,
     ) -> Result<Option<u16>, Failure> {
         let Self { server, sets, is_authenticated, client, head, mut route, tls, claims } = self;
+        let pool = &mut choice.slot;
         route.member_has_tls = member_has_tls(pool.current().load().spec(), client.scheme);
         let is_forwarded = matches!(destination, Destination::Pool(_));
         let Some(mut chain) = FilterSet::chain(sets.iter().map(|it| &it.set), &destination) else {
@@ -164,9 +164,11 @@ impl<'a> DryRun<'a> {
         }
         let mut request = Request::from(head);
         let outcome = chain.request(&cx, &mut request).now_or_never();
-        if let Some(Outcome::Continue) = outcome
-            && let Some(name) = chain.select_upstream(&cx).pool
-            && let Some(slot) = sets.iter().rev().find_map(|it| it.pool(&name))
+        if let Some(Outcome::Continue) = outcome {
+            choice.selection = chain.select_upstream(&cx);
+        }
+        if let Some(name) = &choice.selection.pool
+            && let Some(slot) = sets.iter().rev().find_map(|it| it.pool(name))
         {
             *pool = slot;
         }
@@ -178,8 +180,8 @@ impl<'a> DryRun<'a> {
         }
         match outcome {
             Some(Outcome::Continue) if is_forwarded => {
-                let parameters = chain.select_upstream(&cx).parameters;
-                super::cgi::explain(pool, &request.head, &parameters, report).map(|()| None)
+                let parameters = &choice.selection.parameters;
+                super::cgi::explain(pool, &request.head, parameters, report).map(|()| None)
             }
             None | Some(Outcome::Continue) => Ok(None),
             Some(Outcome::Respond(response)) => {

@@ -8,7 +8,8 @@
 
 use std::rc::Rc;
 
-use ballast_balance::{CookieTag, InFlight, Known, MemberKey, NoMember, PersistenceTable};
+use ballast_balance::{CookieTag, InFlight, Known, MemberKey, NoMember, PersistenceTable, Pool};
+use ballast_filters::Selection;
 use ballast_http::{Field, FieldName};
 use ballast_model::Persistence;
 use ballast_policy::Verdict;
@@ -113,28 +114,32 @@ pub(crate) fn find_selected(
     routing: Option<&Routing<'_>>,
     pool: &WorkerPool,
     client: &ballast_filters::Client,
-    selection: &ballast_filters::Selection,
+    selection: &Selection,
 ) -> Belonging {
-    let member = selection.member.as_deref().and_then(|endpoint| {
-        pool.with_pool(|pool| {
-            let mut members = pool.members().iter();
-            members.find(|member| member.endpoint() == endpoint).map(|member| member.key())
-        })
-    });
+    let member = pool.with_pool(|pool| selected_member(pool, selection));
     if member.is_some() {
         return Belonging { member, ..Belonging::default() };
     }
-    let by_key;
-    let (persistence, variable) = match &selection.persistence {
-        Some((key, idle_timeout_s)) => {
-            // Not a valid variable name, so it cannot collide with one.
-            let name = "(script)".to_owned();
-            by_key = Persistence::Variable { name, idle_timeout_s: *idle_timeout_s };
-            (&by_key, Some(&key[..]))
-        }
+    let by_key = of_selection(selection);
+    let (persistence, variable) = match &by_key {
+        Some((persistence, key)) => (persistence, Some(*key)),
         None => (setting(session, routing), routing.and_then(|it| it.affinity.variable.as_deref())),
     };
     look_up(session, routing, pool, &Client::of_filters(persistence, client, variable))
+}
+
+/// The member that a filter has selected, if it is in `pool`.
+pub(crate) fn selected_member(pool: &Pool, selection: &Selection) -> Option<MemberKey> {
+    let endpoint = selection.member.as_deref()?;
+    pool.members().iter().find(|member| member.endpoint() == endpoint).map(|member| member.key())
+}
+
+/// The persistence method and key that a filter has selected.
+pub(crate) fn of_selection(selection: &Selection) -> Option<(Persistence, &[u8])> {
+    let (key, idle_timeout_s) = selection.persistence.as_ref()?;
+    // Not a valid variable name, so it cannot collide with one.
+    let name = "(script)".to_owned();
+    Some((Persistence::Variable { name, idle_timeout_s: *idle_timeout_s }, key))
 }
 
 fn look_up(

@@ -98,6 +98,7 @@ fn token_lookup() {
     );
     assert_eq!(with(json!({"auth": {"status": 404}}))["response"]["status"], 401);
     assert_eq!(with(json!({}))["response"]["status"], 503);
+    assert_eq!(with(json!({"auth": {"body": "{}"}}))["response"]["status"], 401);
 }
 
 #[test]
@@ -128,11 +129,13 @@ fn webhook_signatures() {
 
 #[test]
 fn hide_a_json_field() {
-    let response = json!({"headers": {"Content-Type": "application/json"}, "body": r#"{"id":1,"cost_price":2}"#});
-    assert_eq!(
-        recipe("Hide a JSON field", json!({"response": response}))["response"]["body"],
-        r#"{"id":1}"#
-    );
+    let with = |body: &str| {
+        let response = json!({"headers": {"Content-Type": "application/json"}, "body": body});
+        recipe("Hide a JSON field", json!({"response": response}))["response"].take()
+    };
+    let nested = r#"{"cost_price":1,"items":[{"id":1,"cost_price":2},{"tags":[]},null]}"#;
+    assert_eq!(with(nested)["body"], r#"{"items":[{"id":1},{"tags":[]},null]}"#);
+    assert_eq!(with(r#"{"cost_price":"#)["status"], 502);
 }
 
 #[test]

@@ -502,6 +502,17 @@ pub(crate) const ALERTS: &[Alert] = &[
         page: "history.md#export",
     },
     Alert {
+        name: "BallastScriptFailing",
+        severity: Warning,
+        query: &["sum by (job, cluster, script) (rate(ballast_script_errors_total[2m])) > 0"],
+        hold: "5m",
+        reason: "A script that fails open causes no error responses, so no other alert notices it.",
+        summary: "Script {{ $labels.script }} keeps failing",
+        advice: "Requests get 500, or skip the script if it fails open. `ballastctl get script NAME` shows the last error \
+                 and its line.",
+        page: "scripts.md#limits-and-errors",
+    },
+    Alert {
         name: "BallastDiskNearlyFull",
         severity: Warning,
         query: &["ballast_state_dir_free_bytes < 512 * 1024 * 1024"],

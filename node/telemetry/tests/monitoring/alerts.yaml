@@ -290,6 +290,18 @@ tests:
           - { labels: 'ALERTS{alertname="BallastAuditExportBehind", alertstate="firing", severity="warning", job="lb", cluster="a"}', value: 1 }
           - { labels: 'ALERTS{alertname="BallastAuditExportBehind", alertstate="firing", severity="warning", job="lb", cluster="b"}', value: 1 }
 
+  # The second script failed only once.
+  - name: script errors
+    interval: 15s
+    input_series:
+      - { series: 'ballast_script_errors_total{job="lb", cluster="a", script="auth", cause="time"}', values: "0+1x60" }
+      - { series: 'ballast_script_errors_total{job="lb", cluster="a", script="shop", cause="error"}', values: "0x10 1x50" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastScriptFailing", alertstate="firing", severity="warning", job="lb", cluster="a", script="auth"}', value: 1 }
+
   # The second has few errors among many requests, the third a single error and nothing else.
   - name: errors
     interval: 15s

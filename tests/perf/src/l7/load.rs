@@ -10,7 +10,7 @@ use super::scenario::{
     Generator, HOST_RULE_COUNT, Listener, Scenario, USER_COUNT, USER_FIELD, rule_host,
 };
 use super::subject::Subject;
-use super::{LOAD_CPU, drive, h2load, wrk};
+use super::{LOAD_CPU, drive, h2load, script, wrk};
 use crate::driver::Outcome;
 
 /// Keeps other processes from delaying the load generator, which would count as the proxy's latency. Requires root.
@@ -89,6 +89,10 @@ fn options(subject: &Subject, listener: Listener) -> Vec<String> {
             "--clients".to_owned(),
             USER_COUNT.to_string(),
         ],
+        Listener::Script => {
+            let fields = script::HEADERS.iter().map(|header| format!("--field={header}"));
+            fields.chain([format!("--clients={USER_COUNT}")]).collect()
+        }
         _ => Vec::new(),
     }
 }

@@ -67,8 +67,8 @@ pub(crate) fn start_nginx(host: &Host, cpu: &[&str], http: &str) -> Result<Proce
     run_nginx(host, host.command_with(cpu, "nginx"), http, "")
 }
 
-/// nginx as one process with everything it writes below the host's folder; without `stream` it serves HTTP
-/// alone.
+/// nginx as one process with everything it writes below the host's folder; without `stream` it loads no
+/// modules.
 pub(super) fn run_nginx(
     host: &Host,
     mut command: Command,
@@ -88,8 +88,12 @@ fn configuration(dir: &Path, http: &str, stream: &str) -> String {
         "" => Default::default(),
         stream => {
             let prefix = program::unpacked().map(|root| root.join("usr/lib/nginx"));
-            let module = prefix.unwrap_or_default().join("modules/ngx_stream_module.so");
-            (format!("load_module {}; ", module.display()), format!("stream {{\n{stream}}}\n"))
+            let modules = prefix.unwrap_or_default().join("modules");
+            let load = |name| format!("load_module {}/{name}_module.so; ", modules.display());
+            (
+                ["ngx_stream", "ndk_http", "ngx_http_lua"].map(load).concat(),
+                format!("stream {{\n{stream}}}\n"),
+            )
         }
     };
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]

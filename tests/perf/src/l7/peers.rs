@@ -16,7 +16,7 @@ use super::certificate::Certificate;
 use super::origin::{self, Origin};
 use super::scenario::{HOST_RULE_COUNT, Listener, USER_FIELD, rule_host};
 use super::subject::{Running, Subject};
-use super::{PROXY_CPU, listening, program};
+use super::{PROXY_CPU, listening, program, script};
 
 const SUITE: &str = "TLS_AES_256_GCM_SHA384";
 
@@ -53,7 +53,9 @@ pub(super) async fn haproxy(
     let openssl = program::word_after(&build, ": OpenSSL")?;
     let version =
         format!("HAProxy {} (OpenSSL {openssl})", version.split('-').next().unwrap_or(version));
-    of_process("haproxy", version, listeners, process).await
+    let subject = of_process("haproxy", version, listeners, process).await?;
+    script::check(subject.address(Listener::Script), origin.load[0]).await.context("haproxy")?;
+    Ok(subject)
 }
 
 fn haproxy_configuration(
@@ -62,11 +64,12 @@ fn haproxy_configuration(
     dir: &Path,
     pem: &Path,
 ) -> Result<String> {
-    let mut text =
-        "global\n  nbthread 1\n  maxconn 8192\n  maxpipes 128\n  tune.ssl.cachesize 100000\n\
+    let lua = script::haproxy_global(dir)?;
+    let mut text = format!(
+        "global\n  {lua}\n  nbthread 1\n  maxconn 8192\n  maxpipes 128\n  tune.ssl.cachesize 100000\n\
          defaults\n  mode http\n  timeout connect 5s\n  timeout client 60s\n  timeout server 60s\n  \
          option http-keep-alive\n  option forwardfor\n  http-reuse always\n"
-            .to_owned();
+    );
     for (listener, address) in listeners.iter().filter(|(it, _)| **it != Listener::Tcp) {
         let (pem, map) = (pem.display(), dir.join("hosts.map"));
         let tls = format!("ssl crt {pem} ssl-min-ver TLSv1.3 ciphersuites {SUITE}");
@@ -96,6 +99,7 @@ fn haproxy_configuration(
             Listener::Gzip => text.push_str(
                 "  compression algo gzip\n  compression type text/html\n  default_backend origin\n",
             ),
+            Listener::Script => text.push_str("  http-request lua.route\n  default_backend load\n"),
             Listener::Direct => text.push_str("  default_backend load\n"),
             Listener::Logged => {
                 text.push_str("  log stdout format raw daemon\n  option httplog\n");
@@ -158,7 +162,10 @@ pub(super) async fn nginx(
     let build = program::output(&host, "nginx", "-V").await?;
     let (version, openssl) =
         (program::word_after(&build, "nginx/")?, program::word_after(&build, "OpenSSL")?);
-    of_process("nginx", format!("nginx {version} (OpenSSL {openssl})"), listeners, process).await
+    let version = format!("nginx {version} (OpenSSL {openssl})");
+    let subject = of_process("nginx", version, listeners, process).await?;
+    script::check(subject.address(Listener::Script), origin.load[0]).await.context("nginx")?;
+    Ok(subject)
 }
 
 fn nginx_streams(listeners: &BTreeMap<Listener, SocketAddr>, origin: &Origin) -> String {
@@ -188,6 +195,7 @@ fn nginx_configuration(
         origin.address,
         origin.load[0]
     );
+    text.push_str(&script::nginx_http());
     let members: String = origin.load.iter().map(|address| format!("server {address}; ")).collect();
     writeln!(
         text,
@@ -219,7 +227,7 @@ fn nginx_configuration(
             _ => address.to_string(),
         };
         let upstream = match listener {
-            Listener::Direct | Listener::Logged => "load",
+            Listener::Direct | Listener::Logged | Listener::Script => "load",
             Listener::HostRules => "$by_host",
             Listener::Cookie => "sticky",
             Listener::ByHeader => "by_header",
@@ -243,6 +251,7 @@ fn nginx_configuration(
                 "gzip on; gzip_comp_level 1; gzip_vary on; proxy_buffer_size 64k; proxy_buffers 4 64k;"
                     .to_owned()
             }
+            Listener::Script => script::NGINX.to_owned(),
             _ => String::new(),
         };
         writeln!(

@@ -31,6 +31,8 @@ pub(super) enum Listener {
     Static,
     /// HTTP/1.1; the proxy compresses the member's responses with gzip.
     Gzip,
+    /// HTTP/1.1; a Lua script reads three headers and sets one.
+    Script,
     /// A stream of bytes.
     Tcp,
     /// Datagrams.
@@ -38,7 +40,7 @@ pub(super) enum Listener {
 }
 
 impl Listener {
-    pub(super) const ALL: [Self; 15] = [
+    pub(super) const ALL: [Self; 16] = [
         Self::Direct,
         Self::Plain,
         Self::Tls,
@@ -52,6 +54,7 @@ impl Listener {
         Self::Cache,
         Self::Static,
         Self::Gzip,
+        Self::Script,
         Self::Tcp,
         Self::Udp,
     ];
@@ -72,6 +75,7 @@ impl Listener {
             Self::Cache => "cache",
             Self::Static => "static",
             Self::Gzip => "gzip",
+            Self::Script => "script",
             Self::Tcp => "tcp",
             Self::Udp => "udp",
         }
@@ -79,7 +83,7 @@ impl Listener {
 
     /// Whether Ballast needs an HTTP filter for it.
     pub(super) fn has_filter(self) -> bool {
-        matches!(self, Self::Cache | Self::Static | Self::Gzip)
+        matches!(self, Self::Cache | Self::Static | Self::Gzip | Self::Script)
     }
 
     pub(super) fn is_tls(self) -> bool {
@@ -205,7 +209,7 @@ const fn measured(
 }
 
 /// All rows.
-pub(super) const SCENARIOS: [Scenario; 20] = [
+pub(super) const SCENARIOS: [Scenario; 21] = [
     Scenario {
         ratio_limit: Some(0.9),
         is_close_up: true,
@@ -224,6 +228,7 @@ pub(super) const SCENARIOS: [Scenario; 20] = [
     filtered("cache-hit", Listener::Cache, SMALL_PAGE),
     filtered("static-file", Listener::Static, SMALL_PAGE),
     filtered("gzip", Listener::Gzip, LARGE_PAGE),
+    Scenario { ratio_limit: Some(0.8), ..row("script", Listener::Script, KEEP_ALIVE) },
     plaintext("many", Listener::Direct, requests(1_000)),
     measured("learned", Listener::ByHeader, KEEP_ALIVE, Cost::Request),
     measured("learned-source", Listener::BySource, KEEP_ALIVE, Cost::Request),

@@ -17,7 +17,7 @@ use super::certificate::Certificate;
 use super::origin::Origin;
 use super::peers;
 use super::scenario::{HOST_RULE_COUNT, Listener, USER_FIELD, rule_host};
-use super::{PROXY_CPU, listening};
+use super::{PROXY_CPU, listening, script};
 
 /// Longest time for a proxy to end that was asked to.
 const STOP_LIMIT: Duration = Duration::from_secs(60);
@@ -117,6 +117,9 @@ async fn node(
         Some(address) => given_cookie(*address, &origin.load).await?,
         None => String::new(),
     };
+    if let Some(address) = listeners.get(&Listener::Script) {
+        script::check(*address, origin.load[0]).await?;
+    }
     let cluster_version = cluster.client().node_status().await?.version;
     let running = Running::Cluster { cluster: Box::new(cluster) };
     let version = format!("Ballast {cluster_version} (rustls)");
@@ -186,13 +189,17 @@ fn declaration(
                     spec["http"]["filters"] = json!({"static_files": {"root": origin.root}});
                 }
                 Listener::Gzip => spec["http"]["filters"] = json!({"compression": {}}),
+                Listener::Script => {
+                    spec["pool"] = json!("load");
+                    spec["http"]["filters"] = json!({"lua": {"scripts": ["route"]}});
+                }
                 Listener::Udp => spec["pool"] = json!("datagrams"),
                 _ => {}
             }
             json!({"name": listener.name(), "spec": spec})
         })
         .collect();
-    json!({
+    let mut declaration = json!({
         "certificates": [{"name": "bench", "spec": {
             "chain_pem": certificate.chain_pem, "private_key_pem": certificate.key_pem,
         }}],
@@ -204,7 +211,11 @@ fn declaration(
         ],
         "policies": [{"name": "hosts", "spec": {"rules": rules}}],
         "virtual_servers": servers,
-    })
+    });
+    if listeners.contains_key(&Listener::Script) {
+        declaration["scripts"] = json!([{"name": "route", "spec": {"source": script::BALLAST}}]);
+    }
+    declaration
 }
 
 /// The cookie that a client is given with its first answer, which comes from one of `members`.

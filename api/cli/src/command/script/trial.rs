@@ -5,8 +5,8 @@ use std::io::Read as _;
 use std::net::IpAddr;
 
 use ballast_model::ScriptSpec;
+use ballast_model::limits::SCRIPT_SOURCE_MAX_BYTES;
 use ballast_model::script::{SampleResponse, ScriptTest, ScriptTestReport};
-use ballast_model::spec::script::SOURCE_MAX_BYTES;
 use clap::Args;
 use serde_json::{Map, Value};
 
@@ -48,9 +48,12 @@ pub(crate) struct Trial {
     /// Every call to limit() is over the limit
     #[arg(long)]
     over_limit: bool,
-    /// Body of the 200 response to subrequests, as POOL=BODY; can be repeated
+    /// Body of the response to subrequests, as POOL=BODY; can be repeated. Subrequests to other pools fail
     #[arg(long, value_parser = pair)]
     subrequest: Vec<(String, String)>,
+    /// Status of the responses to subrequests
+    #[arg(long, default_value_t = 200)]
+    subrequest_status: u16,
     /// Status of the member's response
     #[arg(long, default_value_t = 200)]
     response_status: u16,
@@ -107,7 +110,8 @@ impl Trial {
         test.client.claims = Some(values(self.claim)).filter(|claims| !claims.is_empty());
         (test.shared, test.is_over_limit) = (values(self.shared), self.over_limit);
         for (pool, body) in self.subrequest {
-            test.subrequests.entry(pool).or_insert_with(SampleResponse::default).body = body;
+            let reply: &mut SampleResponse = test.subrequests.entry(pool).or_default();
+            (reply.status, reply.body) = (self.subrequest_status, body);
         }
         Ok((name, test))
     }
@@ -117,9 +121,9 @@ impl Trial {
 fn read(path: &str) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path);
-    file.and_then(|file| file.take(SOURCE_MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
+    file.and_then(|file| file.take(SCRIPT_SOURCE_MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
         .map_err(|error| Failure::Usage(format!("cannot read {}: {error}", safe(path))))?;
-    if bytes.len() > SOURCE_MAX_BYTES {
+    if bytes.len() > SCRIPT_SOURCE_MAX_BYTES {
         return Err(Failure::Usage(format!("{} is larger than 256 KiB", safe(path))));
     }
     String::from_utf8(bytes)

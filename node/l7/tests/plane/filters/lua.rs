@@ -1,6 +1,7 @@
 //! Scripts in the request path.
 
 use super::*;
+use ballast_model::explain::ExplainRequest;
 use ballast_telemetry::FailureReason;
 
 use crate::policy::declare_pool;
@@ -75,6 +76,14 @@ async fn a_script_selects_the_pool_the_member_and_the_persistence_key() {
     }
     assert!(users.iter().all(|member| *member == users[0]), "{users:?}");
     assert_eq!(client.ask(&get("/", "Member: 192.0.2.9:1\r\n")).await.status(), 200);
+
+    let mut described = ExplainRequest::new("site", "site", "/");
+    described.headers.insert("Member".to_owned(), b.address.to_string());
+    assert_eq!(site.explain(described).await.unwrap().why, "selected by a script");
+    let mut described = ExplainRequest::new("site", "site", "/other");
+    described.headers.insert("User".to_owned(), "ann".to_owned());
+    let why = site.explain(described).await.unwrap().why;
+    assert_eq!(why, "selected by persistence on a script's key");
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 //! Its dialogs are part of the frame: going to another page loses nothing that was typed.
 
 mod claims;
+mod code;
 mod conflicts;
 mod deleting;
 mod dialog;

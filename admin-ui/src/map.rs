@@ -161,7 +161,12 @@ fn ways(
         index.find(kind, name).map(|item| item.uses.clone()).unwrap_or_default()
     };
     let to_pools = |kind: Kind, name: &str, policy: Option<&str>| {
-        let used = uses(kind, name).into_iter().filter(|used| used.kind == Kind::Pool);
+        let mut used = uses(kind, name);
+        for script in used.clone().iter().filter(|used| used.kind == Kind::Script) {
+            let more = uses(Kind::Script, &script.name).into_iter();
+            used.extend(more.filter(|it| !used.contains(it)).collect::<Vec<_>>());
+        }
+        let used = used.into_iter().filter(|used| used.kind == Kind::Pool);
         let way = |used: ResourceRef| {
             let pool = pools.get(&used.name).cloned();
             let gone = || Arc::new(Pool { name: used.name.clone(), ..Pool::default() });

@@ -54,6 +54,19 @@ pub(crate) fn mean_time(handler: &HandlerStatus) -> String {
     }
 }
 
+/// The line that a translated compile error starts with.
+pub(crate) fn error_line(message: &str) -> Option<usize> {
+    let rest = message.strip_prefix("line ").or_else(|| message.strip_prefix("第 "))?;
+    rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}
+
+/// The indentation before `caret` in its line. The caret counts UTF-16 code units, as browsers do.
+pub(crate) fn indentation_at(source: &str, caret: usize) -> String {
+    let before = String::from_utf16_lossy(&source.encode_utf16().take(caret).collect::<Vec<_>>());
+    let line = before.rsplit('\n').next().unwrap_or_default();
+    line.chars().take_while(|c| matches!(c, ' ' | '\t')).collect()
+}
+
 /// Parses one `Name: value` per line, and joins the values of a repeated header with line breaks.
 /// Returns `None` if a line is not a header.
 pub(crate) fn parse_headers(text: &str) -> Option<BTreeMap<String, String>> {

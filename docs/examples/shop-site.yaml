@@ -28,7 +28,7 @@ scripts:
     spec:
       source: |
         function on_request()
-          if request.method() ~= "POST" or request.path() ~= "/checkout" then return end
+          if request.method() ~= "POST" or not request.path():find("^/checkout") then return end
           local stock = tonumber(shared.get("stock"))
           if not stock then return end -- no sale
           if stock <= 0 then respond(410, "Sold out\n") end

@@ -51,7 +51,7 @@ declare request: {
 	-- In lowercase, without the port.
 	host: () -> string,
 	set_host: (host: string) -> (),
-	-- Normalized as for rules: `/a//../%62` is `/b`.
+	-- Normalized as for rules: `/a//../%62;v=1` is `/b`. Spaces and reserved characters stay percent-encoded.
 	path: () -> string,
 	set_path: (path: string) -> (),
 	-- The path and query string as the member gets them.
@@ -72,7 +72,7 @@ declare request: {
 	set_cookie: (name: string, value: string?) -> (),
 	-- In on_request: makes on_request_body run.
 	buffer_body: () -> (),
-	-- In on_request_body.
+	-- In on_request_body. A request without a body cannot be given one.
 	body: () -> string,
 	set_body: (body: string) -> (),
 	-- A table that this script's handlers share for one request.
@@ -114,7 +114,7 @@ declare upstream: {
 	set_pool: (pool: string) -> (),
 	-- `address:port`. If the member is unknown or unavailable, the pool balances as usual.
 	set_member: (member: string) -> (),
-	-- Requests with the same key go to the same member. The idle timeout defaults to 1,800 s.
+	-- Requests with the same key go to the same member; other nodes learn it within 0.1 s. The idle timeout defaults to 1,800 s.
 	persist: (key: string, idle_timeout_s: number?) -> (),
 }
 
@@ -144,7 +144,7 @@ declare json: {
 	-- An empty table that is encoded as [].
 	array: () -> { any },
 	encode: (value: any) -> string,
-	-- Returns the value, or nil and the error.
+	-- Returns the value, or nil and the error. An integer above 2^53 supports only tostring, == and encode.
 	decode: (text: string) -> (any, string?),
 }
 

@@ -41,12 +41,20 @@ test("a script is tested before it is saved, and its page shows calls, errors an
   await dialog.getByLabel("Name", { exact: true }).fill("canary");
   await source.fill("function on_request()\n  local = 1\nend\n");
   await expect(source).toHaveAccessibleDescription(/line 2/i);
+  await expect(dialog.locator(".lua-line.faulty")).toHaveText("  local = 1");
   await shot(page, "script-syntax-error");
 
   await source.fill(SOURCE);
   await expect(dialog.locator(".lua-comment")).toHaveText("-- <b>Tags</b> canary requests.");
   await source.press("Tab");
+  await source.press("Enter");
+  await expect(source).toHaveValue(`${SOURCE}  \n  `);
+  await source.fill(SOURCE);
+  await source.press("Escape");
+  await source.press("Tab");
   await expect(source).not.toBeFocused();
+  await dialog.getByText("API reference").click();
+  await expect(dialog.getByRole("group", { name: "API reference" })).toContainText("set_header");
 
   const panel = dialog.getByRole("region", { name: "Test" });
   await panel.getByLabel("Request headers").fill("X-Fail: 1");

@@ -103,10 +103,10 @@ fn Fields(editor: Editor, kind: Kind, subject: Subject) -> impl IntoView {
     };
     let on_key = move |event: KeyboardEvent| save_by_key(state, &event);
     let (whole, spec) = (Signal::derive(String::new), Signal::derive(|| "/spec".to_owned()));
+    let fields = fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)]);
     view! {
         <form class="editor" novalidate=true on:submit=save on:keydown=on_key>
-            {fields(state, &[(forms.fields(ENVELOPE), whole), (forms.spec(kind), spec)])}
-            {(kind == Kind::Script).then(|| script_test::panel(state))}
+            {if kind == Kind::Script { script_test::beside(state, fields) } else { fields }}
             {foot(state, view! { <Button text=texts().cancel press=move || editor.leave() /> }.into_any())}
         </form>
         {(kind == Kind::Policy).then(|| conflict_dialog(state))}

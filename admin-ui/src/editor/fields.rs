@@ -9,7 +9,8 @@ use leptos::prelude::*;
 use serde_json::Value;
 
 use super::claims::claims;
-use super::inputs::{choice, code, moment, optional_toggle, select, text, toggle};
+use super::code::code;
+use super::inputs::{choice, moment, optional_toggle, select, text, toggle};
 use super::lists::{names, rows, several};
 use super::rule_form::{FILTERS, server_filters};
 use super::rule_table::rule_table;

@@ -11,7 +11,7 @@ use web_sys::js_sys::{Date, Function, Reflect, Uint8Array};
 
 use super::fields::Place;
 use crate::certificate::joined;
-use crate::components::{Button, Fault, FileButton, Labelled, Symbol, fresh_id, highlighted};
+use crate::components::{Button, Fault, FileButton, Labelled, Symbol, fresh_id};
 use crate::drafts::Drafts;
 use crate::format::f64_of;
 use crate::forms::{Word, split_help};
@@ -141,33 +141,6 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
         .into_any()
     };
     framed(place, id, is_bare, error, input)
-}
-
-/// A Lua editor: a transparent textarea over the highlighted source. Tab moves the focus, as in any other input.
-pub(super) fn code(place: Place) -> AnyView {
-    let Place { state, at, is_bare, .. } = place;
-    let id = fresh_id();
-    let error = state.error(at, false);
-    let source = Memo::new(move |_| {
-        state.read(at, |value| value.and_then(Value::as_str).unwrap_or_default().to_owned())
-    });
-    let input = view! {
-        <div class="lua-frame">
-            <div class="lua-editor">
-                <pre class="lua" aria-hidden="true">{move || source.with(|it| highlighted(it))}</pre>
-                <textarea
-                    id=id.clone()
-                    spellcheck="false"
-                    autocapitalize="off"
-                    aria-invalid=move || error.get().map(|_| "true")
-                    aria-describedby=described(&id, place, error)
-                    prop:value=move || source.get()
-                    on:input=move |event| state.write(at, Some(Value::from(event_target_value(&event))))
-                ></textarea>
-            </div>
-        </div>
-    };
-    framed(place, id, is_bare, error, input.into_any())
 }
 
 /// Generates an API key, or shows the one that was typed.
@@ -362,7 +335,7 @@ fn local(at_ms: u64) -> String {
 }
 
 /// Where screen readers find what is said of an input.
-fn described(
+pub(super) fn described(
     id: &str,
     place: Place,
     error: Signal<Option<String>>,
@@ -380,7 +353,7 @@ fn described(
 }
 
 /// The label with its unit, the input, what there is to say of it, and its faults.
-fn framed(
+pub(super) fn framed(
     place: Place,
     id: String,
     bare: bool,

@@ -10,7 +10,9 @@ use serde_json::{Map, Value, json};
 use web_sys::Element;
 
 use super::state::FormState;
-use crate::components::{Button, Failure, Icon, Labelled, Symbol, Table, TextField, fresh_id};
+use crate::components::{
+    Button, Failure, Icon, Labelled, Symbol, Table, TextField, fresh_id, highlighted,
+};
 use crate::i18n::{say, texts, words};
 use crate::script::{message_text, parse_headers};
 use crate::session::explain;
@@ -18,6 +20,7 @@ use crate::{document, format};
 
 /// The name that a script runs under until it has one.
 const UNNAMED: &str = "draft";
+const DEFINITIONS: &str = include_str!("../../../node/script/ballast.d.luau");
 
 words! {
     /// The labels of the panel.
@@ -25,29 +28,35 @@ words! {
         actions: "Actions", "操作";
         address: "Client address", "客户端地址";
         body: "Request body", "请求体";
+        claims: "JWT claims (JSON)", "JWT 声明（JSON）";
+        claims_fault: "The claims must be a JSON object.", "JWT 声明必须是 JSON 对象。";
         closed: "The connection is closed without a response.", "连接被关闭，不返回响应。";
         failed: "Could not run the test", "无法运行测试";
         forwarded: "Forwarded request", "转发的请求";
         handler: "Handler", "处理函数";
         handlers: "Handlers", "处理函数";
         headers: "Request headers", "请求头";
-        headers_fault: "Enter one request header per line, as Name: value.", "请求头须每行一个，格式为“名称: 值”。";
-        hint: "Runs the script as shown above, without saving it or sending any traffic.", "运行上方的脚本，不会保存，也不会发送任何流量。";
+        headers_fault: "Enter one header per line, as Name: value.", "标头须每行一个，格式为“名称: 值”。";
+        hint: "Runs the script in the editor, without saving it or sending any traffic. A stored signing key is replaced with the word test.", "运行编辑器中的脚本，不会保存，也不会发送任何流量。已保存的签名密钥会替换为 test。";
         host: "Host", "主机";
         member_body: "Member's response body", "成员的响应正文";
+        member_headers: "Member's response headers", "成员的响应头";
         member_status: "Member's status code", "成员的状态码";
         method: "Method", "方法";
-        more: "Body, member response and shared table", "请求体、成员响应和共享表";
+        more: "More inputs", "更多输入";
         no_handlers: "No handler ran.", "没有处理函数运行。";
         not_forwarded: "The request is not forwarded.", "请求未被转发。";
         outdated: "The script has changed since this test.", "此次测试之后脚本已更改。";
         over_limit: "Every call to limit() is over the limit", "每次调用 limit() 都视为超出限制";
         path: "Path", "路径";
+        reference: "API reference", "API 参考（英文）";
         response: "Response to the client", "返回给客户端的响应";
         run: "Run test", "运行测试";
         shared: "Shared values (JSON)", "共享值（JSON）";
         shared_fault: "The shared values must be a JSON object.", "共享值必须是 JSON 对象。";
         status_fault: "The member's status code must be a number.", "成员的状态码必须是数字。";
+        subrequests: "Subrequest responses by pool (JSON)", "各服务器池的子请求响应（JSON）";
+        subrequests_fault: "The subrequest responses must be a JSON object.", "子请求响应必须是 JSON 对象。";
         time: "Time", "耗时";
         title: "Test", "测试";
     }
@@ -65,6 +74,9 @@ struct Sample {
     member_status: RwSignal<String>,
     member_body: RwSignal<String>,
     shared: RwSignal<String>,
+    member_headers: RwSignal<String>,
+    claims: RwSignal<String>,
+    subrequests: RwSignal<String>,
     is_over_limit: RwSignal<bool>,
 }
 
@@ -81,6 +93,9 @@ impl Sample {
             member_status: text("200"),
             member_body: text(""),
             shared: text(""),
+            member_headers: text(""),
+            claims: text(""),
+            subrequests: text(""),
             is_over_limit: RwSignal::new(false),
         }
     }
@@ -91,16 +106,16 @@ impl Sample {
         let trimmed = |text: RwSignal<String>| text.get_untracked().trim().to_owned();
         let headers = parse_headers(&self.headers.get_untracked()).ok_or(words.headers_fault)?;
         let status: u16 = trimmed(self.member_status).parse().map_err(|_| words.status_fault)?;
-        let shared = match trimmed(self.shared).as_str() {
-            "" => Value::Object(Map::new()),
-            text => serde_json::from_str(text)
-                .ok()
-                .filter(Value::is_object)
-                .ok_or(words.shared_fault)?,
+        let member_headers =
+            parse_headers(&self.member_headers.get_untracked()).ok_or(words.headers_fault)?;
+        let object = |text, fault| match trimmed(text).as_str() {
+            "" => Ok(Map::new()),
+            text => serde_json::from_str::<Map<String, Value>>(text).map_err(|_| fault),
         };
+        let claims = Some(object(self.claims, words.claims_fault)?).filter(|it| !it.is_empty());
         Ok(json!({
             "spec": spec,
-            "client": { "address": trimmed(self.address) },
+            "client": { "address": trimmed(self.address), "claims": claims },
             "request": {
                 "method": trimmed(self.method),
                 "host": trimmed(self.host),
@@ -108,14 +123,40 @@ impl Sample {
                 "headers": headers,
                 "body": self.body.get_untracked(),
             },
-            "response": { "status": status, "body": self.member_body.get_untracked() },
-            "shared": shared,
+            "response": {
+                "status": status,
+                "headers": member_headers,
+                "body": self.member_body.get_untracked(),
+            },
+            "shared": object(self.shared, words.shared_fault)?,
+            "subrequests": object(self.subrequests, words.subrequests_fault)?,
             "is_over_limit": self.is_over_limit.get_untracked(),
         }))
     }
 }
 
-pub(super) fn panel(state: FormState) -> AnyView {
+/// The script's `fields` and the API reference, with the panel beside them.
+pub(super) fn beside(state: FormState, fields: AnyView) -> AnyView {
+    let (title, is_opened) = (Words::chosen().reference, RwSignal::new(false));
+    let reference = move || is_opened.get().then(|| highlighted(DEFINITIONS, None));
+    view! {
+        <div class="script-workbench">
+            <div class="editor">
+                {fields}
+                <details class="fold" on:toggle=move |_| is_opened.set(true)>
+                    <summary>{title}</summary>
+                    <div class="lua-frame" tabindex="0" role="group" aria-label=title>
+                        <pre class="lua" lang="en">{reference}</pre>
+                    </div>
+                </details>
+            </div>
+            {panel(state)}
+        </div>
+    }
+    .into_any()
+}
+
+fn panel(state: FormState) -> AnyView {
     let (words, sample, session) = (Words::chosen(), Sample::new(), state.editor.session);
     let (busy, tested) = (RwSignal::new(false), RwSignal::new(Value::Null));
     let outcome = RwSignal::new(None::<Result<ScriptTestReport, Problem>>);
@@ -192,7 +233,10 @@ fn inputs(sample: Sample) -> AnyView {
     let more = vec![
         area(words.body, sample.body, ""),
         area(words.shared, sample.shared, r#"{"stock": 5}"#),
+        area(words.claims, sample.claims, r#"{"sub": "ann"}"#),
+        area(words.subrequests, sample.subrequests, r#"{"auth": {"status": 200, "body": "ok"}}"#),
         line(words.member_status, sample.member_status),
+        area(words.member_headers, sample.member_headers, "Content-Type: application/json"),
         area(words.member_body, sample.member_body, ""),
     ];
     view! {
@@ -237,8 +281,9 @@ fn failure(problem: Problem) -> AnyView {
         return view! { <Failure title problem /> }.into_any();
     }
     let item = |error: &FieldError| {
-        let (pointer, text) = (error.pointer.clone(), (texts().fault)(error));
-        view! { <li><code>{pointer}</code> " " {text}</li> }
+        let pointer = Some(error.pointer.clone()).filter(|it| it != "/spec/source");
+        let pointer = pointer.map(|pointer| view! { <code>{pointer}</code> " " });
+        view! { <li>{pointer}{(texts().fault)(error)}</li> }
     };
     let items: Vec<_> = problem.errors.iter().map(item).collect();
     notice(title.to_owned(), view! { <ul>{items}</ul> }.into_any())

@@ -198,7 +198,9 @@ impl FormState {
         focus_first_fault();
         // Focusing does not scroll to an input that the footer covers.
         request_animation_frame(|| {
-            let selector = ":is([aria-invalid=true], .fault):focus";
+            // The faulty line of a script precedes its input, so it is found first.
+            let selector =
+                ".lua-frame:focus-within .faulty, :is([aria-invalid=true], .fault):focus";
             if let Some(focused) = document().query_selector(selector).ok().flatten() {
                 let options = ScrollIntoViewOptions::new();
                 options.set_block(ScrollLogicalPosition::Center);

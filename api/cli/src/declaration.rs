@@ -292,6 +292,13 @@ impl Declaration {
         };
         for it in &asked.taken {
             let Some(pointer) = within(&it.pointer) else { continue };
+            // Code is not a secret, and a change to it must be reviewable.
+            if key == Kind::Script.field()
+                && pointer == "/spec/source"
+                && it.text.contains("function")
+            {
+                continue;
+            }
             if pointer.contains("/request_headers/") && it.text.len() >= SECRET_MIN_BYTES {
                 let line = origin.places.nearest(pointer.split('/').skip(1)).line;
                 self.notes.push(format!(

@@ -52,6 +52,14 @@ fn tone(action: PlanAction) -> Tone {
 
 fn field_line(field: &FieldDiff, action: PlanAction) -> String {
     let pointer = safe(&field.pointer);
+    if let Some([removed, added]) = field.changed_lines() {
+        let mut lines: Vec<_> =
+            removed.into_iter().map(|(number, text)| (number, '-', text)).collect();
+        lines.extend(added.into_iter().map(|(number, text)| (number, '+', text)));
+        return lines.into_iter().fold(format!("{pointer}:"), |all, (number, sign, text)| {
+            all + &format!("\n    {sign} {number}: {}", safe(&text.replace('\t', "    ")))
+        });
+    }
     let elements = match field.elements.as_slice() {
         [] => String::new(),
         elements => format!(" ({})", safe(&elements.join(", "))),

@@ -24,6 +24,31 @@ pub struct FieldDiff {
     pub after: Option<Value>,
 }
 
+impl FieldDiff {
+    /// The lines of a script that were removed and added, each with its number. `None` for other fields.
+    pub fn changed_lines(&self) -> Option<[Vec<(usize, &str)>; 2]> {
+        let texts = [self.before.as_ref()?.as_str()?, self.after.as_ref()?.as_str()?];
+        if self.pointer != "/spec/source" {
+            return None;
+        }
+        let [mut old, mut new] = texts.map(|text| (1..).zip(text.lines()).collect::<Vec<_>>());
+        // Without the equal lines at both ends, even a long script is usually short enough to compare.
+        for _ in 0..2 {
+            let count = old.iter().zip(&new).take_while(|(a, b)| a.1 == b.1).count();
+            for lines in [&mut old, &mut new] {
+                lines.drain(..count);
+                lines.reverse();
+            }
+        }
+        let [a, b] = [&old, &new].map(|it| it.iter().map(|line| line.1.into()).collect::<Vec<_>>());
+        for (i, j) in common(&a, &b).into_iter().rev() {
+            old.remove(i);
+            new.remove(j);
+        }
+        (!old.is_empty() || !new.is_empty()).then_some([old, new])
+    }
+}
+
 /// Most pairs of elements that are compared to find out which of a list stayed.
 const PAIR_MAX_COUNT: usize = 1_000_000;
 

@@ -56,11 +56,23 @@ pub(crate) async fn prepare(
         draft.spec.secret_sealed = Some(seal_again(app.store.keys(), secret.as_bytes(), stored));
     }
     let (name, spec) = (draft.name.clone(), draft.spec.clone());
-    if let Err(error) = off_runtime(move || ballast_script::check(&name, &spec)).await {
-        errors.of(ResourceRef { kind: Kind::Script, name: draft.name.clone() }, |errors| {
-            errors.at("/spec/source", "invalid_value", || describe(&error));
-        });
-    }
+    let has_secret = spec.sealed().or_else(|| previous?.sealed()).is_some();
+    let checked = off_runtime(move || ballast_script::check(&name, &spec)).await;
+    errors.of(
+        ResourceRef { kind: Kind::Script, name: draft.name.clone() },
+        |errors| match &checked {
+            Err(error) => errors.at("/spec/source", "invalid_value", || describe(error)),
+            Ok(needs) if needs.secret && !has_secret => {
+                errors.at("/spec/secret", "required", || {
+                    message!(
+                        "script.needs_secret",
+                        "is required, because the script calls crypto.sign"
+                    )
+                });
+            }
+            Ok(_) => {}
+        },
+    );
 }
 
 async fn off_runtime<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {

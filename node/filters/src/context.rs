@@ -132,6 +132,8 @@ pub struct Context<'a> {
     pub claims: Option<Rc<Claims>>,
     /// Whether a script has chosen the pool or member, so that the cache must not be used.
     pub(crate) is_rerouted: Cell<bool>,
+    /// The request headers that scripts have set. They are part of the cache key.
+    pub(crate) variant: std::cell::OnceCell<Vec<u8>>,
     host: &'a dyn Host,
     pub(crate) failure: Cell<Option<FailureReason>>,
     is_authenticated: Cell<bool>,
@@ -159,6 +161,7 @@ impl<'a> Context<'a> {
             tls: None,
             claims: None,
             is_rerouted: Cell::new(false),
+            variant: std::cell::OnceCell::new(),
             host,
             failure: Cell::new(None),
             is_authenticated: Cell::new(false),

@@ -105,11 +105,14 @@ impl Filter for LuaFilter {
         if !self.keeps_request {
             return Ok(Flow::Continue);
         }
+        if self.reads_response_body {
+            response.head.headers.remove("accept-ranges");
+        }
         state.response(cx, state.runs.len(), response).await
     }
 
     fn log(&self, state: &mut State, fields: &mut LogFields) {
-        for run in &mut state.runs {
+        for run in state.runs.iter_mut().filter(|run| run.runs(Handler::Log)) {
             if let Err(failure) = run.call_now(Handler::Log, &mut state.exchange) {
                 state.exchange.add_log(&failure.to_string());
             }
@@ -143,7 +146,7 @@ impl LuaFilter {
             None => {}
             Some(Decision::Close) => return Ok(Flow::Close),
             Some(Decision::Respond(reply)) => {
-                let mut response = state.own_response(reply);
+                let mut response = state.own_response(position, reply);
                 let flow = Box::pin(state.response(cx, position, &mut response)).await?;
                 return Ok(if matches!(flow, Flow::Continue) {
                     Flow::Respond(response)
@@ -154,7 +157,11 @@ impl LuaFilter {
         }
         if self.reads_response_body {
             head.headers.set("Accept-Encoding", "identity");
+            // A client could otherwise fetch the original body in parts.
+            head.headers.remove("range");
+            head.headers.remove("if-range");
         }
+        cx.variant.get_or_init(|| std::mem::take(&mut state.exchange.variant));
         let upstream = &state.exchange.upstream;
         cx.is_rerouted.set(upstream.pool.is_some() || upstream.member.is_some());
         Ok(Flow::Continue)
@@ -207,7 +214,8 @@ impl State {
             if self.wants_body(position, Handler::ResponseBody) {
                 let body = replacement.as_mut().map_or(&mut response.body, |it| &mut it.body);
                 if cx.client.request.method == Method::HEAD {
-                    // The script might have changed the length.
+                    // The script might have changed the content.
+                    OF_CONTENT.iter().for_each(|name| self.exchange.response.headers.remove(name));
                     *body = Body::omitted(None);
                 } else if !matches!(status, 101 | 204 | 304) {
                     Box::pin(self.call_with_body(cx, position, Handler::ResponseBody, body))
@@ -218,7 +226,7 @@ impl State {
                 None => {}
                 Some(Decision::Close) => return Ok(Flow::Close),
                 Some(Decision::Respond(reply)) => {
-                    let own = replacement.insert(self.own_response(reply));
+                    let own = replacement.insert(self.own_response(position, reply));
                     self.exchange.response = std::mem::take(&mut own.head);
                 }
             }
@@ -231,7 +239,10 @@ impl State {
         Ok(replacement.map_or(Flow::Continue, Flow::Respond))
     }
 
-    fn own_response(&mut self, Reply { head, body }: Reply) -> Response {
+    fn own_response(&mut self, position: usize, Reply { head, body }: Reply) -> Response {
+        if head.status >= 400 {
+            self.exchange.add_log(&format!("rejected by {}", self.runs[position].script().name()));
+        }
         self.reason = (head.status >= 400).then_some(FailureReason::ScriptRejected);
         Response { head, body: body.into() }
     }
@@ -278,7 +289,8 @@ impl State {
         let is_encoded =
             headers.list("content-encoding").any(|it| !it.eq_ignore_ascii_case(b"identity"));
         if is_encoded || (!is_request && headers.contains("content-range")) {
-            let failure = run.fail_body("cannot read a compressed or partial body");
+            let kind = if is_encoded { "compressed" } else { "partial" };
+            let failure = run.fail_body(&format!("cannot read a {kind} body"));
             return self.fail(position, &failure, if is_request { 415 } else { 502 });
         }
         let max_bytes = run.script().body_max_bytes();
@@ -320,9 +332,6 @@ async fn fetch(
     subrequest: Subrequest,
     max_bytes: usize,
 ) -> Result<Reply, String> {
-    if cx.is_dry_run() {
-        return Err("explain sends no subrequests".to_owned());
-    }
     let Subrequest { pool, head, body, timeout_ms } = subrequest;
     let exchange = async {
         let request = Request { head, body: body.into() };

@@ -67,14 +67,17 @@ impl Scope {
         }
     }
 
-    /// Records an action for `explain` and test runs. `explain` hides the values of a script that has a secret, or any
-    /// viewer could have it sign anything.
+    /// Records an action for `explain` and test runs. Any viewer can run `explain`, so it hides the values of a script
+    /// that has a secret or has read a string from the shared table.
     fn note(&self, action: &str, values: impl FnOnce() -> String) {
         if self.mode.get() == Mode::Live {
             return;
         }
-        let is_hidden = self.mode.get() == Mode::Explain && self.program.bindings.secret.is_some();
-        let mut text = if is_hidden { action.to_owned() } else { format!("{action} {}", values()) };
+        let is_hidden = self.mode.get() == Mode::Explain
+            && (self.program.bindings.secret.is_some() || self.exchange.borrow().has_shared_text);
+        let values = values();
+        let values = if is_hidden && !values.is_empty() { "(hidden)" } else { &values };
+        let mut text = format!("{action} {values}");
         text.truncate(text.floor_char_boundary(ACTION_MAX_BYTES));
         if let Some(actions) = &mut self.exchange.borrow_mut().actions
             && actions.len() < ACTION_MAX_COUNT

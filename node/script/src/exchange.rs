@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use ballast_http::{RequestHead, ResponseHead};
 use ballast_policy::jwt::Claims;
 use bytes::Bytes;
@@ -143,6 +144,10 @@ pub struct Exchange {
     pub decision: Option<Decision>,
     /// The upstream selection.
     pub upstream: Upstream,
+    /// The request headers and cookies that scripts have set, for the cache key.
+    pub variant: Vec<u8>,
+    /// Whether a script has read a string from its shared table.
+    pub has_shared_text: bool,
     /// What scripts have logged.
     pub log: String,
     /// What handlers did. It is collected only if it is `Some`.
@@ -152,6 +157,20 @@ pub struct Exchange {
 impl Exchange {
     /// The most text that the scripts of one request can log, in bytes.
     const LOG_MAX_BYTES: usize = 1_024;
+    const VARIANT_MAX_BYTES: usize = 1_024;
+
+    /// Records that a script has set a request header or cookie.
+    pub(crate) fn add_variant(&mut self, name: &[u8], value: &[u8]) {
+        // A script can set a header any number of times, so a long record is replaced with its hash.
+        if self.variant.len() > Self::VARIANT_MAX_BYTES {
+            self.variant = digest(&SHA256, &self.variant).as_ref().to_vec();
+        }
+        self.variant.reserve(name.len() + value.len() + 8);
+        for part in [name, value] {
+            self.variant.extend((part.len() as u32).to_be_bytes());
+            self.variant.extend_from_slice(part);
+        }
+    }
 
     /// Adds to the log, as far as there is room.
     pub fn add_log(&mut self, text: &str) {

@@ -74,7 +74,11 @@ impl Failure {
             return Self::new(script, Cause::Memory, line, "exceeded limits.memory_max_bytes");
         }
         let place = split_place(script, message).or_else(|| split_place(PRELUDE, message));
-        Self::new(script, Cause::Error, line, place.map_or(message, |it| it.1))
+        let message = match place.map_or(message, |it| it.1) {
+            "attempt to modify a readonly table" => "globals and modules are read-only; use local",
+            message => message,
+        };
+        Self::new(script, Cause::Error, line, message)
     }
 
     pub(crate) fn report(&self, at_ms: u64) -> ScriptError {

@@ -18,6 +18,7 @@ mod api;
 mod budget;
 mod exchange;
 mod failure;
+mod names;
 mod run;
 mod sample;
 mod script;
@@ -31,7 +32,7 @@ pub use exchange::{Client, Decision, Exchange, Handler, Reply, Subrequest, Tls, 
 pub use failure::{Cause, Failure};
 pub use run::{Mode, Run};
 pub use sample::{TestError, test};
-pub use script::{CompileError, Script, check};
+pub use script::{CompileError, Needs, Script, check};
 pub use store::{Limiter, ScriptStore};
 pub use table::{Full, Record, SharedTable};
 

@@ -55,6 +55,15 @@ function strings.split(text: any, separator: any): { string }
 	return split(text, separator)
 end
 
+local date, clocks = os.date, os :: any
+
+function clocks.date(format: any, ...: any): any
+	if size(format) > 256 then
+		error("os.date: the format exceeds 256 bytes")
+	end
+	return date(format, ...)
+end
+
 function tables.create(count: any, ...: any): { any }
 	if (tonumber(count) or 0) > ELEMENT_MAX_COUNT then
 		error("table.create: more than 65,536 elements")

@@ -39,7 +39,7 @@ pub struct Run {
     /// The table that handlers get from `request.context()`.
     context: Option<Table>,
     vm: Option<Rc<Vm>>,
-    has_failed: bool,
+    has_ended: bool,
     /// The time that the last call took.
     pub(crate) time: Duration,
 }
@@ -48,7 +48,7 @@ impl Run {
     /// A run in which no handler has been called.
     pub fn new(script: &Arc<Script>, mode: Mode) -> Self {
         let (script, time) = (Arc::clone(script), Duration::ZERO);
-        Self { script, mode, context: None, vm: None, has_failed: false, time }
+        Self { script, mode, context: None, vm: None, has_ended: false, time }
     }
 
     /// The script.
@@ -56,9 +56,9 @@ impl Run {
         &self.script
     }
 
-    /// Whether `handler` is defined, and the script has not failed.
+    /// Whether `handler` is defined, and the script has neither failed nor been skipped.
     pub fn runs(&self, handler: Handler) -> bool {
-        !self.has_failed && self.script.defines(handler)
+        !self.has_ended && self.script.defines(handler)
     }
 
     /// Calls `handler` if it [runs](Self::runs). `fetch` performs its subrequests.
@@ -121,7 +121,7 @@ impl Run {
     }
 
     fn record(&mut self, failure: &Failure) {
-        self.has_failed = true;
+        self.has_ended = true;
         if self.mode == Mode::Live {
             self.script.program.bindings.lasting.stats.count_failure(failure);
             // Whatever fills the memory may be in a variable that outlives the request.
@@ -148,6 +148,13 @@ impl Run {
         let time = Duration::from_micros(program.limits.time_max_us.into());
         let allowance = Allowance { time, step_count: program.limits.step_max_count };
         let mut waiting = self.resume(&vm, (handler, &thread), (), allowance, exchange)?;
+        if waiting.is_some() && self.mode == Mode::Explain {
+            // An invented response would lead to a wrong prediction.
+            let note = "the rest of the script depends on the response, and is skipped";
+            exchange.actions.iter_mut().for_each(|actions| actions.push(note.to_owned()));
+            self.has_ended = true;
+            return Ok(());
+        }
         for _ in 0..SUBREQUEST_MAX_COUNT {
             let Some(subrequest) = waiting else { break };
             let rest = vm.scope.budget.rest();

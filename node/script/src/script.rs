@@ -2,18 +2,20 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
+use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use ballast_model::{OnScriptError, ScriptLimits, ScriptSpec};
 use ballast_policy::CompiledRegion;
 
+use crate::api::Scope;
 use crate::exchange::Handler;
 use crate::stats::Stats;
 use crate::store::Limiter;
-use crate::syntax;
 use crate::table::SharedTable;
-use crate::vm::{CHECK_ALLOWANCE, Vm};
+use crate::vm::{self, CHECK_ALLOWANCE, Vm};
+use crate::{names, syntax};
 
 /// Why a script is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,6 +98,9 @@ impl Script {
             patterns: Mutex::default(),
             bindings,
         });
+        if is_strict {
+            check_names(&program, &spec.source)?;
+        }
         let vm = if is_strict { Vm::load(&program, CHECK_ALLOWANCE) } else { Vm::new(&program) };
         let vm =
             vm.map_err(|it| CompileError { line: it.line, column: None, message: it.message })?;
@@ -130,9 +135,32 @@ impl Script {
 /// Checks a script before it is stored.
 ///
 /// # Errors
-/// It has a syntax error, its top level fails, or it has no handler or one that would never run.
-pub fn check(name: &str, spec: &ScriptSpec) -> Result<(), CompileError> {
-    Script::compile(name, spec, Bindings::default(), true).map(drop)
+/// It has a syntax error, uses a name that does not exist, or has no handler or one that would never run; or its top
+/// level fails.
+pub fn check(name: &str, spec: &ScriptSpec) -> Result<Needs, CompileError> {
+    let script = Script::compile(name, spec, Bindings::default(), true)?;
+    let names = names::used(&script.program.bytecode).unwrap_or_default();
+    Ok(Needs { secret: names.contains(&("crypto".to_owned(), Some("sign".to_owned()))) })
+}
+
+/// The settings without which a script would fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Needs {
+    /// It calls `crypto.sign`.
+    pub secret: bool,
+}
+
+fn check_names(program: &Arc<Program>, source: &str) -> Result<(), CompileError> {
+    let find = || {
+        let lua = vm::sandbox(&Rc::new(Scope::new(Arc::clone(program))))?;
+        mlua::Result::Ok(names::find_unknown(
+            &names::used(&program.bytecode)?,
+            &lua.globals(),
+            source,
+        ))
+    };
+    // Loading the script reports whatever fails here.
+    find().ok().flatten().map_or(Ok(()), Err)
 }
 
 /// Finds code that would silently never run.

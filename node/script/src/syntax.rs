@@ -9,7 +9,10 @@ pub(crate) fn compile(source: &str) -> Result<Vec<u8>, CompileError> {
     let source = source.trim_start_matches('\u{feff}');
     attempt(source).map_err(|(line, message)| {
         let column = line.and_then(|line| column(source, line, &message));
-        CompileError { line, column, message }
+        let is_irule = |line: &str| line.starts_with("when ") && line.trim_end().ends_with('{');
+        let hint = "; this looks like an iRule, but scripts are written in Lua";
+        let hint = if source.lines().any(is_irule) { hint } else { "" };
+        CompileError { line, column, message: message + hint }
     })
 }
 

@@ -154,7 +154,7 @@ impl Vm {
 }
 
 /// A state with the API, and without a script.
-fn sandbox(scope: &Rc<Scope>) -> mlua::Result<Lua> {
+pub(crate) fn sandbox(scope: &Rc<Scope>) -> mlua::Result<Lua> {
     let libraries = StdLib::COROUTINE
         | StdLib::TABLE
         | StdLib::STRING

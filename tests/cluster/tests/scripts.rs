@@ -43,8 +43,12 @@ async fn scripts_share_their_state_and_report_their_errors() -> Result<()> {
     let [a, b] = [0, 1].map(|node| SocketAddr::from((cluster.nodes[node].host().ip(), port)));
     let invalid = cluster.apply(&configuration(port, "\nlocal x = = 1", 0)).await.err();
     ensure!(format!("{invalid:?}").contains("line 2, column 11"), "{invalid:?}");
+    let invalid =
+        cluster.apply(&json!({"scripts": [{"name": "a", "spec": {"source": SOURCE}}]})).await;
+    ensure!(format!("{invalid:?}").contains("calls crypto.sign"), "{invalid:?}");
     cluster.apply(&configuration(port, SOURCE, 0)).await?;
 
+    cluster.use_node(0).await?;
     let ctl = cluster.ctl();
     ctl.run(["script", "set", "shop", "stock", "7"]).await?;
     ensure!(get(b, "/").await?.ends_with("v0 7 nil"));
@@ -58,7 +62,7 @@ async fn scripts_share_their_state_and_report_their_errors() -> Result<()> {
     ensure!(get(a, "/sign").await?.starts_with("HTTP/1.1 302 "));
     let explain = json!({"virtual_server": "shop", "host": "a", "path": "/sign"});
     let report = cluster.client().explain(&serde_json::from_value(explain)?).await?;
-    ensure!(report.filters == ["lua: shop on_request: redirects"], "{:?}", report.filters);
+    ensure!(report.filters == ["lua: shop on_request: redirects (hidden)"], "{:?}", report.filters);
     ensure!(!ctl.json(&["get", "script", "shop"]).await?.to_string().contains("secret"));
     ensure!(ctl.run(["script", "test", "shop", "--shared", "stock=3"]).await?.contains("v0 3 nil"));
 
@@ -101,6 +105,7 @@ async fn the_table_survives_an_upgrade_and_the_secret_a_restore() -> Result<()> 
     let port = cluster.nodes[0].host().free_port()?;
     let address = cluster.nodes[0].host().socket(port);
     cluster.apply(&configuration(port, SOURCE, 0)).await?;
+    cluster.use_node(0).await?;
     cluster.ctl().run(["script", "set", "shop", "stock", "7"]).await?;
     cluster.nodes[0].upgrade(LIMIT).await?;
     ensure!(get(address, "/").await?.ends_with("v0 7 nil"));
@@ -147,7 +152,21 @@ async fn a_scoped_account_gets_only_the_tables_of_its_own_scripts() -> Result<()
         let tested = team.test_script(name, &ScriptTest::default()).await;
         ensure!(tested.is_ok() == (name != "other"), "{name}: {tested:?}");
     }
-    ensure!(!team.metrics().await?.contains(r#"script="other""#));
+    let metrics = team.metrics().await?;
+    ensure!(metrics.contains(r#"script="own""#) && !metrics.contains(r#"script="other""#));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_reports_an_empty_pool_that_only_a_script_uses() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let cluster = Cluster::one_node(&lab).await?;
+    let mut declaration = configuration(cluster.nodes[0].host().free_port()?, SOURCE, 0);
+    declaration["pools"] = json!([{"name": "auth", "spec": {}}]);
+    declaration["scripts"][0]["spec"]["pools"] = json!(["auth"]);
+    cluster.apply(&declaration).await?;
+    let is_outage = |it: &ballast_model::Diagnostic| it.message.contains("handled by script shop");
+    cluster.wait_for_status("the outage", LIMIT, |it| it.diagnostics.iter().any(is_outage)).await?;
     Ok(())
 }
 

@@ -23,6 +23,8 @@ pub(super) fn hash() -> Result<String> {
         stamp::add_sources(&mut hash, workspace::files(&root.join(folder), &[]))?;
     }
     let read = |name: &str| fs::read_to_string(root.join(name)).with_context(|| name.to_owned());
+    // The script editor shows it.
+    hash.update(read("node/script/ballast.d.luau")?.as_bytes());
     let packages = packages(&read("Cargo.lock")?);
     for package in &packages {
         hash.update(package.as_bytes());

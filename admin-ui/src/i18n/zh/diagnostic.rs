@@ -333,6 +333,7 @@ fn whom(clients: &Clients) -> String {
         Clients::Policy(policy) => format!("由策略 {policy} 处理的部分请求"),
         Clients::Route(name) => format!("路由 {name} 的客户端"),
         Clients::Region(name) => format!("地区 {name} 的客户端"),
+        Clients::Script(name) => format!("由脚本 {name} 处理的部分请求"),
         Clients::Rest => "未匹配任何规则或路由的流量".to_owned(),
     }
 }

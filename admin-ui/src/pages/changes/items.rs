@@ -134,7 +134,14 @@ fn Item(
 }
 
 fn row(kind: Kind, field: FieldDiff, names: RwSignal<Option<&'static Forms>>) -> AnyView {
+    let numbered = |lines: Vec<(usize, &str)>| {
+        let lines: Vec<_> =
+            lines.iter().map(|(number, text)| format!("{number}: {text}")).collect();
+        (!lines.is_empty()).then(|| Value::from(lines.join("\n")))
+    };
+    let lines = field.changed_lines().map(|sides| sides.map(numbered));
     let FieldDiff { pointer, elements, before, after } = field;
+    let [before, after] = lines.unwrap_or([before, after]);
     let title = pointer.clone();
     let name = move || {
         let name = names.get().and_then(|forms| forms.name_of(kind, &pointer));

@@ -47,13 +47,22 @@ pub(super) fn cards(name: String, document: Memo<Value>) -> AnyView {
 fn source(document: Memo<Value>) -> AnyView {
     let title = Words::chosen().source;
     let code = move || {
-        document
-            .with(|it| highlighted(it["spec"]["source"].as_str().unwrap_or_default().trim_end()))
+        document.with(|it| {
+            highlighted(it["spec"]["source"].as_str().unwrap_or_default().trim_end(), None)
+        })
+    };
+    let parameters = move || {
+        let all = document.with(|it| it["spec"]["parameters"].as_object().cloned());
+        let line = |(name, value): (String, Value)| {
+            view! { <p class="script-text">{format!("parameters.{name} = {value}")}</p> }
+        };
+        all.into_iter().flatten().map(line).collect_view()
     };
     view! {
         <section class="card stack" aria-label=title>
             <h2>{title}</h2>
             <div class="lua-frame" tabindex="0"><pre class="lua">{code}</pre></div>
+            {parameters}
         </section>
     }
     .into_any()

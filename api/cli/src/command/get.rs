@@ -83,6 +83,7 @@ impl Get {
                 Kind::Certificate
                 | Kind::Policy
                 | Kind::Pool
+                | Kind::Script
                 | Kind::Token
                 | Kind::VirtualServer => request.query("status", "true"),
                 _ => request,

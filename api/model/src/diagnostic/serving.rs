@@ -150,6 +150,8 @@ pub enum Clients {
     Route(String),
     /// Those of a region that has its own pool.
     Region(String),
+    /// Those for which a script selects a pool or sends a subrequest.
+    Script(String),
     /// Those that no policy and no route decides.
     Rest,
 }
@@ -233,7 +235,7 @@ impl fmt::Display for ServingProblem {
                 let effect = if *fails_open { "served without it" } else { "refused" };
                 write!(
                     f,
-                    "script {script} is failing on node {node}, and those clients are {effect}: {error}"
+                    "script {script} is failing on node {node}, and the affected requests are {effect}: {error}"
                 )
             }
             Self::FileRootUnavailable { kind, name, node, root, cause } => write!(
@@ -354,6 +356,7 @@ impl fmt::Display for Clients {
             Self::Policy(policy) => write!(f, "some requests handled by policy {policy}"),
             Self::Route(name) => write!(f, "clients of the route for {name}"),
             Self::Region(name) => write!(f, "clients in region {name}"),
+            Self::Script(name) => write!(f, "some requests handled by script {name}"),
             Self::Rest => f.write_str("all traffic that matches no rule or route"),
         }
     }

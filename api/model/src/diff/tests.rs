@@ -92,3 +92,10 @@ fn long_lists_that_have_nothing_in_common_are_told_too() {
     let list = |from: usize| (from..from + 1_100).collect::<Vec<_>>();
     assert_eq!(told(&json!(list(0)), &json!(list(5_000))).len(), 1_100);
 }
+
+#[test]
+fn a_script_is_compared_by_line() {
+    let script = |source: &str| json!({"spec": {"source": source}});
+    let fields = diff(&script("a\nb\nc\nd\ne"), &script("a\nB\nc\nx\nd\ne"));
+    assert_eq!(fields[0].changed_lines(), Some([vec![(2, "b")], vec![(2, "B"), (4, "x")]]));
+}

@@ -1,4 +1,4 @@
-//! Warns of scripts that are attached where none of their handlers run.
+//! Warns of scripts that are attached but do not run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,6 +7,8 @@ use crate::config::{AnyDraft, Config, Kind};
 use crate::message;
 use crate::message::Message;
 use crate::spec::filters::Filters;
+use crate::spec::policy::PolicyRule;
+use crate::spec::virtual_server::VirtualServerSpec;
 
 /// The names of the other HTTP handlers start with these.
 const HTTP_HANDLERS: [&str; 4] = ["on_request", "on_upstream", "on_response", "on_log"];
@@ -30,6 +32,18 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
             _ => {}
         }
     }
+    let drafted: BTreeSet<_> = drafts.iter().map(|draft| (draft.kind(), draft.name())).collect();
+    let mut warnings = Vec::new();
+    for (name, server) in &servers {
+        let is_changed = |policy: &&String| {
+            drafted.contains(&(Kind::VirtualServer, name))
+                || drafted.contains(&(Kind::Policy, policy))
+        };
+        for policy in server.policies.iter().filter(is_changed) {
+            let rules = policies.get(policy.as_str()).into_iter().flat_map(|it| &it.rules);
+            warnings.extend(rules.filter_map(|rule| replaced(name, server, policy, rule)));
+        }
+    }
     // The resource, the script, and whether it is attached to connections.
     let mut attachments = BTreeSet::new();
     for (name, server) in servers {
@@ -41,7 +55,6 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         let used = policy.rules.iter().flat_map(|rule| listed(&rule.filters));
         attachments.extend(used.map(|it| ((Kind::Policy, name), it, false)));
     }
-    let drafted: BTreeSet<_> = drafts.iter().map(|draft| (draft.kind(), draft.name())).collect();
     attachments.retain(|(user, script, _)| {
         drafted.contains(user) || drafted.contains(&(Kind::Script, script.as_str()))
     });
@@ -65,7 +78,29 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         };
         Some(Warning::about("script_never_runs", kind, name, message).naming(Kind::Script, script))
     };
-    attachments.into_iter().filter_map(warn).collect()
+    warnings.extend(attachments.into_iter().filter_map(warn));
+    warnings
+}
+
+/// Warns if the rule's list leaves out one of the virtual server's scripts, which might authenticate clients.
+fn replaced(
+    name: &str,
+    server: &VirtualServerSpec,
+    policy: &str,
+    rule: &PolicyRule,
+) -> Option<Warning> {
+    let own = &rule.filters.lua.as_ref()?.scripts;
+    let script = listed(&server.http.filters).find(|script| !own.contains(script))?;
+    let message = message!(
+        "plan.script_replaced",
+        "{resource} does not run for rule {rule} of {policy}, whose list of scripts replaces the \
+         virtual server's; add it to that list if it should",
+        resource = Message::resource(Kind::Script, script),
+        rule = rule.name.as_str(),
+        policy = Message::resource(Kind::Policy, policy)
+    );
+    let warning = Warning::about("script_replaced", Kind::VirtualServer, name, message);
+    Some(warning.naming(Kind::Script, script).naming(Kind::Policy, policy))
 }
 
 fn listed(filters: &Filters) -> impl Iterator<Item = &String> {
@@ -77,6 +112,25 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_rule_that_drops_a_script_gets_a_warning() {
+        let filters = |scripts: &[&str]| json!({"lua": {"scripts": scripts}});
+        for (scripts, count) in [(&["sale"][..], 1), (&["sale", "auth"], 0)] {
+            let http = json!({"filters": filters(&["auth"])});
+            let server =
+                json!({"protocol": "http", "addresses": [], "policies": ["auth"], "http": http});
+            let drafts = [
+                (Kind::Script, json!({"source": "function on_request() end"})),
+                (Kind::Policy, json!({"rules": [{"name": "r", "filters": filters(scripts)}]})),
+                (Kind::VirtualServer, server),
+            ];
+            let drafts = drafts.map(|(kind, spec)| {
+                AnyDraft::from_value(kind, json!({"name": "auth", "spec": spec})).unwrap()
+            });
+            assert_eq!(warnings(&Config::default(), &drafts).len(), count, "{scripts:?}");
+        }
+    }
 
     #[test]
     fn a_script_in_the_wrong_list_gets_a_warning() {

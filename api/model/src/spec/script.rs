@@ -23,7 +23,7 @@ use crate::validate::{self, FieldErrors};
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ScriptSpec {
-    /// Source code (up to 256 KiB). It defines handlers such as `on_request`.
+    /// Lua (Luau) code that defines handlers such as `on_request` (up to 256 KiB).
     pub source: String,
     /// What happens when the script raises an error or exceeds a limit.
     #[serde(default)]
@@ -73,7 +73,7 @@ pub struct ScriptLimits {
     pub time_max_us: u32,
     /// Steps per handler call (100 to 10,000,000). Each loop iteration, function call and return is one step.
     pub step_max_count: u32,
-    /// Memory per worker, in bytes (1 to 64 MiB), including garbage that has not been collected yet.
+    /// Memory per worker, in bytes (1,048,576 to 67,108,864), including garbage that has not been collected yet.
     pub memory_max_bytes: u32,
     /// Size of a buffered request, response or subrequest body, in bytes (up to 1 MiB).
     pub body_max_bytes: u32,

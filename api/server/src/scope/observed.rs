@@ -154,6 +154,7 @@ pub(crate) fn limit_metrics(scope: &Scope, config: &Config, text: String) -> Str
             ("virtual_server", Kind::VirtualServer),
             ("pool", Kind::Pool),
             ("policy", Kind::Policy),
+            ("script", Kind::Script),
         ];
         let mut named =
             named.into_iter().filter_map(|(label, kind)| Some((kind, value_of(line, label)?)));

@@ -5,11 +5,11 @@ use std::time::Duration;
 use axum::http::{Method, StatusCode};
 use ballast_model::script::{KEY_MAX_BYTES, SharedWrite, SharedWriteReport};
 use ballast_model::{FieldErrors, Kind, Role, message};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::sync::{self, Stored};
 use crate::cache::gather;
-use crate::call::Call;
+use crate::call::{self, Call};
 use crate::failure::{self, Answer, Failure};
 use crate::history::accesses;
 use crate::openapi::schema;
@@ -57,8 +57,20 @@ async fn list(call: &Call) -> Answer {
     failure::json(StatusCode::OK, &entries.ok_or_else(|| unavailable(call.name()))?)
 }
 
+/// Elsewhere in the API, `null` means that a field is absent. Here it deletes the entry.
+fn read_write(call: &Call) -> Answer<SharedWrite> {
+    let mut body = call.json_value()?;
+    let null = body.get_mut("value").filter(|value| value.is_null());
+    let is_deletion = null.map(|value| *value = false.into()).is_some();
+    let mut write: SharedWrite = call::read(body)?;
+    if is_deletion {
+        write.value = Value::Null;
+    }
+    Ok(write)
+}
+
 async fn write(call: &Call) -> Answer {
-    let (name, request) = (call.name(), (uid(call)?, call.json::<SharedWrite>()?));
+    let (name, request) = (call.name(), (uid(call)?, read_write(call)?));
     let mut errors = FieldErrors::default();
     request.1.validate(&mut errors);
     if !errors.is_empty() {

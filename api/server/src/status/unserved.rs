@@ -175,6 +175,14 @@ fn needs<'a>(
     if spec.http.force_https.is_some() {
         return needs;
     }
+    let policies = spec.policies.iter().filter_map(|name| config.policies.get(name));
+    let filters = policies.flat_map(|it| &it.spec.rules).map(|rule| &rule.filters);
+    let lists = filters.chain([&spec.http.filters]).filter_map(|filters| filters.lua.as_ref());
+    for script in lists.flat_map(|lua| &lua.scripts).filter_map(|name| config.scripts.get(name)) {
+        for pool in &script.spec.pools {
+            note((Kind::Pool, pool), Clients::Script(script.name.clone()), &[]);
+        }
+    }
     if let Some(auth) = &spec.http.filters.forward_auth {
         let policies = spec.policies.iter().filter_map(|name| config.policies.get(name));
         let has_exceptions = policies.flat_map(|it| &it.spec.rules).any(|rule| {

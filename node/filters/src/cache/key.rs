@@ -92,6 +92,9 @@ impl Key {
             push_target(&mut target, &head.target, ignored);
             key.push(b't', &target);
         }
+        if let Some(variant) = cx.variant.get().filter(|variant| !variant.is_empty()) {
+            key.push(b's', variant);
+        }
         key.push_routing_headers(&head.headers, authority);
         key.push_configured(settings, &head.headers, &client.headers);
         key

@@ -51,8 +51,11 @@ pub(super) fn fill(module: &Module<'_>, side: Side) -> Result<()> {
             } else {
                 headers.remove(&*name);
             }
-            if let Some(value) = value {
-                headers.append(&*name, &*value);
+            if let Some(value) = &value {
+                headers.append(&*name, &**value);
+            }
+            if is_request {
+                exchange.add_variant(&name, value.as_deref().unwrap_or_default());
             }
             Ok(())
         },
@@ -61,6 +64,9 @@ pub(super) fn fill(module: &Module<'_>, side: Side) -> Result<()> {
     module.add("add_header", writable, move |_, scope, (name, value): (LuaString, LuaString)| {
         scope.note(add, || describe(&name, &value));
         let mut exchange = scope.exchange.borrow_mut();
+        if is_request {
+            exchange.add_variant(&name.as_bytes(), &value.as_bytes());
+        }
         append(headers(&mut exchange), &name.as_bytes(), &value.as_bytes(), is_request)
     })
 }

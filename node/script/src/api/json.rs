@@ -1,13 +1,30 @@
 //! The `json` module, and conversions between JSON and Lua values.
 
-use mlua::{Error, IntoLuaMulti, Lua, LuaString, Result, Table, Value};
-use serde_json::{Map, Value as Json};
+use mlua::{
+    Error, IntoLuaMulti, Lua, LuaString, MetaMethod, Result, Table, UserData, UserDataMethods,
+    UserDataRef, Value,
+};
+use serde_json::{Map, Number, Value as Json};
 
 use super::{Module, Scope, TEXT_MAX_BYTES, require, require_size};
 
 /// The registry name of the metatable that marks arrays, so that an empty one is encoded as `[]`.
 const ARRAY: &str = "ballast.array";
 const DEPTH_MAX_COUNT: usize = 128;
+/// Above this, a Lua number cannot hold every integer.
+const EXACT_MAX: u128 = 1 << 53;
+
+/// An integer that a Lua number would round, such as a 64-bit ID.
+struct LargeInteger(Number);
+
+impl UserData for LargeInteger {
+    fn add_methods<M: UserDataMethods<Self>>(methods: &mut M) {
+        methods.add_meta_method(MetaMethod::ToString, |_, it, ()| Ok(it.0.to_string()));
+        methods.add_meta_method(MetaMethod::Eq, |_, it, other: Option<UserDataRef<Self>>| {
+            Ok(other.is_some_and(|other| it.0 == other.0))
+        });
+    }
+}
 
 pub(super) fn fill(module: &Module<'_>) -> Result<()> {
     let marker = module.lua.create_table()?;
@@ -42,6 +59,11 @@ pub(super) fn to_lua(lua: &Lua, scope: &Scope, value: &Json) -> Result<Value> {
     Ok(match value {
         Json::Null => Value::NULL,
         Json::Bool(value) => Value::Boolean(*value),
+        Json::Number(number)
+            if number.as_i128().is_some_and(|it| it.unsigned_abs() > EXACT_MAX) =>
+        {
+            Value::UserData(lua.create_userdata(LargeInteger(number.clone()))?)
+        }
         Json::Number(number) => Value::Number(number.as_f64().unwrap_or_default()),
         Json::String(text) => Value::String(lua.create_string(text)?),
         Json::Object(fields) => object_to_lua(lua, scope, fields)?,
@@ -73,6 +95,9 @@ pub(super) fn scalar(value: &Value) -> Result<Json> {
         Value::String(text) => {
             require_size("the string", text.as_bytes().len(), TEXT_MAX_BYTES)?;
             Json::String(text.to_string_lossy())
+        }
+        Value::UserData(data) if data.is::<LargeInteger>() => {
+            Json::Number(data.borrow::<LargeInteger>()?.0.clone())
         }
         other => return Err(Error::runtime(format!("cannot encode a {}", other.type_name()))),
     })

@@ -114,8 +114,10 @@ fn fill_cookies(module: &Module<'_>) -> Result<()> {
         |_, scope, (name, value): (LuaString, Option<LuaString>)| {
             let action = if value.is_some() { "sets request cookie" } else { "removes cookie" };
             scope.note(action, || name.to_string_lossy());
-            let (name, request) = (name.as_bytes(), &mut scope.exchange.borrow_mut().request);
+            let (name, mut exchange) = (name.as_bytes(), scope.exchange.borrow_mut());
             let added = value.map(|value| cookie_pair(&name, &value.as_bytes())).transpose()?;
+            exchange.add_variant(b"cookie", added.as_deref().unwrap_or(&name));
+            let request = &mut exchange.request;
             let kept = cookies(request).filter(|pair| split_pair(pair).0.trim_ascii() != &*name);
             let line = kept.chain(added.as_deref()).collect::<Vec<_>>().join(&b"; "[..]);
             request.headers.remove("cookie");

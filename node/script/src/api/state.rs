@@ -38,6 +38,7 @@ pub(super) fn fill_shared(module: &Module<'_>) -> Result<()> {
         scope.note("reads shared", || {
             format!("{key}{}", if value.is_null() { " (not set)" } else { "" })
         });
+        scope.exchange.borrow_mut().has_shared_text |= value.is_string();
         if value.is_null() { Ok(Value::Nil) } else { json::to_lua(lua, scope, &value) }
     })?;
     module.add("set", ALL, |_, scope, (key, value, ttl_s): (String, Value, Option<f64>)| {

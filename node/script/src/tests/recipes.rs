@@ -133,8 +133,9 @@ fn hide_a_json_field() {
         let response = json!({"headers": {"Content-Type": "application/json"}, "body": body});
         recipe("Hide a JSON field", json!({"response": response}))["response"].take()
     };
-    let nested = r#"{"cost_price":1,"items":[{"id":1,"cost_price":2},{"tags":[]},null]}"#;
-    assert_eq!(with(nested)["body"], r#"{"items":[{"id":1},{"tags":[]},null]}"#);
+    let nested =
+        r#"{"cost_price":1,"items":[{"id":9007199254740993,"cost_price":2},{"tags":[]},null]}"#;
+    assert_eq!(with(nested)["body"], r#"{"items":[{"id":9007199254740993},{"tags":[]},null]}"#);
     assert_eq!(with(r#"{"cost_price":"#)["status"], 502);
 }
 

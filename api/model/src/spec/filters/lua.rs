@@ -14,7 +14,8 @@ use crate::validate::FieldErrors;
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LuaScripts {
-    /// Names of the scripts (1 to 8). They see requests in this order, and responses in reverse order.
+    /// Names of the scripts (1 to 8). They see requests in this order, and responses in reverse order. A rule's list
+    /// replaces the virtual server's.
     pub scripts: Vec<String>,
 }
 

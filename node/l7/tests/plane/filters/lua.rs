@@ -44,6 +44,9 @@ async fn scripts_change_bodies_and_see_responses_in_reverse_order() {
     assert!(text.starts_with("POST /CHANGED ") && text.ends_with("ABC AND MORE"), "{text}");
     assert!(text.contains("CONTENT-LENGTH: 12") && text.contains("ENCODING: IDENTITY"), "{text}");
 
+    let whole = client.ask(&get("/", "Range: bytes=0-1,2-9\r\n")).await.text();
+    assert!(whole.starts_with("GET /CHANGED ") && !whole.contains("RANGE"), "{whole}");
+
     let denied = client.get("/?deny").await;
     assert_fields(&denied, 403, &[("x-seen", Some("403 /changed"))]);
     assert_eq!(denied.text(), "NO");
@@ -87,6 +90,23 @@ async fn a_script_selects_the_pool_the_member_and_the_persistence_key() {
 }
 
 #[tokio::test]
+async fn headers_that_a_script_sets_are_part_of_the_cache_key() {
+    let origin = named("a").await;
+    let mut site = Site::start(&[origin.address]).await;
+    let source =
+        "function on_request() request.set_header('X-User', request.header('X-Token')) end";
+    put_script(&mut site, "user", source, json!({}));
+    attach(&mut site, &["user"]).await;
+
+    let mut client = site.connect().await;
+    for (user, is_hit) in [("ann", false), ("bob", false), ("ann", true)] {
+        let response = client.ask(&get("/me", &format!("X-Token: {user}\r\n"))).await;
+        let status = response.field("cache-status").unwrap();
+        assert_eq!(status.contains("hit"), is_hit, "{user}: {status}");
+    }
+}
+
+#[tokio::test]
 async fn a_waiting_request_keeps_its_revision_and_blocks_no_other() {
     let (origin, (service, mut calls)) = (named("a").await, manual_origin().await);
     let mut site = Site::start(&[origin.address]).await;
@@ -98,6 +118,9 @@ async fn a_waiting_request_keeps_its_revision_and_blocks_no_other() {
     end";
     put_script(&mut site, "s", source, json!({"pools": ["service"]}));
     attach(&mut site, &["s"]).await;
+
+    let report = site.explain(ExplainRequest::new("site", "site", "/slow")).await.unwrap();
+    assert!(report.status.is_none() && report.filters[0].ends_with("is skipped"), "{report:?}");
 
     let mut waiting = site.connect().await;
     waiting.send(get("/slow?ms=30000", "")).await;

@@ -401,6 +401,17 @@ groups:
           summary: "Audit entries were removed before they reached syslog"
           description: "`ballastctl status` shows their indexes. Save the node logs for that period, which still list the requests. The alert clears after a day."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastauditentrieslost"
+      # A script that fails open causes no error responses, so no other alert notices it.
+      - alert: BallastScriptFailing
+        expr: |-
+          sum by (job, cluster, script) (rate(ballast_script_errors_total[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Script {{ $labels.script }} keeps failing"
+          description: "Requests get 500, or skip the script if it fails open. `ballastctl get script NAME` shows the last error and its line."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastscriptfailing"
       # The Raft log, the history and a new snapshot alongside the old one can take about 200 MiB.
       - alert: BallastDiskNearlyFull
         expr: |-

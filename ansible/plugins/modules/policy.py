@@ -644,7 +644,9 @@ options:
             suboptions:
               scripts:
                 description:
-                  - Names of the scripts (1 to 8). They see requests in this order, and responses in reverse order.
+                  - >-
+                    Names of the scripts (1 to 8). They see requests in this order, and responses in reverse order. A
+                    rule's list replaces the virtual server's.
                 type: list
                 elements: str
                 required: true

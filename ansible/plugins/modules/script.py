@@ -37,7 +37,7 @@ options:
         type: int
       memory_max_bytes:
         description:
-          - Memory per worker, in bytes (1 to 64 MiB), including garbage that has not been collected yet.
+          - Memory per worker, in bytes (1,048,576 to 67,108,864), including garbage that has not been collected yet.
           - The default is C(16777216).
         type: int
       step_max_count:
@@ -82,7 +82,7 @@ options:
     type: str
   source:
     description:
-      - Source code (up to 256 KiB). It defines handlers such as C(on_request).
+      - Lua (Luau) code that defines handlers such as C(on_request) (up to 256 KiB).
       - Required unless it is already set.
     type: str
 """

@@ -71,14 +71,17 @@ fn calls_that_cannot_be_interrupted_refuse_large_input() {
 #[test]
 fn the_sandbox_has_no_way_out() {
     let source = "function on_request()
-        assert(not (io or debug or require or loadstring or getfenv or setfenv or coroutine or buffer))
-        assert(not (package or dofile or os.execute or os.getenv or os.exit or os.remove))
+        local globals, system = _G, os
+        for name in ('io debug require loadstring getfenv setfenv coroutine buffer package dofile'):gmatch('%a+') do
+            assert(globals[name] == nil, name)
+        end
+        for name in ('execute getenv exit remove'):gmatch('%a+') do assert(system[name] == nil, name) end
     end";
     run(source, json!({}));
     for body in
         ["leaked = 1", "string.rep = nil", "request.header = nil", "parameters.greeting = 1"]
     {
-        assert!(error_of(body).contains("readonly"), "{body}");
+        assert!(error_of(body).contains("read-only"), "{body}");
     }
 }
 

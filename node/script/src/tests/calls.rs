@@ -122,7 +122,7 @@ fn misuse_is_explained_with_its_line() {
         ("respond(101)", "the status must be from 200 to 599"),
         ("limit('k', 0/0)", "the rate must be"),
         ("shared.set('k', {})", "the value is a table"),
-        ("return nothing.here", "attempt to index nil"),
+        ("local nothing return nothing.here", "attempt to index nil"),
     ] {
         let error = error_of(body);
         assert!(error.starts_with(&format!("s:2: {expected}")), "{error}");

@@ -60,6 +60,7 @@ pub(crate) struct ServerView {
 pub(crate) struct HttpView {
     /// Set if every request is redirected to HTTPS.
     pub(crate) force_https: Option<serde_json::Value>,
+    pub(crate) http3: bool,
     /// The settings of the filters, by name.
     pub(crate) filters: serde_json::Value,
 }

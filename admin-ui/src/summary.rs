@@ -82,6 +82,7 @@ impl<'a> Reports<'a> {
                 let sum = reports.traffic.entry(&server.name).or_default();
                 sum.connections += server.connections;
                 sum.requests_total += server.requests_total;
+                sum.http3_requests_total += server.http3_requests_total;
                 sum.failures_total += server.failures_total;
             }
             if let Some(kernel) = &node.kernel {
@@ -128,7 +129,7 @@ impl<'a> Reports<'a> {
             for one in span.listeners() {
                 let of_it =
                     told.get(one.to_string().as_str()).map(Vec::as_slice).unwrap_or_default();
-                node_count = node_count.min(of_it.len());
+                node_count = node_count.min(of_it.iter().filter(|(_, it)| !it.http3).count());
                 for (node, told) in of_it.iter().filter(|(_, told)| !told.listening) {
                     // Of a range the first fault of each node says enough.
                     if faults.iter().all(|(known, _)| known != node) {

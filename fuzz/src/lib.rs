@@ -13,6 +13,7 @@ pub mod certificates;
 pub mod cookies;
 pub mod http1;
 pub mod http2;
+pub mod http3;
 pub mod jwt;
 pub mod layer4;
 pub mod ldap;
@@ -24,7 +25,7 @@ pub mod vrrp;
 pub type Target = fn(&[u8]);
 
 /// Every target by the name of its corpus.
-pub const TARGETS: [(&str, Target); 18] = [
+pub const TARGETS: [(&str, Target); 19] = [
     ("client_hello", layer4::client_hello),
     ("cookies", cookies::cookies),
     ("http1_chunks", http1::chunks),
@@ -32,6 +33,7 @@ pub const TARGETS: [(&str, Target); 18] = [
     ("http1_response", http1::response),
     ("http2_adapter", http2::adapter),
     ("http2_frames", http2::frames),
+    ("http3_streams", http3::streams),
     ("jwks", jwt::jwks),
     ("jwt", jwt::token),
     ("ldap_filter", ldap::filter),

@@ -49,6 +49,7 @@ replays!(
     http1_response,
     http2_adapter,
     http2_frames,
+    http3_streams,
     jwks,
     jwt,
     ldap_filter,

@@ -16,6 +16,7 @@ use serde::Serialize;
 use crate::config::NodeConfig;
 
 mod devices;
+mod http3;
 mod kernel;
 pub(crate) mod known;
 mod peers;
@@ -134,6 +135,7 @@ fn check(config: &NodeConfig, to_come: &[IpAddr]) -> Result<Vec<Check>> {
         checks.extend(devices::groups(config, &known, &devices, &mut netlink));
         checks.extend(devices::addresses_to_come(to_come, &devices));
         checks.extend(kernel::check(&config.kernel, &known));
+        checks.extend(http3::check(&known));
     }
     checks.extend(peers::check(config, &known));
     Ok(checks)

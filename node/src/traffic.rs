@@ -98,7 +98,8 @@ impl Traffic {
         let (kernel, flows) = kernel::start(&config.kernel, identity, inheritance.is_held);
         let limit_key = rate_limit_key(keys);
         let rate_limits = Arc::new(RateLimits::new(&limit_key, config.rate_limit_key_max_count));
-        let (records, handlers) = Records::start(config, &rate_limits, inheritance.is_held)?;
+        let (records, handlers) =
+            Records::start(config, identity.node_id(), &rate_limits, inheritance.is_held)?;
         let pin_to_cpus = if config.pin_workers { machine::usable_cpus() } else { Vec::new() };
         let filters = Arc::new(config.filters.services());
         let limits = Arc::clone(&rate_limits);

@@ -175,6 +175,25 @@ pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) 
     }
 }
 
+/// How the request is handled over HTTP/3, if that is available.
+pub(super) fn http3_note(report: &ExplainReport) -> Option<AnyView> {
+    let http3 = report.http3.as_ref()?;
+    let early = match http3.served_early {
+        None => either("0-RTT is off.", "0-RTT 未启用。"),
+        Some(true) => either(
+            "With 0-RTT, this request is served before the handshake completes.",
+            "使用 0-RTT 时，该请求在握手完成前即被处理。",
+        ),
+        Some(false) => either(
+            "With 0-RTT, this request waits for the handshake.",
+            "使用 0-RTT 时，该请求会等待握手完成。",
+        ),
+    };
+    let header = http3.alt_svc.as_ref().map(|it| view! { <code>{format!("Alt-Svc: {it}")}</code> });
+    let available = either("HTTP/3 is available. ", "HTTP/3 可用。");
+    Some(view! { <p class="quiet small">{available} {early} " " {header}</p> }.into_any())
+}
+
 /// What each filter would do, from lines of the form `filter: description`. Nodes describe this in English.
 pub(super) fn filter_steps(lines: &[String]) -> Option<AnyView> {
     let step = |line: &String| {

@@ -159,7 +159,8 @@ impl Told<'_> {
                 pool => Cell::Link(pool.to_owned(), kind::path(Kind::Pool, pool)),
             },
         ];
-        let protocol = spec.protocol.as_str().replace('_', " ");
+        let mut protocol = spec.protocol.as_str().replace('_', " ");
+        protocol.push_str(if spec.http.http3 { " http/3 http3 quic" } else { "" });
         let labels = server.labels.iter().map(|(key, value)| format!("{key}={value}"));
         let others =
             [protocol, spec.certificates.join("\n"), labels.collect::<Vec<_>>().join("\n")];

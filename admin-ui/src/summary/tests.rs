@@ -269,6 +269,7 @@ fn server_seen(
     };
     let mut status = status(&[("a", Vec::new())]);
     status.nodes[0].status.as_mut().unwrap().listeners = vec![ListenerStatus {
+        http3: false,
         virtual_server: "shop".to_owned(),
         declared: declared.to_owned(),
         address: address.to_owned(),

@@ -509,6 +509,13 @@ options:
             Priority group of the member; higher groups are used first. See the pool's C(priority_min_members).
             Defaults to 0.
         type: int
+      quic_server_id:
+        description:
+          - >-
+            Server ID that the member puts in its QUIC connection IDs (1 to 65,535), unique within the pool. It is
+            used by virtual servers with C(udp.quic_lb). For a member that is a Ballast node, it is the node ID modulo
+            65,536.
+        type: int
       weight:
         description:
           - >-

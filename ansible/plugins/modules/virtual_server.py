@@ -1218,10 +1218,10 @@ options:
         type: bool
       http2_limits:
         description:
-          - Limits for each HTTP/2 client connection.
+          - Limits for each HTTP/2 or HTTP/3 client connection.
           - >-
-            Limits for each HTTP/2 client connection. A client that exceeds a limit gets C(REFUSED_STREAM), or
-            C(GOAWAY) with C(ENHANCE_YOUR_CALM), and the violation is counted.
+            Limits for each HTTP/2 or HTTP/3 client connection. A client that exceeds a limit gets C(REFUSED_STREAM),
+            or C(GOAWAY) with C(ENHANCE_YOUR_CALM) (C(H3_EXCESSIVE_LOAD) in HTTP/3), and the violation is counted.
         type: dict
         suboptions:
           control_frame_max_count:
@@ -1250,6 +1250,13 @@ options:
                 C(SETTINGS_MAX_CONCURRENT_STREAMS).
               - The default is C(128).
             type: int
+      http3:
+        description:
+          - >-
+            Whether clients can use HTTP/3 (RFC 9114), for the C(https) protocol only. The virtual server then also
+            listens on the UDP ports with the same numbers, and advertises them in an C(Alt-Svc) header.
+          - The default is C(false).
+        type: bool
       keep_alive:
         description:
           - >-
@@ -1302,6 +1309,43 @@ options:
               - Whether to remove the cookie from requests, so that members never see it.
               - The default is C(false).
             type: bool
+      quic:
+        description:
+          - QUIC settings, used if C(http3) is set.
+          - QUIC settings for HTTP/3 clients. Changes apply to new connections.
+        type: dict
+        suboptions:
+          alt_svc_max_age_s:
+            description:
+              - >-
+                How long clients remember that HTTP/3 is available, in seconds (up to 30 days). Set to 0 to send no
+                C(Alt-Svc) header.
+              - The default is C(86400).
+            type: int
+          alt_svc_port:
+            description:
+              - >-
+                UDP port to advertise in C(Alt-Svc), if a device in front of Ballast translates ports. If omitted, it
+                is the port that the client connected to.
+            type: int
+          early_data:
+            description:
+              - >-
+                Whether returning clients can send requests before the handshake is complete (0-RTT). C(GET), C(HEAD)
+                and C(OPTIONS) requests without a body are forwarded at once with C(Early-Data: 1) (RFC 8470). All
+                others wait for the handshake. Has no effect for server names that request client certificates.
+              - The default is C(false).
+            type: bool
+          retry:
+            description:
+              - >-
+                When clients must prove their address with a Retry packet before the handshake, which costs one round
+                trip.
+              - The default is C(auto).
+            type: str
+            choices:
+              - auto
+              - always
       request_id:
         description:
           - Request ID (C(X-Request-ID)) settings.
@@ -1406,7 +1450,8 @@ options:
         description:
           - >-
             Protocols that clients can upgrade to if the member agrees (up to 8). They are matched against the
-            C(Upgrade) header (RFC 9110 §7.8). Over HTTP/2, only C(websocket) is supported (RFC 8441).
+            C(Upgrade) header (RFC 9110 §7.8). Over HTTP/2 and HTTP/3, only C(websocket) is supported (RFC 8441, RFC
+            9220).
           - The default is C(websocket).
         type: list
         elements: str
@@ -1978,6 +2023,14 @@ options:
             either direction resets it.
           - The default is C(30000).
         type: int
+      quic_lb:
+        description:
+          - >-
+            Whether a new session goes to the member that its QUIC connection ID names (QUIC-LB), so that a QUIC
+            connection keeps its member when the client's address changes. Members need a C(quic_server_id). Sessions
+            that name no available member are balanced as usual.
+          - The default is C(false).
+        type: bool
       responses:
         description:
           - >-

@@ -69,6 +69,9 @@ pub struct ExplainReport {
     /// What each filter would do, in order, as `filter: description`. Subrequests are not sent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filters: Vec<String>,
+    /// How the request is handled over HTTP/3. Absent if HTTP/3 is not available for its server name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http3: Option<ExplainHttp3>,
     /// A human-readable description of the outcome.
     pub verdict: String,
     /// The status that the node itself would return: one set by a rule, or 401, 403, 429 or 503 if the request is
@@ -93,6 +96,19 @@ pub struct ExplainReport {
     pub why_key: Option<Box<MessageKey>>,
     /// The current status of the pool's members on this node.
     pub members: Vec<MemberStatus>,
+}
+
+/// How a request is handled over HTTP/3. Rules, filters and member selection are the same as over TCP.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ExplainHttp3 {
+    /// The `Alt-Svc` header that advertises HTTP/3, unless a rule replaces it. Absent if none is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub alt_svc: Option<String>,
+    /// Whether the request is served before the handshake is complete, if it is sent as early data (0-RTT). Absent if
+    /// early data is not accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub served_early: Option<bool>,
 }
 
 /// The result of evaluating one rule.

@@ -405,6 +405,30 @@ pub const ADDED: &[Added] = &[
         pointer: "/spec/connection_scripts",
         is_used: |_| true,
     },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::VirtualServer,
+        pointer: "/spec/http/http3",
+        is_used: |_| true,
+    },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::VirtualServer,
+        pointer: "/spec/http/quic",
+        is_used: |_| true,
+    },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::VirtualServer,
+        pointer: "/spec/udp/quic_lb",
+        is_used: |_| true,
+    },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::Pool,
+        pointer: "/spec/members",
+        is_used: |members| any_has(members, "/quic_server_id"),
+    },
     // more ADDED
 ];
 

@@ -119,9 +119,9 @@ pub use spec::virtual_server::{
     AcceptProxyProtocol, AccessLogSettings, Buffering, ClientAuth, ClientAuthMode, ClientHalfClose,
     ConnectionAction, ConnectionRule, ErrorPage, ForceHttps, ForwardedFor, Hsts, Http2Limits,
     HttpSettings, ListenerSpan, Mode, NamedTls, NonTlsRoute, OtherSources, PacketSettings,
-    Persistence, PortRange, Priority, Protocol, RegionPool, RequestIdSettings, ServerTls, SniRoute,
-    SourceLimits, SynCookies, TcpSettings, TlsPassthrough, TracingSettings, Transport, Tunnel,
-    UdpSettings, UnknownName, UnmatchedName, VirtualServerSpec,
+    Persistence, PortRange, Priority, Protocol, QuicRetry, QuicSettings, RegionPool,
+    RequestIdSettings, ServerTls, SniRoute, SourceLimits, SynCookies, TcpSettings, TlsPassthrough,
+    TracingSettings, Transport, Tunnel, UdpSettings, UnknownName, UnmatchedName, VirtualServerSpec,
 };
 pub use state::{
     Cluster, EndedSessions, JoinTicket, ProvisionalChange, Snapshot, State, UndoneChange,

@@ -34,6 +34,7 @@ mod modes;
 mod monitors;
 mod paths;
 mod pools;
+mod quic;
 mod rules;
 mod scripts;
 mod variables;
@@ -203,6 +204,7 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
     warnings.extend(loops::warnings(config, drafts));
     warnings.extend(modes::warnings(config, drafts));
     warnings.extend(paths::warnings(config, drafts));
+    warnings.extend(quic::warnings(config, drafts));
     warnings.extend(scripts::warnings(config, drafts));
     let mut plan = Plan { index, items, ..Plan::default() };
     plan.warn(warnings);

@@ -379,6 +379,9 @@ pub struct ListenerStatus {
     /// The effective `address:port` on this node. It differs from `declared` if `data_plane.any_ipv4` or `any_ipv6`
     /// overrides it.
     pub address: String,
+    /// Whether this is the UDP listener for HTTP/3. The TCP listener on the same address has its own entry.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub http3: bool,
     /// Whether the node is listening on the address.
     pub listening: bool,
     /// Why the node is not listening.
@@ -476,6 +479,9 @@ pub struct VirtualServerStatus {
     pub connections_total: u64,
     /// Requests served, or connections for `tcp`.
     pub requests_total: u64,
+    /// Number of those requests that used HTTP/3.
+    #[serde(default)]
+    pub http3_requests_total: u64,
     /// Requests that failed, for any reason.
     pub failures_total: u64,
     /// Bytes received from clients.

@@ -51,6 +51,8 @@ pub struct Member {
     pub weight: u16,
     /// The higher, the sooner it serves.
     pub priority: u32,
+    /// The server ID in its QUIC connection IDs.
+    pub quic_server_id: Option<u16>,
     /// The pool settings that do not apply to it.
     pub(crate) opt_out: Box<[PoolSetting]>,
     /// Seeds its scores in rendezvous hashing; the same on every node.

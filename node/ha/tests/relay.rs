@@ -109,7 +109,7 @@ fn moves(address: &str, prefix_length: u8, start: Start) {
     let _other_served = accepted(&listeners[0]);
 
     world.nodes[1].enter();
-    let ends = Ends { here: devices[1].mac, before: devices[0].mac };
+    let ends = Ends { here: devices[1].mac, before: devices[0].mac, quic_server_id: 2 };
     let others = [VIRTUAL_V4, VIRTUAL_V6, "192.0.2.101", "2001:db8::101"];
     let addresses = others.map(|address| address.parse().unwrap());
     let relay = start(devices[1].index, ends, &addresses, PATIENCE).unwrap();
@@ -155,7 +155,7 @@ fn one_family_is_enough() {
     let world = World::new();
     let device = world.device(0, "eth0").unwrap();
     for address in [VIRTUAL_V4, VIRTUAL_V6] {
-        let ends = Ends { here: device.mac, before: device.mac };
+        let ends = Ends { here: device.mac, before: device.mac, quic_server_id: 2 };
         Relay::prepare(device.index, &mut Netlink::open().unwrap()).unwrap();
         Relay::start(device.index, ends, &[address.parse().unwrap()], PATIENCE).unwrap();
     }
@@ -171,7 +171,8 @@ fn what_neither_of_two_nodes_knows_does_not_go_round_between_them() {
     let [first, second] = [0, 1].map(|number| {
         world.nodes[number].enter();
         ip(&format!("address add {VIRTUAL_V4}/24 dev eth0"));
-        let ends = Ends { here: devices[number].mac, before: devices[1 - number].mac };
+        let ends =
+            Ends { here: devices[number].mac, before: devices[1 - number].mac, quic_server_id: 2 };
         let device = devices[number].index;
         let relay = Relay::start(device, ends, &[virtual_address], PATIENCE).unwrap();
         (TcpListener::bind(socket).unwrap(), relay)

@@ -459,7 +459,7 @@ impl Image {
         }
     }
 
-    /// Updates `SELECTIONS` for the pools of virtual servers with source persistence or least connections.
+    /// Updates `SELECTIONS` for the pools of virtual servers with source persistence, least connections or QUIC-LB.
     fn tell_selections(&mut self, changes: &mut Changes) {
         let users = self.served().filter(|it| it.declared.flags & service_flags::SELECTS != 0);
         let tables = users.flat_map(|served| {

@@ -148,9 +148,11 @@ pub mod service_flags {
     /// Mode `dr` with this node among the members. Other nodes may be members too, so packets leave with a TTL of 1 and no node
     /// forwards them again.
     pub const LAST_HOP: u32 = 1 << 9;
+    /// A new flow goes to the member that its QUIC connection ID names.
+    pub const QUIC_LB: u32 = 1 << 10;
 
     /// With any of these, the lookup table alone does not select the member.
-    pub const SELECTS: u32 = PERSISTS | LEAST_CONNECTIONS;
+    pub const SELECTS: u32 = PERSISTS | LEAST_CONNECTIONS | QUIC_LB;
 }
 
 /// Element of `SERVICES`: a virtual server.

@@ -35,6 +35,7 @@ pub mod packet;
 mod part;
 mod progress;
 mod question;
+pub mod quic;
 pub mod rate;
 mod receive;
 mod reject;

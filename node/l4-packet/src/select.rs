@@ -1,23 +1,26 @@
-//! Selects the member of a new flow by source persistence and weighted least connections.
+//! Selects the member of a new flow by QUIC connection ID, source persistence and weighted least connections.
 //!
 //! It is a program of its own, because the verifier would check its loop once for each path of a larger one. It only notes the
 //! member; the packet then takes the slow path again, which opens the flow.
 //!
-//! Invariant: without a persistence entry or a less loaded member, the flow gets the member of the lookup table.
+//! Invariant: without a server ID, a persistence entry or a less loaded member, the flow gets the member of the lookup table.
 
 use crate::carry::{Scene, Served, counted, limit, served};
 use crate::choice::{choose_in, pool_of};
+use crate::frame::Frame;
 use crate::layout::{
     Address, CLIENT_PROTOCOL, Client, ClientKey, Drop, Selection, Service, member_flags, mode,
     service_flags,
 };
-use crate::packet::{Packet, marks};
-use crate::part;
+use crate::packet::{Packet, UDP_BYTES, marks};
 use crate::verdict::{Fate, Verdict};
 use crate::world::World;
+use crate::{part, quic};
 
 /// A client that keeps opening connections is synced once in 2³ s.
 const SYNC_SHIFT: u32 = 3;
+/// The flags of a member that keeps its clients.
+const USABLE: u16 = member_flags::SERVES | member_flags::IS_UP;
 
 /// Selects the member for a packet that has no flow.
 #[inline(always)]
@@ -32,10 +35,12 @@ pub fn select<W: World>(frame: &mut W::Frame, world: &W) -> Verdict {
     if served.service.flags & service_flags::SELECTS == 0 {
         return Verdict::of(Fate::Part);
     }
-    let verdict = member_for(&Scene::new(world, settings), &packet, served).map(|member| {
-        world.set_selected(member);
-        Verdict::of(Fate::Part)
-    });
+    let server_id = frame.veiled(server_id(frame, &packet, served.service).into()) as u16;
+    let verdict =
+        member_for(&Scene::new(world, settings), &packet, served, server_id).map(|member| {
+            world.set_selected(member);
+            Verdict::of(Fate::Part)
+        });
     counted(world, served.at, verdict)
 }
 
@@ -65,16 +70,39 @@ fn read_ports<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Packet) ->
     Some(())
 }
 
+/// The QUIC server that a packet names; 0 if none.
+#[inline(always)]
+fn server_id(frame: &impl Frame, packet: &Packet, service: &Service) -> u16 {
+    if service.flags & service_flags::QUIC_LB == 0 || packet.has(marks::LATER_PART) {
+        return 0;
+    }
+    frame.bytes(packet.transport_at + UDP_BYTES).map_or(0, quic::server_id)
+}
+
+/// The member with a QUIC server ID, if it still serves its clients.
+#[inline(always)]
+fn named_member(world: &impl World, pool_at: u32, server_id: u16) -> Option<u32> {
+    let (key, index) = Selection::of_server_id(pool_at, server_id);
+    let place = world.selection(key)?.candidates.get(index)?.member;
+    (place != 0 && world.member(place)?.flags & USABLE == USABLE).then_some(place)
+}
+
 #[inline(always)]
 fn member_for<W: World>(
     scene: &Scene<'_, W>,
     packet: &Packet,
     served: Served<'_>,
+    server_id: u16,
 ) -> Result<u32, Verdict> {
     const NO_MEMBER: Verdict = Verdict::reject(Drop::NoMember);
     let (world, service) = (scene.world, served.service);
     limit(scene, packet, served, true)?;
     let pool_at = pool_of(world, service, &packet.key.source);
+    if server_id != 0
+        && let Some(member) = named_member(world, pool_at, server_id)
+    {
+        return Ok(member);
+    }
     let pool = world.pool(pool_at).ok_or(NO_MEMBER)?;
     let hashed = choose_in(world, scene.settings, service, pool, &packet.key, 0).unwrap_or(0);
     let or_reject = |member: u32| if member == 0 { Err(NO_MEMBER) } else { Ok(member) };
@@ -153,9 +181,8 @@ fn client_key(service: &Service, selection: &Selection, client: &Address) -> Cli
 /// Whether the member of an entry takes its clients: also while it is disabled, and until the deadline of a drain.
 #[inline(always)]
 fn is_usable(world: &impl World, entry: &Client) -> bool {
-    let needed = member_flags::SERVES | member_flags::IS_UP;
     world.member(entry.member).is_some_and(|member| {
-        member.generation == entry.generation && member.flags & needed == needed
+        member.generation == entry.generation && member.flags & USABLE == USABLE
     })
 }
 

@@ -67,6 +67,15 @@ impl<'a> Choice<'a> {
         &self.pool
     }
 
+    /// Prefers the member that the QUIC connection ID in `datagram` names, if there is one.
+    pub(crate) fn follow_connection_id(&mut self, datagram: &[u8]) {
+        let id = datagram.first_chunk().map(ballast_l4_packet::quic::server_id);
+        let mut members = self.pool.members().iter();
+        if let Some(member) = members.find(|it| id.is_some() && it.quic_server_id == id) {
+            self.belonging.member = Some(member.key());
+        }
+    }
+
     /// What the next choice goes by.
     pub(crate) fn input(&self) -> PickInput<'_> {
         let context = &self.worker.context;

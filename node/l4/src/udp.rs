@@ -295,7 +295,8 @@ impl Listening {
             let key = inbox.key(index);
             let before = index.checked_sub(1).filter(|before| inbox.key(*before) == key);
             let owner = before.and_then(|before| self.owners[before].clone());
-            let owner = owner.or_else(|| self.sessions.find(&key)).or_else(|| self.begin(key));
+            let owner = owner.or_else(|| self.sessions.find(&key));
+            let owner = owner.or_else(|| self.begin(key, inbox.train(index).bytes));
             self.owners.push(owner);
         }
         let outbox = &mut *exchange.outbox.borrow_mut();
@@ -315,7 +316,7 @@ impl Listening {
     fn scatter(&self, inbox: &Inbox, count: usize, outbox: &mut Outbox) {
         for index in 0..count {
             for datagram in inbox.train(index).datagrams() {
-                let Some(session) = self.admit(&inbox.key(index)) else { continue };
+                let Some(session) = self.admit(&inbox.key(index), datagram) else { continue };
                 let datagram = Train { bytes: datagram, stride: datagram.len() };
                 session.pass_on(std::iter::once(datagram), outbox);
                 session.finish(None);
@@ -329,18 +330,18 @@ impl Listening {
     }
 
     /// Begins a session, where one may begin, and passes its answers on.
-    fn begin(&self, key: SessionKey) -> Option<Rc<Session>> {
-        self.admit(&key).map(|session| self.start(key, session))
+    fn begin(&self, key: SessionKey, first: &[u8]) -> Option<Rc<Session>> {
+        self.admit(&key, first).map(|session| self.start(key, session))
     }
 
     /// Makes a session, where one may begin.
-    fn admit(&self, key: &SessionKey) -> Option<Session> {
+    fn admit(&self, key: &SessionKey, first: &[u8]) -> Option<Session> {
         let listener = &self.listener;
         if listener.is_closed() && !listener.admission.is_covered() {
             return None;
         }
         let admitted = listener.admission.admit(key.0)?;
-        match Session::begin(&self.worker, admitted, key.0, self.reached(key)) {
+        match Session::begin(&self.worker, admitted, key.0, self.reached(key), first) {
             Ok(session) => Some(session),
             Err(unserved) => {
                 unserved.finish();

@@ -110,6 +110,8 @@ pub(crate) fn explain(
             return report;
         }
     };
+    let has_body = !head.body.is_empty() || head.upgrade.is_some();
+    report.http3 = client::http3(server, request, &client, has_body);
     let inbound = Inbound { server, client: &client, source, raw, head: &head, fields: &fields };
     match pass(&inbound, &runner, &mut report) {
         Ok(status) => report.status = status,

@@ -1,16 +1,19 @@
 //! Connects the HTTP data plane to the workers.
 
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use ballast_clock::now_ms;
 use ballast_model::Protocol;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
+use ballast_quic::{Endpoint, QuicNode};
 use ballast_telemetry::otlp::SpanSink;
 use ballast_telemetry::{AccessLog, Tail};
 use ballast_virtual_servers::{PressureLevel, RateLimits, VirtualServer};
 use ballast_workers::{
-    Connection, ConnectionHandler, ConnectionTask, HandlerFactory, Refused, WorkerContext,
+    Connection, ConnectionHandler, ConnectionTask, DatagramListener, HandlerFactory, Refused,
+    WorkerContext,
 };
 
 use crate::explain::{self, DryRunner};
@@ -29,6 +32,7 @@ pub struct HttpHandlers {
     spans: SpanSink,
     buffering_max_bytes: Option<usize>,
     buffering_totals: Arc<BufferingTotals>,
+    quic: Arc<QuicNode>,
 }
 
 impl HttpHandlers {
@@ -42,6 +46,7 @@ impl HttpHandlers {
             spans: SpanSink::default(),
             buffering_max_bytes: None,
             buffering_totals: Arc::default(),
+            quic: Arc::default(),
         }
     }
 
@@ -68,6 +73,12 @@ impl HttpHandlers {
         Self { rate_limits, ..self }
     }
 
+    /// The same with the node's identity and counters for QUIC.
+    #[must_use]
+    pub fn with_quic(self, quic: Arc<QuicNode>) -> Self {
+        Self { quic, ..self }
+    }
+
     /// The same with a live tail that others share.
     #[must_use]
     pub fn with_tail(self, tail: Tail) -> Self {
@@ -91,6 +102,7 @@ impl HandlerFactory for HttpHandlers {
         http.mirrors = Mirrors::new(Arc::clone(&self.mirror_totals));
         http.tail = self.tail.clone();
         http.spans = self.spans.clone();
+        http.quic_node = Arc::clone(&self.quic);
         http.budget = Budget::new(
             self.buffering_max_bytes.unwrap_or(WORKER_MAX_BYTES),
             Arc::clone(&self.buffering_totals),
@@ -114,6 +126,17 @@ impl ConnectionHandler for HttpWorker {
         server::serve(self, connection)
     }
 
+    fn serve_quic(self: Rc<Self>, listener: DatagramListener) -> io::Result<ConnectionTask> {
+        let endpoint = match self.quic.get() {
+            Some(endpoint) => endpoint,
+            None => {
+                let endpoint = Endpoint::new(Arc::clone(&self.quic_node), self.context.index)?;
+                self.quic.get_or_init(|| endpoint)
+            }
+        };
+        Rc::clone(endpoint).listen(listener, self)
+    }
+
     fn refuse(&self, refused: &Refused, may_tell: bool) -> Option<Vec<u8>> {
         refusal::words(self, refused, may_tell)
     }
@@ -121,7 +144,7 @@ impl ConnectionHandler for HttpWorker {
     fn tick(&self) -> bool {
         let clock = &self.context.clock;
         self.flush_log();
-        let has_spare = self.buffers.trim();
+        let has_spare = self.buffers.trim() | self.quic.get().is_some_and(|quic| quic.tick());
         self.pools.sweep(clock.coarse_ms(), clock.coarse_unix_ms()) | has_spare
     }
 }

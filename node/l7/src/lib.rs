@@ -1,4 +1,4 @@
-//! The HTTP data plane: HTTP/1.1 and HTTP/2 with clients and members, WebSocket tunnels, and TLS termination.
+//! The HTTP data plane: HTTP/1.1 and HTTP/2 with clients and members, HTTP/3 with clients, WebSocket tunnels, and TLS termination.
 //!
 //! ```text
 //! server     accepts connections, and starts an exchange for each request      explain   a dry run of the same steps
@@ -6,7 +6,7 @@
 //! routing    rules, and the headers that forwarding adds or removes
 //! session    the state of a worker, a connection and a request's log record
 //! upstream   member selection, and connections to members
-//! codec      HTTP/1.1 and HTTP/2, behind the Client and Member traits
+//! codec      HTTP/1.1, HTTP/2 and HTTP/3, behind the Client and Member traits
 //! io         buffers and sockets
 //! ```
 //! A module imports only from those below it, which `cargo xtask check` enforces. Messages are defined in

@@ -3,7 +3,9 @@
 mod handshake;
 pub(crate) mod http1;
 mod http2;
+mod http3;
 pub(crate) mod refusal;
+mod stream;
 
 use std::os::fd::BorrowedFd;
 use std::rc::Rc;

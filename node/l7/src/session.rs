@@ -42,7 +42,7 @@ pub(crate) struct Session {
     /// As of the last request.
     pub(crate) server: Arc<VirtualServer>,
     /// The slot's, when `server` was taken from it; 0 before the first request.
-    version: u64,
+    slot_version: u64,
     pub(crate) pool: Rc<WorkerPool>,
     pub(crate) counters: Arc<CounterShard>,
     /// Where the client is. Behind a trusted proxy, that of the request.
@@ -55,7 +55,7 @@ pub(crate) struct Session {
     pub(crate) guard: ConnectionGuard,
     /// As `1.3`; empty without TLS.
     pub(crate) tls_version: &'static str,
-    pub(crate) is_http2: bool,
+    pub(crate) version: Version,
     /// Whether the client may ask for anything, under the rules for certificates of now.
     pub(crate) is_trusted: bool,
     /// The settings of TLS that hold for the client; none without TLS.
@@ -63,6 +63,14 @@ pub(crate) struct Session {
     /// The certificates that the client has shown.
     shown: Option<Rc<[CertificateDer<'static>]>>,
     shared: Rc<Shared>,
+}
+
+/// The major version of HTTP that a client speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Version {
+    Http1,
+    Http2,
+    Http3,
 }
 
 /// What a connection and its streams share.
@@ -91,11 +99,10 @@ impl Session {
         let (held_bytes, authenticated) = (Cell::new(0), RefCell::default());
         let (facts, shared) =
             (Rc::new(facts), Rc::new(Shared { admission, held_bytes, authenticated }));
-        let (tls_version, is_http2) = ("", false);
         Self {
             worker,
             server,
-            version: 0,
+            slot_version: 0,
             pool,
             counters,
             peer,
@@ -103,8 +110,8 @@ impl Session {
             local,
             facts,
             guard,
-            tls_version,
-            is_http2,
+            tls_version: "",
+            version: Version::Http1,
             is_trusted: true,
             profile: None,
             shown: None,
@@ -118,7 +125,7 @@ impl Session {
         Self {
             worker: Rc::clone(&self.worker),
             server: Arc::clone(&self.server),
-            version: self.version,
+            slot_version: self.slot_version,
             pool: Rc::clone(&self.pool),
             counters: Arc::clone(&self.counters),
             peer: self.peer,
@@ -127,7 +134,7 @@ impl Session {
             facts: Rc::clone(&self.facts),
             guard: connections.open(self.shared.admission.slot().id, clock),
             tls_version: self.tls_version,
-            is_http2: self.is_http2,
+            version: self.version,
             is_trusted: self.is_trusted,
             profile: self.profile.as_ref().filter(|_| !self.is_uniform()).cloned(),
             shown: None,
@@ -154,6 +161,21 @@ impl Session {
         self.profile = Some(Arc::clone(profile));
     }
 
+    /// Whether requests are streams that share the connection.
+    #[inline]
+    pub(crate) fn is_multiplexed(&self) -> bool {
+        self.version != Version::Http1
+    }
+
+    /// Whether responses advertise HTTP/3.
+    #[inline]
+    pub(crate) fn advertises_http3(&self) -> bool {
+        let http = &self.server.http;
+        http.http3
+            && http.quic.alt_svc_max_age_s > 0
+            && self.profile.as_ref().is_none_or(|profile| profile.allows_quic())
+    }
+
     /// Whether the same settings of TLS hold for all clients.
     fn is_uniform(&self) -> bool {
         self.server.tls.as_ref().is_none_or(|tls| tls.is_uniform())
@@ -173,7 +195,7 @@ impl Session {
 
     /// Takes over what the virtual server has become, if it still is one.
     pub(crate) fn refresh(&mut self) {
-        if self.shared.admission.slot().version() != self.version {
+        if self.shared.admission.slot().version() != self.slot_version {
             self.take_over();
         }
     }
@@ -183,7 +205,7 @@ impl Session {
         let version = self.shared.admission.slot().version();
         let current = self.shared.admission.slot().current().load();
         let Some(current) = &*current else { return };
-        self.version = version;
+        self.slot_version = version;
         if !Arc::ptr_eq(current, &self.server) {
             self.server = Arc::clone(current);
             self.take_over_tls();
@@ -246,7 +268,7 @@ impl Session {
         &self.shared.authenticated
     }
 
-    /// Streams of a connection of HTTP/2 that are open: each has a session, and so has the connection.
+    /// Open streams of an HTTP/2 or HTTP/3 connection: each has a session, and so has the connection.
     pub(crate) fn stream_count(&self) -> usize {
         Rc::strong_count(&self.shared) - 1
     }
@@ -260,7 +282,7 @@ impl Session {
     /// Whether the virtual server is still there.
     pub(crate) fn is_wanted(&self) -> bool {
         let slot = self.shared.admission.slot();
-        slot.version() == self.version || slot.current().load().is_some()
+        slot.version() == self.slot_version || slot.current().load().is_some()
     }
 
     /// Whether anybody wants to know more of requests than their number.

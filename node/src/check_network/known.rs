@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::io::{self, Write};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,6 +18,8 @@ use tokio_util::sync::CancellationToken;
 const FILE: &str = "network.json";
 /// Version of the file.
 const VERSION: u32 = 1;
+/// Most HTTP/3 listeners that are checked.
+const HTTP3_LISTENER_MAX_COUNT: usize = 16;
 
 /// Nodes and traffic groups as of one configuration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -33,6 +35,9 @@ pub(crate) struct Known {
     /// Addresses of virtual servers in mode `nat` without SNAT, one for each address family.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) nat_addresses: Vec<IpAddr>,
+    /// The first listeners of virtual servers with HTTP/3.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) http3_listeners: Vec<SocketAddr>,
 }
 
 /// Where it is.
@@ -69,6 +74,7 @@ pub(crate) async fn keep(
         if known.config != written.config
             || known.kernel_server != written.kernel_server
             || known.nat_addresses != written.nat_addresses
+            || known.http3_listeners != written.http3_listeners
         {
             written = known.clone();
             let path = path(&state_dir);
@@ -107,7 +113,17 @@ fn of(snapshot: &Snapshot) -> Known {
     nat_addresses.dedup_by_key(|address| address.is_ipv4());
     let kernel_server = servers.min_by_key(|server| server.spec.is_listened_for());
     let kernel_server = kernel_server.map(|server| server.name.clone());
-    Known { version: VERSION, index: snapshot.index, config, kernel_server, nat_addresses }
+    let http3 = all.virtual_servers.iter().filter(|it| it.spec.enabled && it.spec.has_http3());
+    let http3_listeners =
+        http3.flat_map(|it| it.spec.listeners()).take(HTTP3_LISTENER_MAX_COUNT).collect();
+    Known {
+        version: VERSION,
+        index: snapshot.index,
+        config,
+        kernel_server,
+        nat_addresses,
+        http3_listeners,
+    }
 }
 
 /// Replaces the file, whole or not at all. Blocks.

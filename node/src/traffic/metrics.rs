@@ -3,6 +3,7 @@
 //! Invariant: every family here has its row in `docs/metrics.md`; a suite compares them.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use ballast_model::status::{KernelStatus, NodeStatus};
 use ballast_telemetry::prometheus::families::{self, FamilyDescription};
@@ -36,6 +37,7 @@ impl Traffic {
         prometheus::write_rule_hits(metrics, self.records.counters.rule_hits());
         self.write_rate_limits(metrics);
         self.write_mirrors(metrics);
+        self.write_quic(metrics);
         buffering::expose(&self.records.buffering, metrics);
         filter_metrics::write(metrics, &self.filters);
         self.write_pressure(metrics);
@@ -73,6 +75,26 @@ impl Traffic {
                 (families::MIRROR_SENT_TOTAL, self.records.mirrors.sent()),
                 (families::MIRROR_DROPPED_TOTAL, self.records.mirrors.dropped()),
                 (families::MIRROR_FAILED_TOTAL, self.records.mirrors.failed()),
+            ],
+        );
+    }
+
+    fn write_quic(&self, metrics: &mut Metrics) {
+        let totals = &self.records.quic.totals;
+        write_counters(
+            metrics,
+            [
+                (families::QUIC_RETRIES_TOTAL, totals.retries.load(Relaxed)),
+                (
+                    families::QUIC_ABANDONED_HANDSHAKES_TOTAL,
+                    totals.abandoned_handshakes.load(Relaxed),
+                ),
+                (families::QUIC_STATELESS_RESETS_TOTAL, totals.stateless_resets.load(Relaxed)),
+                (
+                    families::QUIC_FORWARDED_DATAGRAMS_TOTAL,
+                    totals.forwarded_datagrams.load(Relaxed),
+                ),
+                (families::QUIC_DROPPED_DATAGRAMS_TOTAL, totals.dropped_datagrams.load(Relaxed)),
             ],
         );
     }

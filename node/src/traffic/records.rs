@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::{Context, Result};
 use ballast_l4::{TcpHandlers, UdpHandlers};
 use ballast_l7::{BufferingTotals, HttpHandlers, MirrorTotals};
+use ballast_quic::QuicNode;
 use ballast_telemetry::otlp::{SpanBatch, SpanSink, SpanTotals};
 use ballast_telemetry::{AccessLog, CounterRegistry, Tail};
 use ballast_virtual_servers::RateLimits;
@@ -21,6 +22,7 @@ pub(crate) struct Records {
     pub(super) counters: Arc<CounterRegistry>,
     pub(super) mirrors: Arc<MirrorTotals>,
     pub(super) buffering: Arc<BufferingTotals>,
+    pub(super) quic: Arc<QuicNode>,
     spans: Option<Spans>,
 }
 
@@ -38,6 +40,7 @@ impl Records {
     /// The access log can't be written.
     pub(super) fn start(
         config: &NodeConfig,
+        node_id: u64,
         rate_limits: &Arc<RateLimits>,
         is_log_held: bool,
     ) -> Result<(Self, Handlers)> {
@@ -46,7 +49,9 @@ impl Records {
         // The old process rotates it until it has handed over.
         access_log.follow(is_log_held);
         let tail = Tail::default();
+        let quic = Arc::new(QuicNode::new(node_id));
         let http = HttpHandlers::new(access_log.clone())
+            .with_quic(Arc::clone(&quic))
             .with_buffering(config.buffering_max_bytes)
             .with_rate_limits(Arc::clone(rate_limits))
             .with_tail(tail.clone());
@@ -63,6 +68,7 @@ impl Records {
             counters: Arc::new(CounterRegistry::new(config.workers)),
             mirrors: http.mirror_totals(),
             buffering: http.buffering_totals(),
+            quic,
             spans,
         };
         let tcp = TcpHandlers::new(access_log.clone()).with_tail(tail.clone());

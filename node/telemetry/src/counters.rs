@@ -53,6 +53,9 @@ pub struct CounterShard {
     tls_resumed: Counter,
     http2_connections: Counter,
     http2_requests: Counter,
+    http3_connections: Counter,
+    http3_requests: Counter,
+    http3_early_requests: Counter,
     failures: [Counter; FailureReason::COUNT],
     received_bytes: Counter,
     sent_bytes: Counter,
@@ -82,6 +85,9 @@ impl Default for CounterShard {
             tls_resumed: Counter::default(),
             http2_connections: Counter::default(),
             http2_requests: Counter::default(),
+            http3_connections: Counter::default(),
+            http3_requests: Counter::default(),
+            http3_early_requests: Counter::default(),
             failures: array::from_fn(|_| Counter::default()),
             received_bytes: Counter::default(),
             sent_bytes: Counter::default(),
@@ -140,6 +146,19 @@ impl CounterShard {
     /// Counts a request that came as a stream of HTTP/2, besides the request itself.
     pub fn http2_request(&self) {
         self.http2_requests.add(1);
+    }
+
+    /// Counts a completed QUIC handshake.
+    pub fn http3_connection(&self) {
+        self.http3_connections.add(1);
+    }
+
+    /// Counts an HTTP/3 request, besides the request itself. `is_early`: it is served before the handshake is complete.
+    pub fn http3_request(&self, is_early: bool) {
+        self.http3_requests.add(1);
+        if is_early {
+            self.http3_early_requests.add(1);
+        }
     }
 
     /// Counts why a request or connection failed: once for each that did, besides the request.
@@ -216,6 +235,9 @@ impl VirtualServerCounters {
             tls_resumed_total: self.sum(|shard| &shard.tls_resumed),
             http2_connections_total: self.sum(|shard| &shard.http2_connections),
             http2_requests_total: self.sum(|shard| &shard.http2_requests),
+            http3_connections_total: self.sum(|shard| &shard.http3_connections),
+            http3_requests_total: self.sum(|shard| &shard.http3_requests),
+            http3_early_requests_total: self.sum(|shard| &shard.http3_early_requests),
             failures: array::from_fn(|reason| self.sum(|shard| &shard.failures[reason])),
             received_bytes_total: self.sum(|shard| &shard.received_bytes),
             sent_bytes_total: self.sum(|shard| &shard.sent_bytes),
@@ -235,6 +257,7 @@ impl VirtualServerCounters {
             connections: totals.connections,
             connections_total: totals.connections_total,
             requests_total: totals.requests_total(),
+            http3_requests_total: totals.http3_requests_total,
             failures_total: totals.failures_total(),
             received_bytes_total: totals.received_bytes_total,
             sent_bytes_total: totals.sent_bytes_total,
@@ -284,6 +307,12 @@ pub struct VirtualServerTotals {
     pub http2_connections_total: u64,
     /// Requests that came as streams of HTTP/2.
     pub http2_requests_total: u64,
+    /// Client connections that used HTTP/3.
+    pub http3_connections_total: u64,
+    /// HTTP/3 requests.
+    pub http3_requests_total: u64,
+    /// Those that were served before the handshake was complete.
+    pub http3_early_requests_total: u64,
     /// Failures, in the order of [`FailureReason::ALL`].
     pub failures: [u64; FailureReason::COUNT],
     /// Bytes received from clients.

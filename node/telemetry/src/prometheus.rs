@@ -201,6 +201,13 @@ pub fn write_virtual_servers(metrics: &mut Metrics, registry: &CounterRegistry) 
         totals.http2_connections_total
     });
     simple(families::VIRTUAL_SERVER_HTTP2_REQUESTS_TOTAL, |totals| totals.http2_requests_total);
+    simple(families::VIRTUAL_SERVER_HTTP3_CONNECTIONS_TOTAL, |totals| {
+        totals.http3_connections_total
+    });
+    simple(families::VIRTUAL_SERVER_HTTP3_REQUESTS_TOTAL, |totals| totals.http3_requests_total);
+    simple(families::VIRTUAL_SERVER_HTTP3_EARLY_REQUESTS_TOTAL, |totals| {
+        totals.http3_early_requests_total
+    });
     write_requests(metrics, &shown);
     metrics.single(families::VIRTUAL_SERVERS, all.len());
 }

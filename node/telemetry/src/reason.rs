@@ -138,6 +138,13 @@ reasons! {
     /// An HTTP/2 client is not reading the data that is waiting for it.
     Http2WindowStall, Client, "http2_window_stall", "closed",
         "Indicates a slow network or an attack.";
+    /// An HTTP/3 client canceled more requests or sent more control frames than `http.http2_limits` allows, or left too
+    /// many headers incomplete.
+    Http3ExcessiveLoad, Client, "http3_excessive_load", "closed",
+        "Indicates an attack, or a client that cancels very aggressively.";
+    /// An HTTP/3 client violated HTTP/3, QPACK or QUIC.
+    Http3Protocol, Client, "http3_protocol", "closed",
+        "Check the client. The access log's `detail` names the violation.";
     /// No data was sent in either direction for `tcp.idle_timeout_ms` (for a WebSocket, `http.tunnel_idle_timeout_ms`;
     /// for a gRPC call, `http.response_idle_timeout_ms`).
     IdleTimeout, Client, "idle_timeout", "closed",

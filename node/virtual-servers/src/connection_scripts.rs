@@ -11,6 +11,11 @@ use ballast_telemetry::FailureReason;
 pub struct ConnectionScripts(pub(crate) Vec<Arc<Script>>);
 
 impl ConnectionScripts {
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Runs their `on_connect` handlers.
     ///
     /// # Errors

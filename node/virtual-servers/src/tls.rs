@@ -7,17 +7,19 @@ pub mod certificate;
 mod client_auth;
 mod misfit;
 mod profile;
+mod quic;
 mod sni;
 pub mod tickets;
 
 use std::sync::Arc;
 
-use ballast_model::ServerTls;
+use ballast_model::{ServerTls, TlsVersion};
 use rustls::ServerConfig;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
 
 use crate::slot::ClientIdentity;
+use crate::tls::quic::QuicTls;
 use crate::tls::sni::{Resolver, SniTable};
 use crate::tls::tickets::{TicketKeys, Tickets};
 
@@ -67,7 +69,8 @@ impl TlsSettings {
             }
             let accepts_unverified = client_auth::accepts_unverified(settings.client_auth.as_ref());
             let clients = asks(settings).then_some(clients);
-            Ok(TlsProfile::new(config, clients, accepts_unverified, identity))
+            let quic = (settings.max_version == TlsVersion::Tls13).then(|| QuicTls::new(keys));
+            Ok(TlsProfile::new(config, quic, clients, accepts_unverified, identity))
         })?;
         let (profiles, settings) = (Arc::new(profiles), settings.clone());
         Ok(Self { profiles, resolver, alpn_protocols, settings })

@@ -14,6 +14,8 @@ use ballast_virtual_servers::VirtualServerSlot;
 #[derive(Debug)]
 pub(crate) struct Binding {
     pub(crate) slot: ArcSwap<VirtualServerSlot>,
+    /// Whether its datagrams go to the HTTP data plane. That never changes: the sockets are replaced instead.
+    pub(crate) is_http: bool,
     /// Sessions of datagrams, on all workers.
     pub(crate) session_count: AtomicUsize,
     /// Whether sessions may begin although the listener is closed, because its sockets still receive what is meant
@@ -27,10 +29,16 @@ pub(crate) struct Binding {
 /// Which virtual server serves each address.
 pub(crate) type Successors = Vec<(IpAddr, Arc<VirtualServerSlot>)>;
 
+/// Whether the virtual server in `slot` speaks HTTP.
+pub(crate) fn is_http(slot: &VirtualServerSlot) -> bool {
+    slot.current().load().as_ref().is_some_and(|server| server.protocol.is_http())
+}
+
 impl Binding {
     pub(crate) fn new(slot: &Arc<VirtualServerSlot>) -> Self {
         Self {
             slot: ArcSwap::new(Arc::clone(slot)),
+            is_http: is_http(slot),
             session_count: AtomicUsize::new(0),
             is_covered: AtomicBool::new(false),
             successors: ArcSwap::default(),

@@ -165,6 +165,7 @@ impl Control {
             desired.clear();
         }
         desired.retain(|(transport, _), _| !self.held.contains(transport));
+        self.replace_other_protocols(&desired).await;
         let actual: Owners =
             self.open.iter().map(|(address, open)| (*address, open.owner)).collect();
         let diff = reconcile::diff(&actual, &desired);
@@ -510,12 +511,16 @@ impl Control {
             };
             errors.extend(fault.map(refusal));
             let listeners_here = reconcile::listeners(server, self.any);
-            for ((_, declared), listener) in server.spec.sockets().zip(listeners_here) {
+            for ((transport, declared), listener) in server.spec.sockets().zip(listeners_here) {
                 let address = listener.1;
                 let listening = slot_id.is_some()
                     && self.open.get(&listener).map(|open| open.owner) == slot_id
                     && !self.failures.contains_key(&listener);
-                let error = (!listening).then(|| self.why_not(listener, slot_id, fault));
+                let http3 = transport == Transport::Udp && server.spec.has_http3();
+                let error = (!listening).then(|| match self.why_not(listener, slot_id, fault) {
+                    why if http3 => message!("listener.of_http3", "HTTP/3 (UDP): {why}", why),
+                    why => why,
+                });
                 if let (Some(error), None) = (&error, fault) {
                     errors.push(refusal(&error.text));
                 }
@@ -523,6 +528,7 @@ impl Control {
                     virtual_server: server.name.clone(),
                     declared: declared.to_string(),
                     address: address.to_string(),
+                    http3,
                     listening,
                     error_key: error.as_ref().and_then(|error| error.key.clone()),
                     error: error.map(|error| error.text),

@@ -77,6 +77,12 @@ pub struct Admitted {
     pub guard: ConnectionGuard,
     /// What this worker counts for the virtual server.
     pub counters: Arc<CounterShard>,
+    /// Keep it until the session has ended.
+    pub count: SessionCount,
+}
+
+/// Counts a session against the limits of the node and of its source.
+pub struct SessionCount {
     _open: OpenCount,
     _counted: Counted,
 }
@@ -113,28 +119,49 @@ impl Drop for Counted {
 impl SessionAdmission {
     /// Admits a session of `peer`; none if the virtual server is gone or a limit is reached.
     pub fn admit(&self, peer: SocketAddr) -> Option<Admitted> {
+        self.admit_at(peer, None).ok()
+    }
+
+    /// Admits a QUIC connection to `local`. Like an HTTP connection over TCP, it ends when that address moves.
+    ///
+    /// # Errors
+    /// Which limit or rule refuses it.
+    pub fn admit_connection(
+        &self,
+        peer: SocketAddr,
+        local: SocketAddr,
+    ) -> Result<Admitted, FailureReason> {
+        let admitted = self.admit_at(peer, Some(local))?;
+        admitted.guard.bind_to(Some(local.ip()));
+        Ok(admitted)
+    }
+
+    fn admit_at(
+        &self,
+        peer: SocketAddr,
+        local: Option<SocketAddr>,
+    ) -> Result<Admitted, FailureReason> {
         let slot = self.binding.slot.load_full();
         let current = slot.current().load();
-        let server = current.as_ref()?;
+        let server = current.as_ref().ok_or(FailureReason::VirtualServerDisabled)?;
         let worker = self.context.index;
         let counters = Arc::clone(slot.counters.shard(worker));
-        let Some(_counted) = Counted::new(&self.binding, &self.shared) else {
-            self.count_refused(&counters, FailureReason::Overload);
-            return None;
+        let counted = Counted::new(&self.binding, &self.shared).ok_or(FailureReason::Overload);
+        let admit = |counted| {
+            Ok((counted, self.shared.admit(&Accepted { slot: &slot, server, peer }, worker)?))
         };
-        match self.shared.admit(&Accepted { slot: &slot, server, peer }, worker) {
-            Ok((admission, mut open)) => {
-                open.count(&counters);
-                let WorkerContext { connections, clock, .. } = &*self.context;
-                let guard = connections.open(slot.id, clock);
-                let server = Arc::clone(server);
-                Some(Admitted { server, admission, guard, counters, _open: open, _counted })
-            }
-            Err(reason) => {
-                self.count_refused(&counters, reason);
-                None
-            }
-        }
+        let (counted, (admission, mut open)) =
+            counted.and_then(admit).inspect_err(|reason| self.count_refused(&counters, *reason))?;
+        open.count(&counters);
+        let WorkerContext { connections, clock, .. } = &*self.context;
+        let guard = connections.open_at(slot.id, local, clock);
+        let count = SessionCount { _open: open, _counted: counted };
+        Ok(Admitted { server: Arc::clone(server), admission, guard, counters, count })
+    }
+
+    /// The virtual server as it is now; none if it is gone.
+    pub fn server(&self) -> Option<Arc<VirtualServer>> {
+        self.binding.slot.load().current().load_full()
     }
 
     /// Whether clients expect no answers.

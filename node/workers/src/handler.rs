@@ -10,6 +10,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::future::Future;
 use std::hash::{BuildHasher, RandomState};
+use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -22,7 +23,7 @@ use ballast_virtual_servers::{Admission, PressureLevel, VirtualServer};
 
 use crate::clock::Clock;
 use crate::connections::{ConnectionGuard, Connections};
-use crate::datagram::{DatagramFactory, DatagramHandler, NoDatagrams};
+use crate::datagram::{DatagramFactory, DatagramHandler, DatagramListener, NoDatagrams};
 use crate::stream::ClientStream;
 
 /// A task of a connection.
@@ -64,6 +65,14 @@ pub struct Refused {
 pub trait ConnectionHandler {
     /// Serves one connection to its end. Ends early when the guard says so.
     fn serve(self: Rc<Self>, connection: Connection) -> ConnectionTask;
+
+    /// Serves the UDP socket of a virtual server with HTTP/3, as [`DatagramHandler::serve`] does for layer 4.
+    ///
+    /// # Errors
+    /// As there.
+    fn serve_quic(self: Rc<Self>, listener: DatagramListener) -> io::Result<ConnectionTask> {
+        Rc::new(NoDatagrams).serve(listener)
+    }
 
     /// The answer to a refused client, which is also written to the access log. None resets the connection, which
     /// happens too if `may_tell` is false because too many refused clients are being answered.

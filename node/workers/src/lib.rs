@@ -45,7 +45,7 @@ mod worker;
 pub use clock::Clock;
 pub use connections::{ConnectionGuard, Connections, Interrupted};
 pub use datagram::{
-    Admitted, DatagramFactory, DatagramHandler, DatagramListener, SessionAdmission,
+    Admitted, DatagramFactory, DatagramHandler, DatagramListener, SessionAdmission, SessionCount,
 };
 pub use handler::{
     Connection, ConnectionHandler, ConnectionTask, HandlerFactory, Handlers, Refused, WorkerContext,

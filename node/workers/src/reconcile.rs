@@ -129,12 +129,17 @@ pub fn displaced(changed: &[Listener], before: &Owners, now: &Owners) -> Displac
 /// Whose the clients are that come there: a socket on the address itself gets them before one on the wildcard
 /// address.
 fn owner(owners: &Owners, (transport, address): Listener) -> Option<GroupId> {
+    let any = any_address(address);
+    owners.get(&(transport, address)).or_else(|| owners.get(&(transport, any))).copied()
+}
+
+/// The wildcard address of the same family, with the same port.
+pub fn any_address(address: SocketAddr) -> SocketAddr {
     let any = match address {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    let any = SocketAddr::new(any, address.port());
-    owners.get(&(transport, address)).or_else(|| owners.get(&(transport, any))).copied()
+    SocketAddr::new(any, address.port())
 }
 
 /// `actual` after `diff`.

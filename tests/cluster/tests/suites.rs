@@ -15,6 +15,7 @@ mod explain;
 mod generated_client;
 mod header_secrets;
 mod history;
+mod http3;
 mod key_change;
 mod kill;
 mod killed_stores;

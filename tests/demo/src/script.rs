@@ -7,6 +7,7 @@ use ballast_client::{MemberAction, WriteOptions};
 use ballast_model::status::Health;
 use ballast_model::{Draft, MonitorKind, MonitorSpec, NodeRole};
 use ballast_test_support::cluster::READY_LIMIT;
+use ballast_test_support::http3::Connector;
 use ballast_test_support::{Load, LoadOptions, LoadReport, Topology, wait_for};
 
 use crate::configuration::{HOST_NAME, MEMBERS, POOL, Set};
@@ -39,7 +40,7 @@ pub(crate) async fn run(mut topology: Topology, set: &Set, stage: &Stage) -> Res
 }
 
 async fn every_protocol(topology: &Topology, set: &Set, stage: &Stage) -> Result<()> {
-    stage.chapter("HTTP, HTTPS, WebSocket and TCP through both traffic nodes");
+    stage.chapter("HTTP, HTTPS, HTTP/3, WebSocket and TCP through both traffic nodes");
     for node in traffic_nodes(topology) {
         let ip = topology.cluster.nodes[node].host().ip();
         let urls = [
@@ -67,6 +68,14 @@ async fn every_protocol(topology: &Topology, set: &Set, stage: &Stage) -> Result
             let name = format!("{name} through {}", topology.cluster.nodes[node].name());
             stage.expect(lossless && spread, &format!("{name}: {report}"));
         }
+        let ca_pem = std::fs::read_to_string(&set.ca)?;
+        let client =
+            Connector::new((ip, 8443).into(), HOST_NAME, &ca_pem, false)?.connect().await?;
+        let response = client.get("/").await?;
+        let (name, origin) =
+            (topology.cluster.nodes[node].name(), String::from_utf8_lossy(&response.body));
+        let text = format!("HTTP/3 through {name}: {} from {}", response.status, origin.trim());
+        stage.expect(response.status == 200, &text);
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ mod clients;
 mod disk;
 mod examples;
 mod hooks;
+mod http3;
 mod interop;
 mod isolation;
 mod maintenance;

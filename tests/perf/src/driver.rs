@@ -20,6 +20,7 @@ use crate::statistics::percentile;
 mod copy;
 mod device;
 pub(crate) mod handshakes;
+mod http3;
 mod idle;
 pub(crate) mod packets;
 pub(crate) mod replay;
@@ -42,6 +43,8 @@ pub(crate) enum Drive {
     Copy(copy::Options),
     /// A TLS handshake and one request per connection.
     Handshakes(handshakes::Options),
+    /// HTTP/3 requests or handshakes.
+    Http3(http3::Options),
     /// Connections that ask once and then stay.
     Idle(idle::Options),
     /// Datagrams, so many under way.
@@ -114,6 +117,7 @@ pub(crate) fn run(drive: &Drive) -> Result<()> {
     let outcome = match drive {
         Drive::Requests(options) => requests::run(options)?,
         Drive::Handshakes(options) => local.block_on(&runtime, handshakes::run(options))?,
+        Drive::Http3(options) => runtime.block_on(http3::run(options))?,
         Drive::Copy(options) => return copy::run(options),
         Drive::Udp(options) => udp::run(options)?,
         Drive::Idle(options) => {

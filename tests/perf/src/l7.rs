@@ -134,7 +134,7 @@ pub(crate) async fn run(options: &L7Options, rounds: u32) -> Result<Report> {
     let scenarios: Vec<_> = SCENARIOS.iter().filter(|it| options.wants(it.name)).collect();
     if let Some(program) = &options.baseline {
         // Older builds have no filters, so those rows must be named.
-        let is_compared = |it: &&Scenario| !it.listener.has_filter() || !options.only.is_empty();
+        let is_compared = |it: &&Scenario| !it.listener.is_recent() || !options.only.is_empty();
         let scenarios: Vec<_> = scenarios.into_iter().filter(is_compared).collect();
         ensure!(!scenarios.is_empty(), "no row that sends load has such a name");
         return baseline::compare(program, &scenarios, rounds).await;
@@ -329,12 +329,12 @@ impl Alone {
         wrapper: &'static [&'static str],
         rows: &[&str],
     ) -> Result<Self> {
-        let has_filters =
-            SCENARIOS.iter().any(|it| it.listener.has_filter() && rows.contains(&it.name));
+        let has_recent =
+            SCENARIOS.iter().any(|it| it.listener.is_recent() && rows.contains(&it.name));
         expect_two_cpus()?;
         let origin = Origin::start(lab).await?;
         let certificate = Certificate::issue(lab)?;
-        let subject = subject::ballast(lab, &origin, &certificate, wrapper, 1, has_filters).await?;
+        let subject = subject::ballast(lab, &origin, &certificate, wrapper, 1, has_recent).await?;
         let load = Load { lab: lab.clone(), certificate, members: origin.load.clone() };
         Ok(Self { load, subject, _origin: origin })
     }

@@ -61,13 +61,26 @@ impl Cluster {
     pub async fn form(
         lab: &Lab,
         plan: &[(&str, NodeOptions)],
+        progress: impl FnMut(&str),
+    ) -> Result<Self> {
+        Self::form_at(lab, ("operator", 10), plan, progress).await
+    }
+
+    /// The same with the operator's host at that name and address, and the nodes after it.
+    ///
+    /// # Errors
+    /// As for [`form`](Self::form).
+    pub async fn form_at(
+        lab: &Lab,
+        (operator, operator_last): (&str, u8),
+        plan: &[(&str, NodeOptions)],
         mut progress: impl FnMut(&str),
     ) -> Result<Self> {
         let mut nodes = Vec::new();
-        for ((name, options), last) in plan.iter().zip(11..) {
+        for ((name, options), last) in plan.iter().zip(operator_last + 1..) {
             nodes.push(Node::prepare(&lab.host(name, last)?, options.clone())?);
         }
-        let operator = lab.host("operator", 10)?;
+        let operator = lab.host(operator, operator_last)?;
         let password_file = operator.dir()?.join("password");
         let password = one_time_password()?;
         fs::write(&password_file, &password)?;

@@ -36,6 +36,7 @@ pub mod decapsulate;
 pub mod exchange;
 pub mod flood;
 pub mod forward;
+pub mod http3;
 pub mod lab;
 pub mod linearizable;
 pub mod load;

@@ -69,6 +69,7 @@ const PACKAGES: &[Package] = &[
     // The server without its service.
     program("apache2-bin", Purpose::Test, "apache2"),
     program("slowhttptest", Purpose::Test, "slowhttptest"),
+    program("ngtcp2-client", Purpose::Test, "gtlsclient"),
     // Makes environments for programs from PyPI.
     Package {
         name: "python3-venv",

@@ -1,4 +1,4 @@
-//! Unpacks the current HAProxy, nginx and Caddy from Debian's development suites, for `bench l7`.
+//! Unpacks the current HAProxy, nginx, Caddy and curl from Debian's development suites, for `bench l7`.
 //!
 //! Invariant: nothing is installed. apt gets a private state, and the programs run with their own C library.
 
@@ -12,15 +12,15 @@ use crate::process::{self, Step};
 use crate::workspace;
 
 const SUITES: [&str; 2] = ["sid", "experimental"];
-const PACKAGES: [&str; 5] =
-    ["haproxy", "nginx", "libnginx-mod-stream", "libnginx-mod-http-lua", "caddy"];
+const PACKAGES: [&str; 6] =
+    ["haproxy", "nginx", "libnginx-mod-stream", "libnginx-mod-http-lua", "caddy", "curl"];
 /// The newest HAProxy branch is in experimental. Everything else comes from sid.
 const PREFERENCES: &str = "Package: haproxy\nPin: release a=experimental\nPin-Priority: 990\n";
 
 /// Returns the root of the unpacked packages, or `None` if they cannot be downloaded.
 pub(crate) fn current() -> Result<Option<PathBuf>> {
     // Change the name with `PACKAGES`, so that an earlier download is not reused.
-    let root = workspace::tools_dir()?.join("peers-2");
+    let root = workspace::tools_dir()?.join("peers-3");
     if !root.is_dir()
         && let Err(error) = download(&root)
     {

@@ -24,6 +24,9 @@ pub(crate) const OPENAPI_PYTHON_CLIENT: Program =
 pub(crate) const ANSIBLE_LINT: Program =
     Program { name: "ansible-lint", version: "26.10.1", companions: &["ruff==0.17.8"] };
 
+/// An HTTP/3 client. It is a library, so tests run the Python of its environment.
+pub(crate) const AIOQUIC: Program = Program { name: "aioquic", version: "1.10.0", companions: &[] };
+
 /// A program that its package is named after.
 pub(crate) struct Program {
     name: &'static str,
@@ -36,18 +39,21 @@ impl Program {
     /// Where it is, or will be.
     pub(crate) fn path(&self) -> Result<PathBuf> {
         let Self { name, version, .. } = self;
-        Ok(workspace::tools_dir()?.join(format!("{name}-{version}/bin/{name}")))
+        let program = if *name == AIOQUIC.name { "python3" } else { name };
+        Ok(workspace::tools_dir()?.join(format!("{name}-{version}/bin/{program}")))
     }
 
     /// Installs it where it is missing.
     pub(super) fn install(&self) -> Result<()> {
         let Self { name, version, companions } = self;
         let program = self.path()?;
-        if program.is_file() {
+        let folder = program.ancestors().nth(2).context("the tool lies two folders deep")?;
+        // An interrupted installation leaves a Python without the package.
+        let marker = folder.join("installed");
+        if marker.is_file() {
             return Ok(());
         }
         let step = Step::start(format!("{name} {version}"));
-        let folder = program.ancestors().nth(2).context("the tool lies two folders deep")?;
         let log = workspace::root().join(format!("target/xtask/{name}.log"));
         let mut environment = Command::new("python3");
         environment.args(["-m", "venv", "--clear", "--without-pip"]).arg(folder);
@@ -58,6 +64,7 @@ impl Program {
         install.args(["install", "--disable-pip-version-check", "--quiet", "--no-compile"]);
         install.arg(format!("{name}=={version}")).args(*companions);
         process::run_logged(&mut install, &log)?;
+        std::fs::write(marker, "")?;
         step.done();
         Ok(())
     }

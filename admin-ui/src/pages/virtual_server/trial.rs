@@ -17,7 +17,7 @@ use crate::components::{
 use crate::forms::rules::{self, Span};
 use crate::i18n::{Language, either, language, say, texts, translated, words};
 use crate::kind;
-use crate::pages::test_request::{Answer, filter_steps};
+use crate::pages::test_request::{Answer, filter_steps, http3_note};
 use crate::session::{Session, explain};
 use crate::virtual_server::asked::{Asked, Faults, outcome};
 use crate::virtual_server::served::Served;
@@ -285,6 +285,7 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
     let (class, symbol) =
         if is_bad { ("notice bad", Symbol::Down) } else { ("notice good", Symbol::Up) };
     let title = outcome(&report);
+    let http3 = http3_note(&report);
     let why = match translated(report.why_key.as_deref()) {
         Some(text) => view! { <p class="small">{text}</p> }.into_any(),
         None => view! { <EnglishDetail text=report.why.clone() /> }.into_any(),
@@ -323,6 +324,7 @@ fn told(site: Site, report: ExplainReport) -> AnyView {
                 }
             })}
         {filter_steps(&report.filters)}
+        {http3}
         {members}
     }
     .into_any()

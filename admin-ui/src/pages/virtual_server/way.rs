@@ -108,7 +108,37 @@ fn listeners(site: Site) -> AnyView {
         }
     };
     let list = move || site.seen.with(|seen| seen.listeners.iter().map(listener).collect_view());
-    view! { <ul class="way-entry" aria-label=texts().addresses>{list}</ul> }.into_any()
+    view! { <ul class="way-entry" aria-label=texts().addresses>{list} {http3(site)}</ul> }
+        .into_any()
+}
+
+/// The share of requests that used HTTP/3. It stays at 0 if a firewall blocks the UDP port.
+fn http3(site: Site) -> AnyView {
+    let text = Memo::new(move |_| {
+        site.server
+            .with(|server| server.as_ref().is_some_and(|it| it.spec.http.http3))
+            .then_some(())?;
+        let name = site.name.get_value();
+        let traffic = site.live.status.with(|it| summary::Reports::new(it.as_ref()).traffic(&name));
+        let (count, all) = (traffic.http3_requests_total, traffic.requests_total);
+        let (part, total) = (format::count(count), format::count(all.max(count)));
+        Some(match (count, all) {
+            (0, 0) => say!("No requests yet", "尚无请求"),
+            (0, _) => say!(
+                "Not used yet. Check that firewalls allow the UDP port.",
+                "尚未被使用。请确认防火墙已放行该 UDP 端口。"
+            ),
+            _ => say!("{part} of {total} requests", "{total} 个请求中的 {part} 个"),
+        })
+    });
+    let item = |text: String| {
+        view! {
+            <li class="way-stop">
+                <div><strong>"HTTP/3"</strong> " · UDP" <p class="quiet small">{text}</p></div>
+            </li>
+        }
+    };
+    (move || text.get().map(item)).into_any()
 }
 
 /// One place where requests end up, with what sends them there.

@@ -115,6 +115,7 @@ OPTIONS = {
             "path": {"type": "str"},
             "port": {"type": "int"},
             "priority": {"type": "int"},
+            "quic_server_id": {"type": "int"},
             "weight": {"type": "int"},
         },
     },

@@ -348,6 +348,7 @@ OPTIONS = {
                     "stream_max_count": {"type": "int"},
                 },
             },
+            "http3": {"type": "bool"},
             "keep_alive": {"type": "bool"},
             "keep_alive_timeout_ms": {"type": "int"},
             "min_rate_grace_ms": {"type": "int"},
@@ -358,6 +359,15 @@ OPTIONS = {
                     "cacheable_responses": {"type": "str", "choices": ["make_private", "omit_cookie", "unchanged"]},
                     "domain": {"type": "str"},
                     "strip": {"type": "bool"},
+                },
+            },
+            "quic": {
+                "type": "dict",
+                "options": {
+                    "alt_svc_max_age_s": {"type": "int"},
+                    "alt_svc_port": {"type": "int"},
+                    "early_data": {"type": "bool"},
+                    "retry": {"type": "str", "choices": ["auto", "always"]},
                 },
             },
             "request_id": {
@@ -528,6 +538,7 @@ OPTIONS = {
         "options": {
             "first_answer_timeout_ms": {"type": "int"},
             "idle_timeout_ms": {"type": "int"},
+            "quic_lb": {"type": "bool"},
             "responses": {"type": "int"},
         },
     },

@@ -195,6 +195,15 @@ fn render(report: &ExplainReport, colours: bool) -> String {
     for filter in &report.filters {
         let _infallible = writeln!(text, "filter    {}", safe(filter));
     }
+    if let Some(http3) = &report.http3 {
+        let early = match http3.served_early {
+            None => "0-RTT is off",
+            Some(true) => "with 0-RTT, served before the handshake completes",
+            Some(false) => "with 0-RTT, waits for the handshake",
+        };
+        let header = safe(http3.alt_svc.as_deref().unwrap_or("not sent"));
+        let _infallible = writeln!(text, "http/3    available (Alt-Svc: {header}); {early}");
+    }
     let none = || "none".to_owned();
     let _infallible = write!(
         text,

@@ -572,6 +572,7 @@ fn virtual_server(spec: &VirtualServerSpec) -> Vec<Field> {
     let listeners: Vec<_> = spec.listener_spans().map(|span| span.to_string()).collect();
     let protocol = match spec.mode.forwards_packets() {
         true => format!("{} ({})", spec.protocol.as_str(), spec.mode.as_str()),
+        false if spec.has_http3() => "https (http/3)".to_owned(),
         false => spec.protocol.as_str().to_owned(),
     };
     vec![

@@ -273,6 +273,10 @@ pub struct MemberSpec {
     /// Settings of the pool that do not apply to this member. If empty, all of them apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub opt_out: Vec<PoolSetting>,
+    /// Server ID that the member puts in its QUIC connection IDs (1 to 65,535), unique within the pool. It is used by
+    /// virtual servers with `udp.quic_lb`. For a member that is a Ballast node, it is the node ID modulo 65,536.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quic_server_id: Option<u16>,
     /// Administrative state of the member. If omitted, an existing member keeps its state and a new member is enabled.
     #[serde(default)]
     pub admin_state: AdminState,
@@ -323,6 +327,7 @@ impl MemberSpec {
             connection_limit: None,
             opt_out: Vec::new(),
             admin_state: AdminState::Enabled,
+            quic_server_id: None,
             drain_until_ms: None,
         }
     }
@@ -516,6 +521,7 @@ impl Spec for PoolSpec {
             }
         });
         self.validate_dns(errors);
+        self.validate_quic_server_ids(errors);
     }
 
     fn references(&self) -> Vec<Reference> {

@@ -5,18 +5,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 
-mod http2;
-
-pub use http2::Http2Limits;
-
 use super::pool::queue::validate_priority;
 use super::yes;
-use crate::Cidr;
 use crate::config::{Kind, Reference};
 use crate::limits::{ADDRESS_MAX_COUNT, CERTIFICATE_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
 use crate::message;
 use crate::resource::Spec;
-use crate::spec::filters::Filters;
 use crate::validate::{self, FieldErrors};
 
 mod access_log;
@@ -25,6 +19,8 @@ mod connection_rules;
 mod error_page;
 mod half_close;
 mod http;
+mod http2;
+mod http3;
 mod https;
 mod limits;
 mod min_rate;
@@ -46,6 +42,9 @@ pub use buffering::Buffering;
 pub use connection_rules::{ConnectionAction, ConnectionRule};
 pub use error_page::ErrorPage;
 pub use half_close::ClientHalfClose;
+pub use http::{ForwardedFor, HttpSettings};
+pub use http2::Http2Limits;
+pub use http3::{QuicRetry, QuicSettings};
 pub use https::{ForceHttps, Hsts};
 pub use limits::{OnExcess, Priority, SourceLimits};
 pub use mode::Mode;
@@ -162,7 +161,7 @@ pub struct VirtualServerSpec {
 pub enum Protocol {
     /// HTTP/1.1 (RFC 9112), and HTTP/2 with prior knowledge (h2c, RFC 9113).
     Http,
-    /// HTTP/1.1 and HTTP/2 over TLS 1.2 or 1.3.
+    /// HTTP/1.1 and HTTP/2 over TLS 1.2 or 1.3, and HTTP/3 if `http.http3` is set.
     Https,
     /// Any TCP stream.
     Tcp,
@@ -225,187 +224,6 @@ impl Transport {
         match self {
             Self::Tcp => "tcp",
             Self::Udp => "udp",
-        }
-    }
-}
-
-/// How the client's IP address is passed to members.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum ForwardedFor {
-    /// Appends the client's address to the incoming `X-Forwarded-For` header. `Forwarded` (RFC 7239) is removed so that
-    /// members do not trust a forged value.
-    #[default]
-    Append,
-    /// Replaces `X-Forwarded-For` with the client's address. The incoming value and `Forwarded` (RFC 7239) are removed.
-    Replace,
-    /// Passes `X-Forwarded-*` and `Forwarded` through unchanged, for use behind a trusted proxy. Headers such as
-    /// `X-Client-Verify` also pass through, unless this virtual server requests client certificates
-    /// (`tls.client_auth`).
-    Off,
-}
-
-/// HTTP settings of a virtual server.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(deny_unknown_fields, default)]
-pub struct HttpSettings {
-    /// How the client's IP address is passed to members in `X-Forwarded-For`. With `off`, Ballast does not set
-    /// `X-Forwarded-Proto`, `X-Forwarded-Host` or `X-Forwarded-Port` either.
-    pub forwarded_for: ForwardedFor,
-    /// Whether to add a `Via` header to requests (RFC 9110 §7.6.3). Some servers, such as nginx without `gzip_proxied`,
-    /// do not compress responses to such requests. If false, `CDN-Loop` (RFC 8586) is added instead to detect
-    /// forwarding loops.
-    #[serde(skip_serializing_if = "is_true")]
-    pub via: bool,
-    /// Networks of trusted proxies in front of Ballast (up to 256). Their `X-Forwarded-For`, `X-Forwarded-Proto` and
-    /// `X-Forwarded-Port` headers are honored. The last address that is not a trusted proxy becomes the client address
-    /// in logs, policies, rate limits, hashing and persistence.
-    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub trusted_proxies: Vec<Cidr>,
-    /// Timeout for receiving the request headers, in milliseconds (100 ms to 1 day). It starts at the first byte of the
-    /// request.
-    pub header_timeout_ms: u64,
-    /// Idle timeout between requests on a client connection, in milliseconds (100 ms to 1 day).
-    pub keep_alive_timeout_ms: u64,
-    /// Idle timeout while receiving a request body, in milliseconds (100 ms to 1 day). It also applies to a client that
-    /// stops reading a response, and to a member that is sending a response of known length.
-    pub body_idle_timeout_ms: u64,
-    /// Idle timeout while receiving a member's response, in milliseconds (100 ms to 1 day). If omitted, it is
-    /// `body_idle_timeout_ms`, with two exceptions: streaming responses of unknown length get 1 hour if that is longer,
-    /// and gRPC calls can be idle for as long as both connections stay open.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub response_idle_timeout_ms: Option<u64>,
-    /// Minimum rate at which a client must send a request body, in bytes per second (0 to 1,000,000). Set to 0 to
-    /// disable. Only time spent waiting for the client counts, and the streams of an HTTP/2 connection share the rate.
-    /// It does not apply to gRPC calls to pools with `protocol` `http2`.
-    pub body_min_bytes_per_s: u32,
-    /// Minimum rate at which a client must read a response, in bytes per second (0 to 1,000,000). Set to 0 to disable.
-    /// Only time spent waiting for the client counts, not time waiting for the member, and the streams of an HTTP/2
-    /// connection share the rate. It does not apply to upgraded connections.
-    pub response_min_bytes_per_s: u32,
-    /// Grace period for clients below the minimum rates, in milliseconds (1,000 to 600,000). Waiting for the client
-    /// uses it up, and transferred bytes replenish it. The effective value is at least `body_idle_timeout_ms` plus 1
-    /// second.
-    pub min_rate_grace_ms: u64,
-    /// Timeout for the first byte of a member's response, in milliseconds (100 ms to 1 day). It also applies while a
-    /// member does not read the request body. Each `102 Processing` response restarts it.
-    pub response_timeout_ms: u64,
-    /// Idle timeout for upgraded (WebSocket) connections, in milliseconds (100 ms to 1 day). Traffic in either
-    /// direction resets it.
-    pub tunnel_idle_timeout_ms: u64,
-    /// Maximum total size of the request headers, in bytes (1,024 to 1,048,576).
-    pub header_max_bytes: u32,
-    /// Maximum number of request headers (8 to 1,024).
-    pub header_max_count: u16,
-    /// Maximum length of the request URI, in bytes (64 to `header_max_bytes`).
-    pub uri_max_bytes: u32,
-    /// Whether to accept ambiguous paths, which members may interpret differently and which can bypass path rules. A
-    /// path is ambiguous if it contains an encoded slash or backslash (`%2F`, `%5C`), an encoded NUL, a `%` without two
-    /// hexadecimal digits, a backslash, or a `..` segment in any encoding, or if it matches an exception from
-    /// authentication only without its `;` parameters. If false, such requests get 400. A virtual
-    /// server with no rules that match or rewrite paths always accepts them.
-    pub allow_ambiguous_paths: bool,
-    /// Whether to accept and percent-encode raw non-ASCII bytes (0x80 and above) in the request URI. For `/?q=müller`,
-    /// members and policies then see `%C3%BC` in place of the `ü`. If false, such requests get 400.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub escape_non_ascii: bool,
-    /// Options for the cookie of `cookie` persistence. If omitted, the default settings apply.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub persistence_cookie: Option<PersistenceCookie>,
-    /// Whether to remove HTTP/1.1 request headers whose name has characters that RFC 9110 does not allow, such as `[`
-    /// or `/`. If false, such requests get 400. Names with whitespace or control characters always get 400.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub drop_invalid_headers: bool,
-    /// Whether HTTP/1.1 client connections stay open between requests. If false, each is closed after one response.
-    #[serde(skip_serializing_if = "is_true")]
-    pub keep_alive: bool,
-    /// Idle time before TCP keepalive probes are sent to clients, and the interval between them, in seconds (1 to
-    /// 32,767). It applies to new connections, which are closed after 4 unanswered probes. If omitted, none are sent.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub tcp_keep_alive_s: Option<u32>,
-    /// Status for requests that no rule or filter handles, if the virtual server has no `pool` (400 to 599). If
-    /// omitted, it is 404.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub no_route_status: Option<u16>,
-    /// Maximum size of a request body, in bytes. If omitted, there is no limit. Rules can raise or lower it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub body_max_bytes: Option<u64>,
-    /// Request and response buffering, which keeps slow clients from tying up members.
-    pub buffering: Buffering,
-    /// What happens to an HTTP/1.1 request in progress when the client half-closes the connection.
-    pub client_half_close: ClientHalfClose,
-    /// Whether clients can use HTTP/2. With `https` it is negotiated with ALPN; with `http` it requires prior knowledge
-    /// (h2c, RFC 9113 §3.3).
-    pub http2: bool,
-    /// Limits for each HTTP/2 client connection.
-    pub http2_limits: Http2Limits,
-    /// Protocols that clients can upgrade to if the member agrees (up to 8). They are matched against the `Upgrade`
-    /// header (RFC 9110 §7.8). Over HTTP/2, only `websocket` is supported (RFC 8441).
-    pub upgrades: Vec<String>,
-    /// Which requests and headers are written to the node's access log.
-    #[serde(deserialize_with = "access_log::settings_or_bool")]
-    pub access_log: AccessLogSettings,
-    /// Custom error pages for requests that fail before a member responds (up to 16). If no page matches the status,
-    /// the response is one line of text with the reason.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub error_pages: Vec<ErrorPage>,
-    /// Request ID (`X-Request-ID`) settings.
-    pub request_id: RequestIdSettings,
-    /// Distributed tracing with W3C Trace Context.
-    pub tracing: TracingSettings,
-    /// Redirects all requests to HTTPS, for the `http` protocol only. If omitted, requests are served normally.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub force_https: Option<ForceHttps>,
-    /// HTTP Strict Transport Security (HSTS), for the `https` protocol only. If omitted, a `Strict-Transport-Security`
-    /// header from the member is passed through.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub hsts: Option<Hsts>,
-    /// Filters for every request, such as compression, caching and authentication. Rules can replace or disable them.
-    #[serde(skip_serializing_if = "Filters::is_empty")]
-    pub filters: Filters,
-}
-
-impl Default for HttpSettings {
-    fn default() -> Self {
-        Self {
-            forwarded_for: ForwardedFor::Append,
-            via: true,
-            trusted_proxies: Vec::new(),
-            header_timeout_ms: 10_000,
-            keep_alive_timeout_ms: 60_000,
-            body_idle_timeout_ms: 30_000,
-            response_idle_timeout_ms: None,
-            body_min_bytes_per_s: min_rate::DEFAULT_BYTES_PER_S,
-            response_min_bytes_per_s: min_rate::DEFAULT_BYTES_PER_S,
-            min_rate_grace_ms: min_rate::DEFAULT_GRACE_MS,
-            response_timeout_ms: 60_000,
-            tunnel_idle_timeout_ms: 3_600_000,
-            header_max_bytes: 64 * 1024,
-            header_max_count: 128,
-            uri_max_bytes: 16 * 1024,
-            allow_ambiguous_paths: false,
-            escape_non_ascii: false,
-            drop_invalid_headers: false,
-            keep_alive: true,
-            tcp_keep_alive_s: None,
-            no_route_status: None,
-            persistence_cookie: None,
-            body_max_bytes: None,
-            buffering: Buffering::default(),
-            client_half_close: ClientHalfClose::default(),
-            http2: true,
-            http2_limits: Http2Limits::default(),
-            upgrades: upgrade::default_upgrades(),
-            access_log: AccessLogSettings::default(),
-            error_pages: Vec::new(),
-            request_id: RequestIdSettings::default(),
-            tracing: TracingSettings::default(),
-            force_https: None,
-            hsts: None,
-            filters: Filters::default(),
         }
     }
 }
@@ -534,6 +352,7 @@ impl Spec for VirtualServerSpec {
         });
         errors.within("source_limits", |errors| self.source_limits.validate(errors, self.protocol));
         errors.within("http", |errors| self.http.validate(errors, self.protocol));
+        self.validate_http3(errors);
         errors.within("tcp", |errors| self.tcp.validate(errors));
         if let Some(tls) = &self.tls {
             errors.require(self.protocol.ends_tls(), "tls", "not_allowed", || {

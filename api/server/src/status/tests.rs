@@ -151,6 +151,7 @@ fn planes_and_listeners_say_what_they_could_not_do() {
     status.planes =
         vec![plane("proxy", 10, Some("a certificate can't be opened")), plane("health", 8, None)];
     status.listeners = vec![ListenerStatus {
+        http3: false,
         virtual_server: "shop".to_owned(),
         declared: "0.0.0.0:80".to_owned(),
         address: "0.0.0.0:80".to_owned(),

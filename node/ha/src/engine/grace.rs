@@ -117,7 +117,7 @@ impl Grace {
             let same = theirs.find(|it| it.addresses.iter().any(|it| own.addresses.contains(it)));
             let mac = same.map(|it| it.mac).or((place == 0).then_some(before.mac));
             let Some(mac) = mac.filter(|_| !own.addresses.is_empty()) else { continue };
-            let ends = Ends { here: own.mac, before: mac };
+            let ends = Ends { here: own.mac, before: mac, quic_server_id: heard as u16 };
             match Relay::start(own.index, ends, &own.addresses, time) {
                 Ok(relay) => relays.push(relay),
                 Err(error) => result = result.and(Err(error)),

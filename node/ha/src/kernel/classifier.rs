@@ -181,6 +181,16 @@ impl Writer {
         self.put(code, register, 0, 0, value);
     }
 
+    /// Like [`jump`](Self::jump), to where the result is given to [`land`](Self::land).
+    pub(super) fn jump_ahead(&mut self, code: u8, register: u8, value: i32) -> usize {
+        self.put(code, register, 0, 0, value);
+        self.instructions.len() - 1
+    }
+
+    pub(super) fn land(&mut self, jump: usize) {
+        self.instructions[jump].offset = (self.instructions.len() - jump - 1) as i16;
+    }
+
     pub(super) fn label(&mut self, label: Label) {
         self.places[label as usize] = self.instructions.len();
     }

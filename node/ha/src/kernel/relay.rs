@@ -4,7 +4,7 @@
 //! A client learns of a move between two segments of a connection: it opened it with one node, and the
 //! other one gets the request and resets what it does not know. So for a while a program in the kernel
 //! looks at what comes for the address: a segment that begins nothing and is of no open connection here goes on to the node
-//! before, as a frame to its hardware address.
+//! before, as a frame to its hardware address. So does a QUIC packet whose connection ID names that node.
 //!
 //! Invariant: what belongs to an open connection of this node, or begins one, is never touched, and nothing is sent back to the
 //! node that passed it on: two that do so at the same moment would have it go round. But under a flood of SYNs the kernel
@@ -13,6 +13,8 @@
 use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
+
+use ballast_l4_packet::quic::{LONG_HEADER, OWN_FIRST_BYTE};
 
 use super::Netlink;
 use super::classifier::{
@@ -43,6 +45,10 @@ const TCP_BYTES: i16 = 20;
 const TCP_FLAGS: i16 = 13;
 const SYN: i32 = 2;
 const PROTOCOL_TCP: i32 = 6;
+const PROTOCOL_UDP: i32 = 17;
+const UDP_BYTES: i16 = 8;
+/// How much further on the connection ID is in a long QUIC header than in a short one.
+const LONG_HEADER_EXTRA_BYTES: i16 = 5;
 /// Version 4, and five words of header.
 const V4_WITHOUT_OPTIONS: i32 = 0x45;
 /// The offset of a fragment, as it stands in the header.
@@ -64,6 +70,8 @@ pub struct Ends {
     pub here: [u8; 6],
     /// Of the device of the node before.
     pub before: [u8; 6],
+    /// The server ID in that node's QUIC connection IDs.
+    pub quic_server_id: u16,
 }
 
 impl Relay {
@@ -117,6 +125,26 @@ impl Writer {
         self.jump(JUMP_EQUAL, 3, rest.into(), Label::Pass);
     }
 
+    /// Decides on everything but TCP: passes on QUIC packets for that server, and leaves the rest alone. Register 8 has the
+    /// protocol, whose header is at `at`. The first 20 bytes from there are in reach.
+    fn expect_tcp_or_act_on_quic(&mut self, at: i16, server_id: u16) {
+        let [high, low] = server_id.to_be_bytes();
+        let quic = at + UDP_BYTES;
+        let to_tcp = self.jump_ahead(JUMP_EQUAL, 8, PROTOCOL_TCP);
+        self.jump(JUMP_UNEQUAL, 8, PROTOCOL_UDP, Label::Pass);
+        self.load(BYTE, 3, 7, quic);
+        self.put(AND_VALUE, 3, 0, 0, LONG_HEADER.into());
+        let to_long = self.jump_ahead(JUMP_UNEQUAL, 3, 0);
+        for (jump, id_at) in [(to_long, quic + 1), (to_tcp, quic + 1 + LONG_HEADER_EXTRA_BYTES)] {
+            for (offset, byte) in (id_at..).zip([OWN_FIRST_BYTE, high, low]) {
+                self.load(BYTE, 3, 7, offset);
+                self.jump(JUMP_UNEQUAL, 3, byte.into(), Label::Pass);
+            }
+            self.jump(JUMP, 0, 0, Label::Act);
+            self.land(jump);
+        }
+    }
+
     /// Leaves segments alone that begin a connection.
     fn expect_no_syn(&mut self, tcp: i16) {
         self.load(BYTE, 3, 7, tcp + TCP_FLAGS);
@@ -150,12 +178,12 @@ fn program(device: u32, ends: Ends, addresses: &[IpAddr], until: Duration) -> Ve
     }
     if addresses.iter().any(IpAddr::is_ipv4) {
         code.jump(JUMP_UNEQUAL, 3, 0x0800_u16.to_be().into(), Label::Pass);
-        of_v4(&mut code, addresses);
+        of_v4(&mut code, addresses, ends.quic_server_id);
     } else {
         code.jump(JUMP, 0, 0, Label::Pass);
     }
     if has_v6 {
-        of_v6(&mut code, addresses);
+        of_v6(&mut code, addresses, ends.quic_server_id);
     }
     code.label(Label::Found);
     code.jump(JUMP_NULL, 0, 0, Label::Act);
@@ -190,15 +218,12 @@ fn program(device: u32, ends: Ends, addresses: &[IpAddr], until: Duration) -> Ve
     code.finish()
 }
 
-fn of_v4(code: &mut Writer, addresses: &[IpAddr]) {
+fn of_v4(code: &mut Writer, addresses: &[IpAddr], quic_server_id: u16) {
     code.load(BYTE, 3, 7, IP);
     code.jump(JUMP_UNEQUAL, 3, V4_WITHOUT_OPTIONS, Label::Pass);
-    code.load(BYTE, 3, 7, IP + 9);
-    code.jump(JUMP_UNEQUAL, 3, PROTOCOL_TCP, Label::Pass);
     code.load(HALF, 3, 7, IP + 6);
     code.put(AND_VALUE, 3, 0, 0, FRAGMENT.to_be().into());
     code.jump(JUMP_UNEQUAL, 3, 0, Label::Pass);
-    code.expect_no_syn(IP + V4_BYTES);
     code.load(WORD, 3, 7, IP + 16);
     for address in addresses {
         if let IpAddr::V4(address) = address {
@@ -207,17 +232,20 @@ fn of_v4(code: &mut Writer, addresses: &[IpAddr]) {
     }
     code.jump(JUMP, 0, 0, Label::Pass);
     code.label(Label::OursV4);
+    code.load(BYTE, 8, 7, IP + 9);
+    code.expect_tcp_or_act_on_quic(IP + V4_BYTES, quic_server_id);
+    code.expect_no_syn(IP + V4_BYTES);
     code.look_up(IP + 12, 3);
 }
 
-fn of_v6(code: &mut Writer, addresses: &[IpAddr]) {
+fn of_v6(code: &mut Writer, addresses: &[IpAddr], quic_server_id: u16) {
     code.label(Label::V6);
     code.expect_bytes(IP + V6_BYTES + TCP_BYTES);
-    code.load(BYTE, 3, 7, IP + 6);
-    code.jump(JUMP_UNEQUAL, 3, PROTOCOL_TCP, Label::Pass);
-    code.expect_no_syn(IP + V6_BYTES);
     code.jump_for_v6(IP + 24, addresses, Label::OursV6);
     code.jump(JUMP, 0, 0, Label::Pass);
     code.label(Label::OursV6);
+    code.load(BYTE, 8, 7, IP + 6);
+    code.expect_tcp_or_act_on_quic(IP + V6_BYTES, quic_server_id);
+    code.expect_no_syn(IP + V6_BYTES);
     code.look_up(IP + 8, 9);
 }

@@ -139,6 +139,7 @@ pub(crate) fn element(spec: &VirtualServerSpec, algorithm: Algorithm, places: Pl
             spec.protocol.transport() == Transport::Udp && spec.udp.is_one_way(),
             service_flags::ONE_WAY,
         ),
+        (spec.protocol.transport() == Transport::Udp && spec.udp.quic_lb, service_flags::QUIC_LB),
         (service.packet_rate > 0 || service.flow_rate > 0, service_flags::RATES),
     ];
     for (_, flag) in flags.into_iter().filter(|(is_set, _)| *is_set) {

@@ -111,6 +111,43 @@ fn only_clients_that_return_their_cookie_get_an_entry() {
 }
 
 #[test]
+fn a_new_flow_goes_to_the_member_that_its_connection_id_names() {
+    for (family, mode) in FAMILIES.into_iter().flat_map(|it| MODES.map(|mode| (it, mode))) {
+        let (mut site, server) = (site(mode, family, service_flags::QUIC_LB, &[]), family[0]);
+        let ((key, index), mut page) =
+            (Selection::of_server_id(1, 0x1234), site.model.selections[&1]);
+        page.candidates[index].member = 2;
+        site.model.selections.insert(key, page);
+        site.write();
+        let mut ports = 1_000..;
+        let mut members = |site: &mut Site, payload: &[u8]| {
+            let members = ports.by_ref().take(30).map(|port| {
+                let client = client(family, 1, port);
+                site.send(
+                    &Packet { content: payload.to_vec(), ..Packet::udp(&client, server) }.frame(),
+                );
+                site.member_of(17, &client, server)
+            });
+            members.collect::<std::collections::BTreeSet<_>>()
+        };
+        assert_eq!(members(&mut site, &[0x40, 18, 0x12, 0x34]), [2].into());
+        // A long header, the unroutable configuration, an unknown server, and too few bytes.
+        for payload in [
+            &[0xc0, 18, 0x12, 0x34][..],
+            &[0x40, 0xf2, 0x12, 0x34],
+            &[0x40, 18, 0x12, 0x35],
+            &[0x40],
+        ] {
+            assert_eq!(members(&mut site, payload).len(), 3, "{payload:?}");
+        }
+        site.model.members[2].flags = member_flags::SERVES;
+        site.write();
+        assert!(members(&mut site, &[0x40, 18, 0x12, 0x34]).len() > 1, "its member is down");
+        site.assert_same();
+    }
+}
+
+#[test]
 fn a_burst_is_spread_by_weight_and_closed_connections_are_replaced() {
     for (family, mode) in FAMILIES.into_iter().flat_map(|it| MODES.map(|mode| (it, mode))) {
         let mut site = site(mode, family, service_flags::LEAST_CONNECTIONS, &[1, 2, 3]);

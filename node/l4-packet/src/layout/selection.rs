@@ -41,6 +41,14 @@ impl Selection {
     pub const fn key(pool: u32, page: u32) -> u32 {
         page << 16 | pool
     }
+
+    /// The key of the page that maps a QUIC server ID to its member, and the index of that candidate. These pages follow
+    /// those for least connections.
+    #[inline(always)]
+    pub const fn of_server_id(pool: u32, id: u16) -> (u32, usize) {
+        let (page, index) = (id as usize / CANDIDATES_PER_PAGE, id as usize % CANDIDATES_PER_PAGE);
+        (Self::key(pool, 0x8000 | page as u32), index)
+    }
 }
 
 /// Key of `CLIENTS`, the source persistence table.

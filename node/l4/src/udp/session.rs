@@ -83,17 +83,18 @@ pub(crate) struct Unserved {
 }
 
 impl Session {
-    /// Chooses a member for a client that sends to `reached`, and makes a socket to it.
+    /// Chooses a member for a client that sends `first` to `reached`, and makes a socket to it.
     pub(crate) fn begin(
         worker: &Rc<TcpWorker>,
         admitted: Admitted,
         peer: SocketAddr,
         reached: SocketAddr,
+        first: &[u8],
     ) -> Result<Self, Box<Unserved>> {
         let start_us = worker.context.clock.now_us();
         let worker = Rc::clone(worker);
         let mut facts = Facts::new(worker, admitted, peer, start_us);
-        match facts.reach_member(reached.port()) {
+        match facts.reach_member(reached.port(), first) {
             Ok((socket, in_flight, member)) => {
                 let announcement = facts.announcement(reached);
                 Ok(Self::new(facts, socket, in_flight, &member, announcement))
@@ -379,10 +380,11 @@ impl Facts {
         now_us.saturating_sub(self.start_us).saturating_add(self.earlier_us)
     }
 
-    /// Chooses a member for a client that came to `port`.
+    /// Chooses a member for a client that sent `first` to `port`.
     fn reach_member(
         &mut self,
         port: u16,
+        first: &[u8],
     ) -> Result<(UdpSocket, InFlight, Arc<Member>), FailureReason> {
         let (server, sockets) = (&self.admitted.server, &self.worker.datagram_sockets);
         let now_ms = self.start_us / 1_000;
@@ -391,6 +393,9 @@ impl Facts {
         }
         let client = self.peer.ip();
         let mut choice = Choice::new(&self.worker, server, &server.pool, client, ATTEMPT_MAX_COUNT);
+        if server.udp.quic_lb {
+            choice.follow_connection_id(first);
+        }
         loop {
             // Datagrams don't wait: by the time that there is room they are asked for again.
             let chosen = choice.next()?.map_err(|why| match why {

@@ -168,8 +168,8 @@ pub(crate) fn accept<'a>(
     let key = pool.key(|wanted| key::of_request(wanted, parsed.target.of_head(raw), headers));
     let priority = routing::queue_priority(session, routing.as_ref());
     let is_answered = routing.as_ref().is_some_and(|routing| routing.answer.is_some());
-    // A content type alone must not lift the timeouts: gRPC needs HTTP/2 on both sides.
-    let is_grpc_stream = parsed.is_grpc && session.is_http2 && pool.is_http2();
+    // A content type alone must not lift the timeouts: gRPC needs streams on both sides.
+    let is_grpc_stream = parsed.is_grpc && session.is_multiplexed() && pool.is_http2();
     let hold = if is_answered || is_grpc_stream { None } else { Hold::of(session, &mut parsed) };
     let mut head = None;
     if !is_answered || filters.is_some() {

@@ -194,7 +194,7 @@ impl Exchange<'_> {
         let is_received = relay.body.is_received();
         self.account(&mut download);
         self.can_send_trailers =
-            session.is_http2 && sent.body.is_streamed() && !download.transfer.has_ended();
+            session.is_multiplexed() && sent.body.is_streamed() && !download.transfer.has_ended();
         if !is_complete && download.has_stages() {
             self.unsent = Some(Box::new(download));
         }

@@ -12,8 +12,8 @@ use ballast_telemetry::FailureReason;
 use super::hold::Hold;
 use super::{Exchange, Request};
 use crate::codec::framing::BodyLength;
-use crate::session::Session;
 use crate::session::failure::Failure;
+use crate::session::{Session, Version};
 use crate::upstream::{CgiContext, Connected, MemberCodec, WorkerMember};
 
 /// The largest body of unknown length, unless `http.buffering.request_max_bytes` is set.
@@ -32,10 +32,11 @@ pub(super) fn context(
         client: session.peer,
         server: SocketAddr::new(session.local.ip(), port),
         is_secure: session.facts.scheme == "https",
-        protocol: match (session.is_http2, is_http_10) {
-            (true, _) => "HTTP/2.0",
-            (false, true) => "HTTP/1.0",
-            (false, false) => "HTTP/1.1",
+        protocol: match session.version {
+            Version::Http1 if is_http_10 => "HTTP/1.0",
+            Version::Http1 => "HTTP/1.1",
+            Version::Http2 => "HTTP/2.0",
+            Version::Http3 => "HTTP/3.0",
         },
         parameters: OnceCell::new(),
     })

@@ -5,13 +5,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use ballast_http::HeadersRef;
-use ballast_model::explain::ExplainRequest;
+use ballast_model::explain::{ExplainHttp3, ExplainRequest};
 use ballast_policy::normalize;
 use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::{ClientIdentity, VirtualServer};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 
+use crate::codec::http3::is_safe_early;
+use crate::routing::own::push_alt_svc;
 use crate::session::announced::Announced;
 use crate::session::client::ClientFacts;
 use crate::session::failure::Failure;
@@ -44,6 +46,25 @@ pub(super) fn describe(
         None => identity_headers(headers),
     };
     Ok((source, client))
+}
+
+/// How the request is handled over HTTP/3; none if `client` can't use that.
+pub(super) fn http3(
+    server: &VirtualServer,
+    request: &ExplainRequest,
+    client: &ClientFacts,
+    has_body: bool,
+) -> Option<ExplainHttp3> {
+    let profile = server.tls.as_ref()?.of(client.server_name.as_deref());
+    let quic = (server.http.http3 && profile.allows_quic()).then_some(&server.http.quic)?;
+    let alt_svc = (quic.alt_svc_max_age_s > 0).then(|| {
+        let mut value = Vec::new();
+        push_alt_svc(&mut value, quic, client.port);
+        String::from_utf8_lossy(&value).into_owned()
+    });
+    let is_safe = is_safe_early(request.method.as_bytes()) && !has_body;
+    let served_early = (quic.early_data && profile.allows_early_data()).then_some(is_safe);
+    Some(ExplainHttp3 { alt_svc, served_early })
 }
 
 /// A trusted proxy reports the client in the headers.

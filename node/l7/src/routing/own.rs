@@ -3,12 +3,14 @@
 //! Invariant: a field that a rule sets or removes is not added by Ballast as well.
 
 use ballast_http::{Field, FieldName, Headers, HeadersRef};
+use ballast_model::QuicSettings;
 
 use super::HeaderChanges;
 use crate::session::Session;
 use crate::session::record::Record;
 
 const HSTS: &[u8] = b"Strict-Transport-Security";
+const ALT_SVC: &[u8] = b"Alt-Svc";
 
 /// The additions to one response. The default adds nothing.
 #[derive(Clone, Copy, Debug, Default)]
@@ -16,6 +18,7 @@ pub(crate) struct OwnFields<'a> {
     /// Supplies the date.
     session: Option<&'a Session>,
     hsts: Option<&'a [u8]>,
+    advertises_http3: bool,
     changes: Option<&'a HeaderChanges>,
     /// Set if the client is told the request ID.
     record: Option<&'a Record>,
@@ -29,7 +32,8 @@ impl<'a> OwnFields<'a> {
         changes: Option<&'a HeaderChanges>,
         record: Option<&'a Record>,
     ) -> Self {
-        Self { session: Some(session), hsts: session.server.hsts.as_deref(), changes, record }
+        let (hsts, advertises_http3) = (session.server.hsts.as_deref(), session.advertises_http3());
+        Self { session: Some(session), hsts, advertises_http3, changes, record }
     }
 
     fn is_dropped_by_rule(&self, name: &[u8]) -> bool {
@@ -39,13 +43,14 @@ impl<'a> OwnFields<'a> {
     /// Removes the fields that are replaced or removed, and `Trailer` unless the client `gets_trailers`.
     #[inline]
     pub(crate) fn remove_replaced(&self, raw: &[u8], fields: &mut Vec<Field>, gets_trailers: bool) {
-        let replaces_any = self.hsts.is_some() || self.changes.is_some();
+        let replaces_any = self.hsts.is_some() || self.advertises_http3 || self.changes.is_some();
         fields.retain(|field| match field.name {
             FieldName::Trailer if !gets_trailers => false,
             FieldName::XRequestId if self.record.is_some() => false,
             _ if replaces_any => {
                 let name = field.name_of(raw);
-                let is_own = self.hsts.is_some() && name.eq_ignore_ascii_case(HSTS);
+                let is_own = (self.hsts.is_some() && name.eq_ignore_ascii_case(HSTS))
+                    || (self.advertises_http3 && name.eq_ignore_ascii_case(ALT_SVC));
                 !is_own && !self.is_dropped_by_rule(name)
             }
             _ => true,
@@ -70,6 +75,12 @@ impl<'a> OwnFields<'a> {
         {
             headers.push_unchecked(FieldName::Other, HSTS, value);
         }
+        if let Some(session) = self.session.filter(|_| self.advertises_http3)
+            && !self.is_dropped_by_rule(ALT_SVC)
+        {
+            let (quic, port) = (&session.server.http.quic, session.facts.port);
+            headers.push_with(FieldName::Other, ALT_SVC, |value| push_alt_svc(value, quic, port));
+        }
         if let Some(changes) = self.changes {
             changes.add_to(headers);
         }
@@ -89,6 +100,15 @@ impl<'a> OwnFields<'a> {
             changes.apply_deferred(session, Some(status), added);
         }
     }
+}
+
+/// Appends the `Alt-Svc` value (RFC 7838) for a client that connected to `port`.
+pub(crate) fn push_alt_svc(value: &mut Vec<u8>, quic: &QuicSettings, port: u16) {
+    let mut number = itoa::Buffer::new();
+    value.extend_from_slice(b"h3=\":");
+    value.extend_from_slice(number.format(quic.alt_svc_port.unwrap_or(port)).as_bytes());
+    value.extend_from_slice(b"\"; ma=");
+    value.extend_from_slice(number.format(quic.alt_svc_max_age_s).as_bytes());
 }
 
 /// Moves `fields` to the front of `added`, where they can be edited. `Upgrade` stays for the codec.

@@ -17,7 +17,7 @@ use ballast_virtual_servers::ViaName;
 use memchr::memmem;
 
 use super::forward::push_values;
-use crate::session::Session;
+use crate::session::{Session, Version};
 use crate::upstream::{WorkerPool, digest};
 
 /// How often a request may pass a virtual server, whatever becomes of it on the way: where each pass rewrites its
@@ -49,10 +49,11 @@ impl Passage {
         Self {
             name: session.server.via,
             pool: pool.name_digest,
-            version: match (session.is_http2, is_http_10) {
-                (true, _) => b"2.0 ",
-                (false, true) => b"1.0 ",
-                (false, false) => b"1.1 ",
+            version: match session.version {
+                Version::Http1 if is_http_10 => b"1.0 ",
+                Version::Http1 => b"1.1 ",
+                Version::Http2 => b"2.0 ",
+                Version::Http3 => b"3.0 ",
             },
             is_told: session.server.http.via,
         }

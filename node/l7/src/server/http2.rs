@@ -30,8 +30,8 @@ use crate::codec::http2::windows::{self, Windows};
 use crate::codec::http2::wire::Wire;
 use crate::io::buffer::Buffer;
 use crate::io::peer::Stream;
-use crate::session::Session;
 use crate::session::record::Record;
+use crate::session::{Session, Version};
 
 /// Most bytes of a response that wait for the client besides one buffer.
 const SEND_BUFFER_MAX_BYTES: usize = 64 * 1024;
@@ -42,7 +42,7 @@ const LEAVE_MS: u64 = 2_000;
 
 /// Serves a connection of HTTP/2 to its end. `input` is what came of it already.
 pub(crate) async fn serve<S: Stream>(session: &mut Session, stream: S, input: Buffer) {
-    session.is_http2 = true;
+    session.version = Version::Http2;
     session.counters.http2_connection();
     // Calls of gRPC may be silent for a long time, so the kernel checks whether the client is still there.
     stream.keep_alive();
@@ -66,7 +66,7 @@ pub(crate) async fn serve<S: Stream>(session: &mut Session, stream: S, input: Bu
     });
     let h2 = match connected.await {
         Ok(h2) => h2,
-        Err(reason) => return Record::http2_failed(session, reason),
+        Err(reason) => return Record::connection_failed(session, reason, ""),
     };
     drop(handshake);
     // Boxed, because `FuturesUnordered` would move futures of some KiB.

@@ -52,7 +52,7 @@ impl Pace {
         if self.bytes_per_s == 0 || (!waits && self.waits_since_ms.is_none()) {
             return false;
         }
-        let share_count = if session.is_http2 { session.stream_count() } else { 1 };
+        let share_count = if session.is_multiplexed() { session.stream_count() } else { 1 };
         self.note(session.guard.coarse_ms(), bytes, waits, share_count)
     }
 

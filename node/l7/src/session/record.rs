@@ -14,10 +14,10 @@ use ballast_telemetry::{AccessRecord, FailureReason, HeaderValues, Phase, Phases
 
 use crate::codec::Rule;
 use crate::codec::request::ParsedRequest;
-use crate::session::Session;
 use crate::session::failure::Failure;
 use crate::session::identity::{self, Identity, OwnId, RequestId, RequestTrace, is_in_sample};
 use crate::session::secrets;
+use crate::session::{Session, Version};
 use crate::upstream::Chosen;
 
 /// Maximum length of a JWT's subject in the access log.
@@ -171,7 +171,7 @@ impl Record {
         if self.text.is_empty() {
             self.text = session.worker.take_text();
         }
-        self.protocol = if session.is_http2 { "http/2" } else { protocol };
+        self.protocol = protocol_name(session, protocol);
         let [method, target, host] = parts;
         let target = secrets::mask(&session.server, target);
         for (end, part) in self.ends[1..4].iter_mut().zip([method, &*target, host]) {
@@ -331,13 +331,13 @@ impl Record {
     }
 
     /// Counts the failure of a whole connection of HTTP/2, which is no request's, and writes it down like one.
-    pub(crate) fn http2_failed(session: &Session, reason: FailureReason) {
+    pub(crate) fn connection_failed(session: &Session, reason: FailureReason, detail: &str) {
         session.counters.failure(reason);
         if session.is_observed() {
             let now_us = session.worker.context.clock.now_us();
-            let protocol = "http/2";
+            let protocol = protocol_name(session, "");
             let record = Self { protocol, reason: Some(reason), ..Self::new(now_us, now_us) };
-            record.tell(session, Phases::default(), 0, "");
+            record.tell(session, Phases::default(), 0, detail);
         }
     }
 
@@ -438,6 +438,15 @@ impl Record {
         let start = if index == 0 { 0 } else { end(index - 1) };
         // What was not described has no end.
         self.text.get(start..end(index)).unwrap_or_default()
+    }
+}
+
+/// The `protocol` of the access log. `http1` is the one for HTTP/1, where each request has its own.
+fn protocol_name(session: &Session, http1: &'static str) -> &'static str {
+    match session.version {
+        Version::Http1 => http1,
+        Version::Http2 => "http/2",
+        Version::Http3 => "http/3",
     }
 }
 

@@ -2,12 +2,13 @@
 //!
 //! Invariant: nothing here is borrowed across an `await`.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use ballast_http::{Field, Headers, RequestHead};
 use ballast_policy::Scratch;
+use ballast_quic::{Endpoint, QuicNode};
 use ballast_telemetry::otlp::SpanSink;
 use ballast_telemetry::{AccessLog, AccessLogWriter, AccessRecord, Tail};
 use ballast_virtual_servers::RateLimits;
@@ -48,6 +49,9 @@ pub(crate) struct HttpWorker {
     pub(crate) mirrors: Mirrors,
     pub(crate) tail: Tail,
     pub(crate) spans: SpanSink,
+    pub(crate) quic_node: Arc<QuicNode>,
+    /// Made with the first HTTP/3 listener.
+    pub(crate) quic: OnceCell<Rc<Endpoint>>,
     /// For messages that are held.
     pub(crate) budget: Budget,
     date: DateCache,
@@ -76,6 +80,8 @@ impl HttpWorker {
             mirrors: Mirrors::default(),
             tail: Tail::default(),
             spans: SpanSink::default(),
+            quic_node: Arc::default(),
+            quic: OnceCell::new(),
             budget: Budget::default(),
             date: DateCache::default(),
             lent_windows: Rc::default(),

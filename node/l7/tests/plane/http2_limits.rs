@@ -296,6 +296,25 @@ async fn a_header_bomb_ends_the_connection() {
 }
 
 #[tokio::test]
+async fn tiny_indexed_headers_on_stalled_streams_pin_little_memory() {
+    let origin = Origin::echo().await;
+    let site = Site::start(&[origin.address]).await;
+    let mut raw = Raw::connect(&site).await;
+    // An initial window of 0, so that no response can be completed.
+    raw.send(0x4, 0, 0, &[0, 4, 0, 0, 0, 0]).await;
+    for stream in (1..200).step_by(2) {
+        // One byte each: `accept-encoding: gzip, deflate`, or an empty cookie, which does not count as a field.
+        let index = if stream % 4 == 1 { 16 } else { 32 };
+        raw.send(0x1, 0x5, stream, &[literals(&GET), vec![0x80 | index; 1_000]].concat()).await;
+    }
+    for _ in 0..100 {
+        raw.next_of(0x1).await.unwrap();
+    }
+    let bytes_per_stream = site.heap.most_bytes() / 100;
+    assert!(bytes_per_stream < 64 * 1024, "{bytes_per_stream} bytes");
+}
+
+#[tokio::test]
 async fn a_header_that_does_not_end_times_out() {
     let origin = Origin::echo().await;
     let site = Site::start_with(&[origin.address], |server, _| {

@@ -122,7 +122,7 @@ plain! {
     Uri, "uri";
     /// Host, as sent by the client. If there was no request, the TLS server name (SNI).
     Host, "host";
-    /// `http/1.0`, `http/1.1` or `http/2`.
+    /// `http/1.0`, `http/1.1`, `http/2` or `http/3`.
     Protocol, "protocol";
     /// Response status code.
     Status, "status";

@@ -29,7 +29,7 @@ pub struct AccessRecord<'a> {
     pub uri: &'a [u8],
     /// The `Host` header, or the server name that a client of TLS asks for; empty where there is none.
     pub host: &'a [u8],
-    /// What the client speaks: `http/1.0`, `http/1.1` or `http/2`; empty for TCP, and where that is
+    /// What the client speaks: `http/1.0`, `http/1.1`, `http/2` or `http/3`; empty for TCP, and where that is
     /// not known.
     pub protocol: &'a str,
     /// The response's status; 0 where there was none.

@@ -73,6 +73,12 @@ families! {
         VIRTUAL_SERVER_HTTP2_CONNECTIONS_TOTAL = Counter "ballast_virtual_server_http2_connections_total" ["virtual_server"];
         /// HTTP/2 requests. They are also included in the total request count.
         VIRTUAL_SERVER_HTTP2_REQUESTS_TOTAL = Counter "ballast_virtual_server_http2_requests_total" ["virtual_server"];
+        /// Client connections that used HTTP/3.
+        VIRTUAL_SERVER_HTTP3_CONNECTIONS_TOTAL = Counter "ballast_virtual_server_http3_connections_total" ["virtual_server"];
+        /// HTTP/3 requests. They are also included in the total request count.
+        VIRTUAL_SERVER_HTTP3_REQUESTS_TOTAL = Counter "ballast_virtual_server_http3_requests_total" ["virtual_server"];
+        /// HTTP/3 requests that were served before the handshake was complete (0-RTT).
+        VIRTUAL_SERVER_HTTP3_EARLY_REQUESTS_TOTAL = Counter "ballast_virtual_server_http3_early_requests_total" ["virtual_server"];
         /// Number of virtual servers. Only the first 10,000 have their own series.
         VIRTUAL_SERVERS = Gauge "ballast_virtual_servers" [];
         /// Virtual server listeners (address and port), by state: `listening` or `failed`.
@@ -271,6 +277,19 @@ families! {
         MIRROR_DROPPED_TOTAL = Counter "ballast_mirror_dropped_total" [];
         /// Mirrored requests that no member of the mirror pool accepted.
         MIRROR_FAILED_TOTAL = Counter "ballast_mirror_failed_total" [];
+    }
+
+    "QUIC" {
+        /// Retry packets sent to validate a client's address.
+        QUIC_RETRIES_TOTAL = Counter "ballast_quic_retries_total" [];
+        /// Handshakes that timed out before the client had proved its address. The address was spoofed, or responses do not reach it.
+        QUIC_ABANDONED_HANDSHAKES_TOTAL = Counter "ballast_quic_abandoned_handshakes_total" [];
+        /// Stateless resets sent to clients whose connection no longer exists.
+        QUIC_STATELESS_RESETS_TOTAL = Counter "ballast_quic_stateless_resets_total" [];
+        /// Datagrams passed to the worker or old process that has their connection.
+        QUIC_FORWARDED_DATAGRAMS_TOTAL = Counter "ballast_quic_forwarded_datagrams_total" [];
+        /// Datagrams dropped because that worker or process was not keeping up.
+        QUIC_DROPPED_DATAGRAMS_TOTAL = Counter "ballast_quic_dropped_datagrams_total" [];
     }
 
     "Buffering for slow clients" {

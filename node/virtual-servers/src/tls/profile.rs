@@ -13,6 +13,8 @@ use rustls::server::danger::ClientCertVerifier;
 
 use crate::server_names::ServerNames;
 use crate::slot::ClientIdentity;
+use crate::tls::quic::QuicTls;
+use crate::tls::tickets::TicketKeys;
 
 /// The TLS of a virtual server with its clients.
 #[derive(Debug)]
@@ -27,6 +29,8 @@ pub struct TlsProfiles {
 pub struct TlsProfile {
     /// For accepting connections.
     pub config: Arc<ServerConfig>,
+    /// None without TLS 1.3.
+    quic: Option<QuicTls>,
     /// What members are told of who clients are.
     pub client_identity: ClientIdentity,
     /// Who clients must be by their certificates, also when they resume a session; none: nobody is asked.
@@ -73,6 +77,11 @@ impl TlsProfiles {
         self.by_name.matching(name).next().is_some()
     }
 
+    /// The cluster's keys, if QUIC is possible.
+    pub fn quic_keys(&self) -> Option<&TicketKeys> {
+        Some(&self.default.quic.as_ref()?.keys)
+    }
+
     /// Whether the same holds for all clients.
     pub fn is_uniform(&self) -> bool {
         self.by_name.is_empty()
@@ -88,11 +97,27 @@ impl TlsProfiles {
 impl TlsProfile {
     pub(super) fn new(
         config: ServerConfig,
+        quic: Option<QuicTls>,
         clients: Option<Arc<dyn ClientCertVerifier>>,
         accepts_unverified: bool,
         client_identity: ClientIdentity,
     ) -> Self {
-        Self { config: Arc::new(config), client_identity, clients, accepts_unverified }
+        Self { config: Arc::new(config), quic, client_identity, clients, accepts_unverified }
+    }
+
+    /// Whether its clients can use QUIC.
+    pub fn allows_quic(&self) -> bool {
+        self.quic.is_some()
+    }
+
+    /// Whether its clients can send early data, if the virtual server accepts it. They need a ticket for that.
+    pub fn allows_early_data(&self) -> bool {
+        self.clients.is_none()
+    }
+
+    /// For accepting QUIC connections; none if it does not [allow them](Self::allows_quic).
+    pub fn quic_config(&self, early_data: bool) -> Option<&Arc<ServerConfig>> {
+        Some(self.quic.as_ref()?.config(&self.config, early_data && self.allows_early_data()))
     }
 
     /// Whether clients are let in by the same rules as under `other`.

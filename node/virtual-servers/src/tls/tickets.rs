@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::hmac;
 use ballast_model::command::CommandBody;
 use ballast_model::{Sealed, TicketKey};
 use rustls::server::ProducesTickets;
@@ -32,6 +33,7 @@ const KEY_ID_BYTES: usize = 16;
 const SECRET_BYTES: usize = 32;
 const TAG_BYTES: usize = 16;
 const AAD_LABEL: &[u8] = b"ballast session ticket v1\0";
+const QUIC_LABEL: &[u8] = b"ballast quic v1";
 
 type KeyId = [u8; KEY_ID_BYTES];
 
@@ -48,11 +50,23 @@ struct Ring {
     source: Vec<TicketKey>,
     /// The newest first.
     keys: Vec<Arc<Key>>,
+    quic_secrets: QuicSecrets,
+}
+
+/// One secret for each key, the newest first.
+#[derive(Clone, Default)]
+pub struct QuicSecrets(pub Arc<[[u8; SECRET_BYTES]]>);
+
+impl fmt::Debug for QuicSecrets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("QuicSecrets")
+    }
 }
 
 struct Key {
     id: KeyId,
     aead: LessSafeKey,
+    quic_secret: [u8; SECRET_BYTES],
 }
 
 impl fmt::Debug for Key {
@@ -85,8 +99,19 @@ impl TicketKeys {
                 }
             }
         });
-        let ring = Ring { source: keys.to_vec(), keys: read.collect() };
-        self.ring.store(Arc::new(ring));
+        let read: Vec<_> = read.collect();
+        let quic_secrets = QuicSecrets(read.iter().map(|key| key.quic_secret).collect());
+        self.ring.store(Arc::new(Ring { source: keys.to_vec(), keys: read, quic_secrets }));
+    }
+
+    /// The secrets for QUIC connection IDs, Retry tokens and stateless resets. They rotate with the ticket keys.
+    pub fn quic_secrets(&self) -> QuicSecrets {
+        self.ring.load().quic_secrets.clone()
+    }
+
+    /// Whether `secrets` are still the current ones.
+    pub fn has_quic_secrets(&self, secrets: &QuicSecrets) -> bool {
+        Arc::ptr_eq(&self.ring.load().quic_secrets.0, &secrets.0)
     }
 }
 
@@ -95,7 +120,9 @@ fn read(key: &TicketKey, unseal: &Unseal) -> Result<Key, String> {
     let secret = unseal(&key.secret_sealed)?;
     let key = UnboundKey::new(&AES_256_GCM, &secret)
         .map_err(|_| format!("the key has {} bytes; expected {SECRET_BYTES}", secret.len()))?;
-    Ok(Key { id, aead: LessSafeKey::new(key) })
+    let derived = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &secret), QUIC_LABEL);
+    let quic_secret = std::array::from_fn(|at| derived.as_ref()[at]);
+    Ok(Key { id, aead: LessSafeKey::new(key), quic_secret })
 }
 
 fn parse_id(text: &str) -> Option<KeyId> {

@@ -11,8 +11,9 @@ use ballast_model::Transport;
 use tokio::sync::oneshot;
 
 use super::{CLOSE_TIMEOUT, Control, Open, send};
+use crate::binding::is_http;
 use crate::listener::{self, overlap};
-use crate::reconcile::Listener;
+use crate::reconcile::{Listener, Owners, any_address};
 use crate::worker::{Command, Ending};
 
 /// Listeners by their ports: of thousands a few are in each other's way.
@@ -53,6 +54,34 @@ impl Control {
         }
         self.close(&unwanted, Ending::Now).await;
         self.tell_to_close(&replaced, Ending::AfterHandshakes).await;
+    }
+
+    /// Closes UDP sockets at once whose clients go from HTTP/3 to layer 4 or the other way, because the handler that reads
+    /// them can't serve those. They are then opened anew.
+    pub(super) async fn replace_other_protocols(&mut self, desired: &Owners) {
+        let wants_other = |listener: Listener, was_http: bool| {
+            let any = (listener.0, any_address(listener.1));
+            let owner = desired.get(&listener).or_else(|| desired.get(&any));
+            owner.and_then(|it| self.slots.get(it)).is_some_and(|it| is_http(it) != was_http)
+        };
+        let open = self.open.iter().map(|(listener, open)| (listener, &open.binding));
+        let changed = open.chain(&self.closing).filter(|(listener, binding)| {
+            listener.0 == Transport::Udp && wants_other(**listener, binding.is_http)
+        });
+        let changed: Arc<[Listener]> = changed.map(|(listener, _)| *listener).collect();
+        if changed.is_empty() {
+            return;
+        }
+        self.tell_to_close(&changed, Ending::Now).await;
+        for listener in changed.iter() {
+            let open = self.open.remove(listener).map(|open| open.binding);
+            let binding = open.or_else(|| self.closing.remove(listener));
+            // Until the workers have closed them, they must not be taken for another program's.
+            self.replaced.extend(binding.map(|binding| (*listener, binding)));
+        }
+        for worker in &self.workers {
+            send(worker, Command::Dismiss(Arc::clone(&changed))).await;
+        }
     }
 
     /// Whether handshakes may end with a listener that is closed. Sockets that the service manager has open, too, are not

@@ -320,6 +320,7 @@ async fn statuses_tell_what_listens_and_who_was_served() {
     let applied = site.edit(&[pool(), server("a", address)]).await;
     assert_eq!(applied.errors, Vec::<String>::new());
     let expected = ListenerStatus {
+        http3: false,
         virtual_server: "a".to_owned(),
         declared: address.to_string(),
         address: address.to_string(),

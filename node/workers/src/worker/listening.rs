@@ -11,7 +11,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ballast_model::Transport;
+use ballast_model::{Protocol, Transport};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::net::UdpSocket;
@@ -69,11 +69,15 @@ impl Worker {
                 let socket = Rc::new(socket);
                 stop.socket.replace(Some(Rc::<UdpSocket>::downgrade(&socket)));
                 let (shared, context) = (Arc::clone(&self.shared), Rc::clone(&self.context));
+                let is_http = binding.is_http;
                 let admission = SessionAdmission { binding, shared, context };
                 let stop = Rc::clone(&stop);
                 let listener =
                     DatagramListener { socket, local: address, admission, sessions, stop };
-                Rc::clone(&self.handlers.datagrams).serve(listener)
+                match is_http {
+                    true => Rc::clone(self.handlers.of(Protocol::Https)).serve_quic(listener),
+                    false => Rc::clone(&self.handlers.datagrams).serve(listener),
+                }
             }),
         };
         let task = task?;

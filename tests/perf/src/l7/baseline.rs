@@ -31,7 +31,7 @@ const PAIR_MAX_COUNT: u32 = 12;
 /// What this build needs of a CPU for each of these rows, relative to `program`.
 pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> Result<Report> {
     let mut samples: Vec<_> = rows.iter().map(|row| (*row, Vec::new())).collect();
-    let has_filters = rows.iter().any(|row| row.listener.has_filter());
+    let has_recent = rows.iter().any(|row| row.listener.is_recent());
     for number in 0..rounds * PAIR_MAX_COUNT {
         let open: Vec<_> = samples.iter_mut().filter(|(_, ratios)| is_open(ratios)).collect();
         if open.is_empty() {
@@ -39,8 +39,8 @@ pub(super) async fn compare(program: &Path, rows: &[&Scenario], rounds: u32) -> 
         }
         // The builds take turns at being started and asked first.
         let is_own_first = number.is_multiple_of(2);
-        let first = Build::start((!is_own_first).then_some(program), has_filters).await?;
-        let second = Build::start(is_own_first.then_some(program), has_filters).await?;
+        let first = Build::start((!is_own_first).then_some(program), has_recent).await?;
+        let second = Build::start(is_own_first.then_some(program), has_recent).await?;
         for (row, ratios) in open {
             let ratio = ratio(&first, &second, row).await.context(row.name)?;
             let ratio = if is_own_first { ratio } else { ratio.recip() };
@@ -80,11 +80,11 @@ struct Build {
 
 impl Build {
     /// Starts that program, or this build.
-    async fn start(program: Option<&Path>, has_filters: bool) -> Result<Self> {
+    async fn start(program: Option<&Path>, has_recent: bool) -> Result<Self> {
         let lab = Lab::loopback()?;
         let origin = Origin::start(&lab).await?;
         let certificate = Certificate::issue(&lab)?;
-        let subject = subject::build(&lab, &origin, &certificate, program, has_filters).await?;
+        let subject = subject::build(&lab, &origin, &certificate, program, has_recent).await?;
         let load = Load { lab, certificate, members: origin.load.clone() };
         Ok(Self { subject, load, _origin: origin })
     }

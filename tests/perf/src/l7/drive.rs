@@ -58,6 +58,26 @@ pub(super) async fn requests(
     once(lab, wrapper, &arguments, seconds).await
 }
 
+/// HTTP/3 requests for `seconds`, with so many in flight on each connection; 0 for a connection per request.
+pub(super) async fn http3(
+    lab: &Lab,
+    address: SocketAddr,
+    certificate: &Certificate,
+    (path, streams): (&str, u32),
+    seconds: u32,
+) -> Result<Outcome> {
+    let arguments = [
+        format!("--address={address}"),
+        format!("--ca={}", certificate.ca.display()),
+        format!("--path={path}"),
+        format!("--streams={streams}"),
+        format!("--seconds={seconds}"),
+    ];
+    let arguments: Vec<_> =
+        ["http3"].into_iter().chain(arguments.iter().map(String::as_str)).collect();
+    once(lab, LOAD_CPU, &arguments, seconds).await
+}
+
 /// Datagrams for `seconds`.
 pub(super) async fn datagrams(lab: &Lab, address: SocketAddr, seconds: u32) -> Result<Outcome> {
     let (address, time) = (address.to_string(), seconds.to_string());

@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 
 use anyhow::Result;
-use ballast_test_support::Lab;
+use ballast_test_support::{Lab, process};
 
 use super::certificate::Certificate;
 use super::scenario::{
     Generator, HOST_RULE_COUNT, Listener, Scenario, USER_COUNT, USER_FIELD, rule_host,
 };
 use super::subject::Subject;
-use super::{LOAD_CPU, drive, h2load, script, wrk};
+use super::{LOAD_CPU, drive, h2load, program, script, wrk};
 use crate::driver::Outcome;
 
 /// Keeps other processes from delaying the load generator, which would count as the proxy's latency. Requires root.
@@ -58,8 +58,23 @@ impl Load {
             Generator::Handshakes { resumed } => {
                 drive::handshakes(&self.lab, address, &self.certificate, resumed, seconds).await
             }
+            Generator::Http3 { path, streams } => {
+                self.check_http3(&url(path)).await?;
+                drive::http3(&self.lab, address, &self.certificate, (path, streams), seconds).await
+            }
             Generator::Datagrams => drive::datagrams(&self.lab, address, seconds).await,
         }
+    }
+
+    /// Fetches `url` with an independent client first. The curl of Debian 12 has no HTTP/3.
+    async fn check_http3(&self, url: &str) -> Result<()> {
+        if program::unpacked().is_some() {
+            let mut curl = program::command(&self.lab.host("client", 31)?, LOAD_CPU, "curl")?;
+            curl.args(["--http3-only", "--fail", "-sSo", "/dev/null", url, "--cacert"]);
+            curl.arg(&self.certificate.ca);
+            process::run(curl, super::limit(1)).await?;
+        }
+        Ok(())
     }
 
     /// Sends keep-alive requests at a fixed rate, per second. The proxy does not interrupt who sends them, as it

@@ -31,7 +31,7 @@ pub(super) async fn haproxy(
 ) -> Result<Subject> {
     let host = lab.host("haproxy", 41)?;
     let dir = host.dir()?;
-    let mut listeners = listeners(&host)?;
+    let mut listeners = peer_listeners(&host)?;
     // It has no datagrams but for QUIC and logs.
     listeners.remove(&Listener::Udp);
     // It can only return a file that it read at startup, which is less work than serving a directory.
@@ -76,6 +76,7 @@ fn haproxy_configuration(
         let bind = match listener {
             Listener::Tls => format!("{address} {tls} alpn http/1.1"),
             Listener::Http2 => format!("{address} {tls} alpn h2"),
+            Listener::Http3 | Listener::Http3Bulk => format!("quic4@{address} {tls} alpn h3"),
             _ => address.to_string(),
         };
         let scheme = if listener.is_tls() { "https" } else { "http" };
@@ -150,7 +151,7 @@ pub(super) async fn nginx(
 ) -> Result<Subject> {
     let host = lab.host("nginx", 42)?;
     let dir = host.dir()?;
-    let listeners = listeners(&host)?;
+    let listeners = peer_listeners(&host)?;
     let chain = dir.join("chain.pem");
     let key = dir.join("key.pem");
     fs::write(&chain, &certificate.chain_pem)?;
@@ -224,6 +225,7 @@ fn nginx_configuration(
         let listen = match listener {
             Listener::Tls => format!("{address} ssl"),
             Listener::Http2 => format!("{address} ssl http2"),
+            Listener::Http3 | Listener::Http3Bulk => format!("{address} quic; quic_gso on"),
             _ => address.to_string(),
         };
         let upstream = match listener {
@@ -242,7 +244,7 @@ fn nginx_configuration(
                 )
             }
             // With the default buffers, it takes three times the CPU time and writes to a temporary file.
-            Listener::Bulk => "proxy_buffering off; proxy_buffer_size 256k; proxy_buffers 4 256k;".to_owned(),
+            Listener::Bulk | Listener::Http3Bulk => "proxy_buffering off; proxy_buffer_size 256k; proxy_buffers 4 256k;".to_owned(),
             Listener::Cache => format!(
                 "proxy_cache pages; {open_files} add_header Cache-Status \"nginx; $upstream_cache_status\";"
             ),
@@ -254,14 +256,16 @@ fn nginx_configuration(
             Listener::Script => script::NGINX.to_owned(),
             _ => String::new(),
         };
+        // Over HTTP/3, nginx has no `Host` header.
+        let host = if listener.is_http3() { "$host" } else { "$http_host" };
         writeln!(
             text,
             "server {{ listen {listen}; {settings} location / {{ proxy_pass http://{upstream}; \
              proxy_http_version 1.1; proxy_set_header Connection \"\"; \
-             proxy_set_header Host $http_host; \
+             proxy_set_header Host {host}; \
              proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; \
              proxy_set_header X-Forwarded-Proto $scheme; \
-             proxy_set_header X-Forwarded-Host $http_host; \
+             proxy_set_header X-Forwarded-Host {host}; \
              proxy_set_header X-Forwarded-Port $server_port; }} }}",
         )?;
     }
@@ -298,7 +302,17 @@ fn nginx_field() -> String {
 pub(super) fn streams(
     listeners: &BTreeMap<Listener, SocketAddr>,
 ) -> impl Iterator<Item = SocketAddr> {
-    listeners.iter().filter(|(it, _)| **it != Listener::Udp).map(|(_, address)| *address)
+    listeners
+        .iter()
+        .filter(|(it, _)| **it != Listener::Udp && !it.is_http3())
+        .map(|(_, address)| *address)
+}
+
+/// The same for a peer. Those of Debian 12 have no HTTP/3.
+fn peer_listeners(host: &Host) -> Result<BTreeMap<Listener, SocketAddr>> {
+    let mut listeners = listeners(host)?;
+    listeners.retain(|listener, _| !listener.is_http3() || program::unpacked().is_some());
+    Ok(listeners)
 }
 
 /// An address for each listener.

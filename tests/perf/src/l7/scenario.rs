@@ -13,6 +13,10 @@ pub(super) enum Listener {
     Tls,
     /// HTTP/2 over TLS 1.3.
     Http2,
+    /// HTTP/3.
+    Http3,
+    /// HTTP/3, set up for large content.
+    Http3Bulk,
     /// HTTP/1.1; the host is looked up among [`HOST_RULE_COUNT`].
     HostRules,
     /// HTTP/1.1; a cookie keeps the client at its member.
@@ -40,11 +44,13 @@ pub(super) enum Listener {
 }
 
 impl Listener {
-    pub(super) const ALL: [Self; 16] = [
+    pub(super) const ALL: [Self; 18] = [
         Self::Direct,
         Self::Plain,
         Self::Tls,
         Self::Http2,
+        Self::Http3,
+        Self::Http3Bulk,
         Self::HostRules,
         Self::Cookie,
         Self::Logged,
@@ -66,6 +72,8 @@ impl Listener {
             Self::Plain => "plain",
             Self::Tls => "tls",
             Self::Http2 => "http2",
+            Self::Http3 => "http3",
+            Self::Http3Bulk => "http3-bulk",
             Self::HostRules => "rules",
             Self::Cookie => "cookie",
             Self::Logged => "logged",
@@ -81,13 +89,17 @@ impl Listener {
         }
     }
 
-    /// Whether Ballast needs an HTTP filter for it.
-    pub(super) fn has_filter(self) -> bool {
-        matches!(self, Self::Cache | Self::Static | Self::Gzip | Self::Script)
+    /// Whether it needs what released builds of Ballast lack: HTTP filters, or HTTP/3.
+    pub(super) fn is_recent(self) -> bool {
+        matches!(self, Self::Cache | Self::Static | Self::Gzip | Self::Script) || self.is_http3()
+    }
+
+    pub(super) fn is_http3(self) -> bool {
+        matches!(self, Self::Http3 | Self::Http3Bulk)
     }
 
     pub(super) fn is_tls(self) -> bool {
-        matches!(self, Self::Tls | Self::Http2)
+        matches!(self, Self::Tls | Self::Http2) || self.is_http3()
     }
 }
 
@@ -116,6 +128,8 @@ pub(super) enum Generator {
     Checked { page: Page },
     /// h2load over 8 connections of 16 streams.
     H2load,
+    /// HTTP/3 over 8 connections of so many streams; 0 for a full handshake per request.
+    Http3 { path: &'static str, streams: u32 },
     /// Handshakes, each with one request.
     Handshakes { resumed: bool },
     /// wrk over 8 connections, for content whose end need not be reached.
@@ -199,6 +213,15 @@ const fn filtered(name: &'static str, listener: Listener, page: Page) -> Scenari
     Scenario { ratio_limit: Some(0.9), ..row(name, listener, Generator::Checked { page }) }
 }
 
+const fn http3(
+    name: &'static str,
+    listener: Listener,
+    path: &'static str,
+    streams: u32,
+) -> Scenario {
+    Scenario { ratio_limit: Some(0.9), ..row(name, listener, Generator::Http3 { path, streams }) }
+}
+
 const fn measured(
     name: &'static str,
     listener: Listener,
@@ -209,7 +232,7 @@ const fn measured(
 }
 
 /// All rows.
-pub(super) const SCENARIOS: [Scenario; 21] = [
+pub(super) const SCENARIOS: [Scenario; 24] = [
     Scenario {
         ratio_limit: Some(0.9),
         is_close_up: true,
@@ -222,6 +245,9 @@ pub(super) const SCENARIOS: [Scenario; 21] = [
     encrypted("http2", Listener::Http2, Generator::H2load),
     encrypted("tls-full", Listener::Tls, Generator::Handshakes { resumed: false }),
     encrypted("tls-resumed", Listener::Tls, Generator::Handshakes { resumed: true }),
+    http3("http3", Listener::Http3, "/", 16),
+    http3("http3-1m", Listener::Http3Bulk, "/1m", 1),
+    http3("http3-handshake", Listener::Http3, "/", 0),
     row("host-rules", Listener::HostRules, KEEP_ALIVE),
     row("cookie", Listener::Cookie, KEEP_ALIVE),
     plaintext("access-log", Listener::Logged, KEEP_ALIVE),

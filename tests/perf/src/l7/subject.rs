@@ -62,19 +62,19 @@ impl Subject {
     }
 }
 
-/// One node with so many workers on these CPUs, configured through its API. Without `has_filters`, the configuration also
-/// suits builds that have no HTTP filters.
+/// One node with so many workers on these CPUs, configured through its API. Without `has_recent`, the configuration also
+/// suits builds that have neither HTTP filters nor HTTP/3.
 pub(super) async fn ballast(
     lab: &Lab,
     origin: &Origin,
     certificate: &Certificate,
     cpus: &'static [&'static str],
     workers: u16,
-    has_filters: bool,
+    has_recent: bool,
 ) -> Result<Subject> {
     let options =
         NodeOptions { wrapper: cpus.to_vec(), workers, ..NodeOptions::new(NodeRole::Traffic) };
-    node(options, lab, origin, certificate, has_filters).await
+    node(options, lab, origin, certificate, has_recent).await
 }
 
 /// That build of `ballastd`, or this one, with one worker.
@@ -83,14 +83,14 @@ pub(super) async fn build(
     origin: &Origin,
     certificate: &Certificate,
     program: Option<&Path>,
-    has_filters: bool,
+    has_recent: bool,
 ) -> Result<Subject> {
     let options = NodeOptions {
         wrapper: PROXY_CPU.to_vec(),
         program: program.map(Path::to_owned),
         ..NodeOptions::new(NodeRole::Traffic)
     };
-    node(options, lab, origin, certificate, has_filters).await
+    node(options, lab, origin, certificate, has_recent).await
 }
 
 async fn node(
@@ -98,16 +98,16 @@ async fn node(
     lab: &Lab,
     origin: &Origin,
     certificate: &Certificate,
-    has_filters: bool,
+    has_recent: bool,
 ) -> Result<Subject> {
     let name = "ballast";
     let access_log = lab.dir().join(format!("{name}-access.log")).display().to_string();
-    let allowed_directory = has_filters.then(|| origin.root.clone());
+    let allowed_directory = has_recent.then(|| origin.root.clone());
     let options = NodeOptions { access_log, allowed_directory, ..options };
     let cluster = Cluster::form(lab, &[(name, options)], |_| ()).await?;
     let node = &cluster.nodes[0];
     let mut listeners = peers::listeners(node.host())?;
-    listeners.retain(|listener, _| has_filters || !listener.has_filter());
+    listeners.retain(|listener, _| has_recent || !listener.is_recent());
     cluster.apply(&declaration(&listeners, origin, certificate)).await?;
     for address in peers::streams(&listeners) {
         listening(address).await?;
@@ -150,7 +150,7 @@ fn declaration(
             let protocol = match listener {
                 Listener::Tcp => "tcp",
                 Listener::Udp => "udp",
-                Listener::Tls | Listener::Http2 => "https",
+                _ if listener.is_tls() => "https",
                 _ => "http",
             };
             let mut spec = json!({
@@ -192,6 +192,11 @@ fn declaration(
                 Listener::Script => {
                     spec["pool"] = json!("load");
                     spec["http"]["filters"] = json!({"lua": {"scripts": ["route"]}});
+                }
+                // The peers send no `Alt-Svc`.
+                Listener::Http3 | Listener::Http3Bulk => {
+                    spec["http"]["http3"] = true.into();
+                    spec["http"]["quic"] = json!({"alt_svc_max_age_s": 0});
                 }
                 Listener::Udp => spec["pool"] = json!("datagrams"),
                 _ => {}

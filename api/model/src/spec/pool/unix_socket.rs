@@ -105,6 +105,8 @@ pub(super) struct MemberDocument {
     connection_limit: Option<u32>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     opt_out: Vec<PoolSetting>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    quic_server_id: Option<u16>,
     #[serde(default)]
     admin_state: AdminState,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -141,6 +143,7 @@ impl TryFrom<MemberDocument> for MemberSpec {
             priority: document.priority,
             connection_limit: document.connection_limit,
             opt_out: document.opt_out,
+            quic_server_id: document.quic_server_id,
             admin_state: document.admin_state,
             drain_until_ms: document.drain_until_ms,
         })
@@ -159,6 +162,7 @@ impl From<MemberSpec> for MemberDocument {
             priority: member.priority,
             connection_limit: member.connection_limit,
             opt_out: member.opt_out,
+            quic_server_id: member.quic_server_id,
             admin_state: member.admin_state,
             drain_until_ms: member.drain_until_ms,
         }

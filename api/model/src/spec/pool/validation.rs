@@ -1,6 +1,6 @@
 //! Validates a pool's members and health settings.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::dns::{DNS_MEMBER_MAX_COUNT, DnsMember};
 use super::{AdminState, MemberSpec, PoolSpec};
@@ -61,6 +61,24 @@ impl PoolSpec {
         });
     }
 
+    /// Rejects a QUIC server ID that two members share.
+    pub(super) fn validate_quic_server_ids(&self, errors: &mut FieldErrors) {
+        let mut owners = BTreeMap::new();
+        for (i, member) in self.members.iter().enumerate() {
+            let Some(owner) = member.quic_server_id.and_then(|id| owners.insert(id, member)) else {
+                continue;
+            };
+            let text = message!(
+                "pool.duplicate_quic_server_id",
+                "is already used by member {member}",
+                member = owner.endpoint()
+            );
+            errors.within("members", |errors| {
+                errors.within(i, |errors| errors.push("quic_server_id", "duplicate", text));
+            });
+        }
+    }
+
     /// Checks what decides which members can serve.
     pub(super) fn validate_health(&self, errors: &mut FieldErrors) {
         if let Some(count) = self.priority_min_members {
@@ -119,6 +137,9 @@ impl MemberSpec {
         errors.range("weight", self.weight, 0, MEMBER_WEIGHT_MAX);
         if let Some(limit) = self.connection_limit {
             errors.range("connection_limit", limit, 1, MEMBER_CONNECTION_LIMIT_MAX);
+        }
+        if let Some(id) = self.quic_server_id {
+            errors.range("quic_server_id", id, 1, u16::MAX);
         }
         let usable = !self.address.is_unspecified() && !self.address.is_multicast();
         errors.require(usable, "address", "invalid_address", || {

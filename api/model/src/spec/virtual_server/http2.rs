@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::validate::FieldErrors;
 
-/// Limits for each HTTP/2 client connection. A client that exceeds a limit gets `REFUSED_STREAM`, or `GOAWAY` with
-/// `ENHANCE_YOUR_CALM`, and the violation is counted.
+/// Limits for each HTTP/2 or HTTP/3 client connection. A client that exceeds a limit gets `REFUSED_STREAM`, or `GOAWAY`
+/// with `ENHANCE_YOUR_CALM` (`H3_EXCESSIVE_LOAD` in HTTP/3), and the violation is counted.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]

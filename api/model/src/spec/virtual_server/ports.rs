@@ -204,17 +204,18 @@ impl VirtualServerSpec {
         })
     }
 
-    /// Every socket that it needs while enabled, if [workers open any](Self::is_listened_for). One that listens by several
-    /// transports says so here and in [`socket_spans`](Self::socket_spans).
+    /// Every socket that it needs while enabled, if [workers open any](Self::is_listened_for).
     pub fn sockets(&self) -> impl Iterator<Item = (Transport, SocketAddr)> + '_ {
-        let transport = self.protocol.transport();
-        self.listeners().map(move |address| (transport, address))
+        self.transports().flat_map(|transport| self.listeners().map(move |it| (transport, it)))
+    }
+
+    fn transports(&self) -> impl Iterator<Item = Transport> + use<> {
+        std::iter::once(self.protocol.transport()).chain(self.has_http3().then_some(Transport::Udp))
     }
 
     /// The same with ranges in one piece: conflicts between virtual servers follow from it.
     pub fn socket_spans(&self) -> impl Iterator<Item = (Transport, ListenerSpan)> + '_ {
-        let transport = self.protocol.transport();
-        self.listener_spans().map(move |span| (transport, span))
+        self.transports().flat_map(|transport| self.listener_spans().map(move |it| (transport, it)))
     }
 
     /// How many [`listeners`](Self::listeners) it has.
@@ -230,7 +231,7 @@ impl VirtualServerSpec {
     /// none, the entries of the kernel's tables.
     pub fn listener_cost(&self) -> usize {
         if self.is_listened_for() {
-            return self.listener_count();
+            return self.listener_count() * self.transports().count();
         }
         let ranges = self.port_ranges.iter().take(PORT_RANGE_MAX_COUNT);
         let prefix_count: usize = ranges.map(|range| range.prefixes().count()).sum();

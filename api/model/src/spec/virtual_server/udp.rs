@@ -25,6 +25,11 @@ pub struct UdpSettings {
     /// omitted, sessions end only by idle timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub responses: Option<u32>,
+    /// Whether a new session goes to the member that its QUIC connection ID names (QUIC-LB), so that a QUIC connection
+    /// keeps its member when the client's address changes. Members need a `quic_server_id`. Sessions that name no
+    /// available member are balanced as usual.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub quic_lb: bool,
 }
 
 /// Longest silence of a session whose member has not answered yet, in ms, where nothing else is declared:
@@ -38,6 +43,7 @@ impl Default for UdpSettings {
             idle_timeout_ms: DEFAULT_IDLE_TIMEOUT_MS,
             first_answer_timeout_ms: None,
             responses: None,
+            quic_lb: false,
         }
     }
 }
@@ -79,6 +85,12 @@ impl UdpSettings {
         }
         if let Some(responses) = self.responses {
             errors.range("responses", responses, 0, 1_000_000);
+            errors.require(!self.quic_lb, "responses", "not_allowed", || {
+                message!(
+                    "virtual_server.responses_with_quic_lb",
+                    "cannot be used with quic_lb, because it would end sessions during a QUIC connection"
+                )
+            });
         }
     }
 }

@@ -1,7 +1,9 @@
-//! What `SELECTIONS` has of a pool: the identity of its persistence table, and the candidates for least connections.
+//! What `SELECTIONS` has of a pool: the identity of its persistence table, the candidates for least connections, and the
+//! members by QUIC server ID.
 //!
 //! Invariant: the candidates are the members that have slots in the lookup table.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ballast_balance::{Pool, hash_bytes};
@@ -44,6 +46,15 @@ impl Pools {
             let selection = Selection { table: id, page_count: page_count as u32, candidates };
             (Selection::key(table.place, page as u32), selection)
         });
-        Some(pages.collect())
+        let mut by_server_id = BTreeMap::new();
+        for (member, placed) in pool.members().iter().zip(&entry.members) {
+            let Some(server_id) = member.quic_server_id else { continue };
+            let (key, index) = Selection::of_server_id(table.place, server_id);
+            let candidates = [Candidate::default(); CANDIDATES_PER_PAGE];
+            let empty = Selection { table: id, page_count: 0, candidates };
+            let page = by_server_id.entry(key).or_insert(empty);
+            page.candidates[index] = Candidate { member: placed.place, weight: 1 };
+        }
+        Some(pages.chain(by_server_id).collect())
     }
 }

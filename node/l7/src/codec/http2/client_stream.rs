@@ -17,7 +17,7 @@ use http::{HeaderMap, Response, StatusCode, header};
 use super::body::{BodyFault, IncomingBody};
 use super::field_cache::FieldCache;
 use super::piece::{Piece, Pieces};
-use super::{Accept, failed, header_map, malformed};
+use super::{Accept, failed, header_map, malformed, tunnel_status};
 use crate::codec::endpoint::{
     BodyReader, BodyWriter, Client, Endpoint, OutgoingResponse, Peek, TransferError,
 };
@@ -305,17 +305,8 @@ impl Client for ClientStream {
             return Ok(size_bytes);
         }
         if let Some(accept) = &self.accept {
-            let returned = fields.remove(header::SEC_WEBSOCKET_ACCEPT);
-            match head.status {
-                // RFC 8441 §5: success replaces 101.
-                101 if returned.is_some_and(|it| it.as_bytes() == accept) => {
-                    status = StatusCode::OK;
-                }
-                101 => return Err(malformed("the member did not accept the WebSocket upgrade")),
-                // The client would take it for a tunnel.
-                200..300 => return Err(malformed("2xx response that does not establish a tunnel")),
-                _ => {}
-            }
+            fields.remove(header::SEC_WEBSOCKET_ACCEPT);
+            status = StatusCode::from_u16(tunnel_status(head, accept)?).unwrap_or(status);
         }
         *queued = Some((status, fields));
         (self.is_tunnel, self.is_streamed) = (head.status == 101, head.body.is_streamed());

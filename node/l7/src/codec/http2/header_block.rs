@@ -14,7 +14,7 @@ mod table;
 
 use self::block::Block;
 pub(super) use self::table::FieldTable;
-use super::huffman::Undecodable;
+use crate::codec::huffman::Undecodable;
 
 /// `te: 0`, which HTTP/2 does not allow (RFC 9113 §8.2.2), as a field that no table keeps.
 const REFUSED_FIELD: [u8; 6] = [0x10, 2, b't', b'e', 1, b'0'];

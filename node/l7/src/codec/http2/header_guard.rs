@@ -18,7 +18,7 @@ use tokio::io::ReadBuf;
 
 use super::frames::{HEADER_BYTES, PREFACE, flag, kind};
 use super::header_block::{self, FieldTable, Findings, Section};
-use super::huffman::Undecodable;
+use crate::codec::huffman::Undecodable;
 
 /// A header in several frames is looked at as a whole up to here; a longer one goes on unseen, and so does
 /// everything behind it.

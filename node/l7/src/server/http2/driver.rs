@@ -17,8 +17,8 @@ use http::Request;
 
 use self::waiting::Waiting;
 use super::Start;
+use crate::codec::client_head::{ClientHead, Malformed};
 use crate::codec::http2::body::{IncomingBody, Sender};
-use crate::codec::http2::client_head::{ClientHead, Malformed};
 use crate::codec::http2::client_stream::{ClientStream, SentByStreams};
 use crate::codec::http2::inflow::{Inflow, Inflows};
 use crate::codec::http2::piece::Piece;
@@ -27,6 +27,7 @@ use crate::codec::http2::windows::{self, Windows};
 use crate::codec::http2::wire::Wire;
 use crate::io::peer::Stream;
 use crate::server::http1;
+use crate::server::stream::{count_failed, nonce, refusal};
 use crate::session::Session;
 use crate::session::failure::Failure;
 use crate::session::pace::Pace;
@@ -209,13 +210,13 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         let Session { worker, server, .. } = &*self.session;
         let (is_end, escapes) = (body.is_end_stream(), server.http.escape_non_ascii);
         let head =
-            ClientHead::decode(&parts, is_end, escapes, worker.headers.take(), || self.nonce());
+            ClientHead::decode(&parts, is_end, escapes, worker.headers.take(), || nonce(worker));
         let head = match head {
             Ok(head) => head,
             Err(Malformed(rule)) => {
                 respond.send_reset(Reason::PROTOCOL_ERROR);
                 let failure = Failure::of_rule(FailureReason::BadRequest, rule);
-                return self.record(0, failure);
+                return count_failed(self.session, 0, failure);
             }
         };
         let mut session = self.session.of_stream();
@@ -226,30 +227,9 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         };
         let stream =
             ClientStream::new(&worker.buffers, body, respond, head.accept, Rc::clone(&self.sent));
-        let (refusal, tunnel_count) = (self.refusal(&head), Rc::clone(&self.tunnel_count));
+        let (refusal, tunnel_count) = (refusal(self.session, &head), Rc::clone(&self.tunnel_count));
         let start = Start { session, stream, head, start_us: now_us, refusal, tunnel_count };
         self.streams.push((self.run)(start));
-    }
-
-    /// Why a request is answered without looking further at it.
-    fn refusal(&self, head: &ClientHead) -> Option<Failure> {
-        if !self.session.is_trusted {
-            return Some(FailureReason::ClientCertificate.into());
-        }
-        let is_long = head.size_bytes() > self.session.server.http.header_max_bytes as usize;
-        if is_long {
-            return Some(Failure::with_status(FailureReason::HeaderTooLarge, 431));
-        }
-        let knows = |name: &String| name.eq_ignore_ascii_case("websocket");
-        let is_unknown = head.is_unknown_protocol
-            || (head.accept.is_some() && !self.session.server.http.upgrades.iter().any(knows));
-        is_unknown.then(|| Failure::with_status(FailureReason::MethodNotAllowed, 501))
-    }
-
-    fn nonce(&self) -> [u8; 16] {
-        let context = &self.session.worker.context;
-        let number = u128::from(context.random()) << 64 | u128::from(context.random());
-        number.to_ne_bytes()
     }
 
     /// Asks the client not to open more streams; those that are open are served.
@@ -260,7 +240,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
 
     /// Ends the connection for what the client did.
     fn break_off(&mut self, reason: FailureReason) {
-        Record::http2_failed(self.session, reason);
+        Record::connection_failed(self.session, reason, "");
         self.h2.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
         (self.is_leaving, self.is_refused) = (true, true);
     }
@@ -272,7 +252,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         let refused_count = self.wire.refused_count().saturating_sub(self.sent.refusals.get());
         for _ in self.tally.refused_count..refused_count {
             self.tally.refused_count += 1;
-            self.record(0, FailureReason::Http2StreamLimit);
+            count_failed(self.session, 0, FailureReason::Http2StreamLimit);
         }
         if self.is_leaving {
             // Streams that come now are ignored: the client repeats them elsewhere.
@@ -284,20 +264,11 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
             let ours_count = self.sent.last_headers.get() + self.tally.oversize_count;
             if self.wire.last_header_count() > ours_count {
                 self.tally.oversize_count += 1;
-                self.record(431, FailureReason::HeaderTooLarge);
+                count_failed(self.session, 431, FailureReason::HeaderTooLarge);
             } else {
-                self.record(0, FailureReason::BadRequest);
+                count_failed(self.session, 0, FailureReason::BadRequest);
             }
         }
-    }
-
-    /// Counts a request of which nothing is known but that it failed.
-    fn record(&self, status: u16, failure: impl Into<Failure>) {
-        let now_us = self.session.worker.context.clock.coarse_us();
-        let mut record = Record::new(now_us, now_us);
-        record.status = status;
-        record.fail(failure.into());
-        self.session.finish(&mut record);
     }
 
     /// Ends what is left of the connection.
@@ -308,7 +279,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
             && !is_refused
             && let Some(reason) = wire.violation().or_else(|| fault(error, || wire.flood()))
         {
-            Record::http2_failed(session, reason);
+            Record::connection_failed(session, reason, "");
             lingers = true;
         }
         drop(h2);

@@ -6,11 +6,11 @@ use std::rc::Rc;
 
 use ballast_workers::ConnectionGuard;
 
-use crate::codec::http2::client_head::ClientHead;
+use crate::codec::client_head::ClientHead;
 use crate::codec::http2::client_stream::ClientStream;
-use crate::codec::request::RequestLimits;
-use crate::exchange::{self, Ending, Exchange, Received, Refused, Request, tunnel};
+use crate::exchange::{Ending, Exchange, tunnel};
 use crate::io::peer::Link;
+use crate::server::stream::accept;
 use crate::session::Session;
 use crate::session::failure::Failure;
 use crate::session::record::Record;
@@ -56,29 +56,6 @@ pub(super) fn run_stream(mut start: Start) -> impl Future<Output = ()> {
             flush_aborted(stream, &session.guard).await;
         }
     }
-}
-
-/// Validates the head, and runs the rules.
-fn accept<'s>(
-    session: &'s Session,
-    record: &mut Record,
-    head: ClientHead,
-    refusal: Option<Failure>,
-) -> Result<Request<'s>, Refused> {
-    record.received_bytes = head.size_bytes() as u64;
-    let headers = head.headers();
-    let accepted = match (refusal, &head.parse(&RequestLimits::from(&*session.server))) {
-        (Some(failure), _) => Err(Refused::new(failure, head.is_head)),
-        (None, Ok(parsed)) => exchange::accept(session, record, Received { parsed, headers }),
-        (None, Err(error)) => {
-            let line = head.line();
-            let [method, target] = [line.method, line.target].map(|it| it.of_head(headers.bytes));
-            record.describe_refused(session, [Some(method), Some(target), None], headers);
-            Err(Refused::new(*error, head.is_head))
-        }
-    };
-    session.worker.headers.give(head.into_storage());
-    accepted
 }
 
 /// Discards the rest of the request body after a complete response. Some clients ignore a response if the stream is

@@ -4,9 +4,9 @@
 
 use std::ops::Range;
 
-use super::super::huffman::{self, Undecodable};
 use super::Name;
 use super::table::{Field, FieldTable};
+use crate::codec::huffman::{self, Undecodable};
 
 /// As much of a name as tells which pseudo-field it is: one byte more than the longest has.
 const NAME_START_BYTES: usize = 11;

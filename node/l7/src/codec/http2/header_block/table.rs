@@ -4,8 +4,8 @@
 
 use std::collections::VecDeque;
 
-use super::super::huffman::Undecodable;
 use super::Name;
+use crate::codec::huffman::Undecodable;
 
 /// What both ends keep unless told otherwise (RFC 9113 §6.5.2); we never tell.
 const MAX_BYTES: usize = 4096;

@@ -1,5 +1,5 @@
-use super::super::huffman::tests::encode;
 use super::*;
+use crate::codec::huffman::tests::encode;
 
 /// A literal field; `kind` says whether tables keep it (RFC 7541 §6.2).
 fn literal(kind: u8, name: &[u8], value: &[u8]) -> Vec<u8> {

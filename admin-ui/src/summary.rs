@@ -120,7 +120,8 @@ impl<'a> Reports<'a> {
         }
         // A range of ports has thousands.
         let mut told = BTreeMap::<&str, Vec<(&str, &ListenerStatus)>>::new();
-        for &(node, listener) in self.listeners.get(server.name.as_str()).into_iter().flatten() {
+        let reported = self.listeners.get(server.name.as_str()).into_iter().flatten();
+        for &(node, listener) in reported.filter(|(_, it)| !it.http3) {
             told.entry(declared_by(listener)).or_default().push((node, listener));
         }
         let spans = server.spec.listener_spans().into_iter().map(|span| (span.to_string(), span));
@@ -129,7 +130,7 @@ impl<'a> Reports<'a> {
             for one in span.listeners() {
                 let of_it =
                     told.get(one.to_string().as_str()).map(Vec::as_slice).unwrap_or_default();
-                node_count = node_count.min(of_it.iter().filter(|(_, it)| !it.http3).count());
+                node_count = node_count.min(of_it.len());
                 for (node, told) in of_it.iter().filter(|(_, told)| !told.listening) {
                     // Of a range the first fault of each node says enough.
                     if faults.iter().all(|(known, _)| known != node) {
@@ -143,6 +144,14 @@ impl<'a> Reports<'a> {
             Listener { address, node_count, faults }
         };
         spans.collect::<BTreeMap<_, _>>().into_iter().map(listener).collect()
+    }
+
+    /// The first node that cannot serve HTTP/3 for a virtual server, and why.
+    pub(crate) fn http3_fault(&self, virtual_server: &str) -> Option<String> {
+        let mut reported = self.listeners.get(virtual_server)?.iter();
+        let (node, listener) = reported.find(|(_, it)| it.http3 && !it.listening)?;
+        let why = translated(listener.error_key.as_deref()).or_else(|| listener.error.clone())?;
+        Some(format!("{node}: {why}"))
     }
 
     /// The same where nobody has to listen: the kernel knows the addresses.

@@ -26,6 +26,10 @@ const LOOK_GAP_MAX: Duration = Duration::from_millis(300);
 
 /// How long other nodes may take to hear the last of clients and flows before addresses go to one of them.
 const SETTLE_LIMIT: Duration = Duration::from_millis(500);
+/// How often a failover checks whether old processes have ended.
+const OLD_PROCESS_INTERVAL: Duration = Duration::from_millis(20);
+/// How long workers may take to close connections.
+const CUT_LIMIT: Duration = Duration::from_millis(100);
 
 /// Starts high availability of a node that carries traffic.
 pub(crate) fn start(
@@ -108,7 +112,12 @@ impl TrafficView for View {
     fn quiesce(&self, addresses: Vec<IpAddr>, limit: Duration) -> BoxFuture<'static, Quiet> {
         let traffic = Arc::clone(&self.traffic);
         Box::pin(async move {
+            let until = Instant::now() + limit;
             let quiet = traffic.plane.quiesce(&addresses, limit).await;
+            // It is not known which addresses the clients of old processes use.
+            while !traffic.old_processes().is_empty() && Instant::now() < until {
+                tokio::time::sleep(OLD_PROCESS_INTERVAL).await;
+            }
             tracing::debug!(
                 left = quiet.left_count,
                 "finished draining connections on floating addresses"
@@ -116,6 +125,15 @@ impl TrafficView for View {
             // Whoever is left goes on there, if its kernel knows the flow.
             traffic.sharing.settle(SETTLE_LIMIT).await;
             Box::new(quiet) as Quiet
+        })
+    }
+
+    fn cut(&self, addresses: Vec<IpAddr>) -> BoxFuture<'static, ()> {
+        let traffic = Arc::clone(&self.traffic);
+        Box::pin(async move {
+            traffic.plane.cut_at(addresses.iter().copied().collect()).await;
+            // Workers take commands in order, so this returns after they have closed the connections.
+            let _quiet = traffic.plane.quiesce(&addresses, CUT_LIMIT).await;
         })
     }
 }

@@ -37,7 +37,7 @@ words! {
         handlers: "Handlers", "处理函数";
         headers: "Request headers", "请求头";
         headers_fault: "Enter one header per line, as Name: value.", "标头须每行一个，格式为“名称: 值”。";
-        hint: "Runs the script in the editor, without saving it or sending any traffic. A stored signing key is replaced with the word test.", "运行编辑器中的脚本，不会保存，也不会发送任何流量。已保存的签名密钥会替换为 test。";
+        hint: "Runs the script in the editor, without saving it or sending any traffic. The run uses the word test in place of a stored signing key, which is not changed.", "运行编辑器中的脚本，不会保存，也不会发送任何流量。本次运行以 test 代替已保存的签名密钥，密钥本身不会改变。";
         host: "Host", "主机";
         member_body: "Member's response body", "成员的响应正文";
         member_headers: "Member's response headers", "成员的响应头";

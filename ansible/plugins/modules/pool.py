@@ -512,9 +512,8 @@ options:
       quic_server_id:
         description:
           - >-
-            Server ID that the member puts in its QUIC connection IDs (1 to 65,535), unique within the pool. It is
-            used by virtual servers with C(udp.quic_lb). For a member that is a Ballast node, it is the node ID modulo
-            65,536.
+            Server ID that the member puts in its QUIC connection IDs, which for a Ballast node is its node ID modulo
+            65,536. It is 1 to 65,535, unique within the pool, and used by virtual servers with C(udp.quic_lb).
         type: int
       weight:
         description:

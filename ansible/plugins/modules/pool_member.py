@@ -53,6 +53,9 @@ options:
   connection_limit:
     description: The maximum number of concurrent requests (for TCP, connections) to the member, per node.
     type: int
+  quic_server_id:
+    description: The server ID in the member's QUIC connection IDs, for virtual servers with C(udp.quic_lb).
+    type: int
   state:
     description:
       - >-
@@ -168,7 +171,7 @@ FINISH_S = 30
 SILENT_AFTER_S = 3
 # How long a conditional write is retried while other members of the pool change, in seconds.
 CONTENTION_S = 120
-SETTINGS = ("address", "port", "path", "weight", "priority", "connection_limit")
+SETTINGS = ("address", "port", "path", "weight", "priority", "connection_limit", "quic_server_id")
 # What the API calls what an operator does with a member, by the state that it leads to.
 ACTIONS = {"enabled": "enable", "disabled": "disable", "draining": "drain", "forced_offline": "force-offline"}
 # The first action of each state that takes a member out of service.
@@ -182,6 +185,7 @@ ARGUMENTS: Arguments = {
     "weight": {"type": "int"},
     "priority": {"type": "int"},
     "connection_limit": {"type": "int"},
+    "quic_server_id": {"type": "int"},
     "state": {
         "type": "str",
         "choices": ["present", "enabled", "drained", "disabled", "forced_offline", "absent"],

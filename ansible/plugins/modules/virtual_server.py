@@ -1253,8 +1253,8 @@ options:
       http3:
         description:
           - >-
-            Whether clients can use HTTP/3 (RFC 9114), for the C(https) protocol only. The virtual server then also
-            listens on the UDP ports with the same numbers, and advertises them in an C(Alt-Svc) header.
+            Whether clients of an C(https) virtual server can use HTTP/3 on the same ports over UDP, which firewalls
+            must allow. Responses advertise it in an C(Alt-Svc) header.
           - The default is C(false).
         type: bool
       keep_alive:
@@ -1331,9 +1331,10 @@ options:
           early_data:
             description:
               - >-
-                Whether returning clients can send requests before the handshake is complete (0-RTT). C(GET), C(HEAD)
-                and C(OPTIONS) requests without a body are forwarded at once with C(Early-Data: 1) (RFC 8470). All
-                others wait for the handshake. Has no effect for server names that request client certificates.
+                Whether returning clients can send requests before the handshake is complete (0-RTT), at the risk that
+                an attacker makes a C(GET) run twice. C(GET), C(HEAD) and C(OPTIONS) requests without a body are
+                forwarded at once with C(Early-Data: 1) (RFC 8470). All others wait for the handshake. Has no effect
+                for server names that request client certificates.
               - The default is C(false).
             type: bool
           retry:

@@ -319,11 +319,11 @@ fn listener_problems(nodes: &[NodeReport]) -> impl Iterator<Item = Diagnostic> {
         node.status.iter().flat_map(|status| &status.listeners).map(move |it| (node, it))
     });
     listeners.filter(|(_, listener)| !listener.listening).map(|(node, listener)| {
-        let problem = ServingProblem::NotListening {
-            virtual_server: listener.virtual_server.clone(),
-            node: node.name.clone(),
-            address: listener.address.clone(),
-            error: known(listener.error.as_deref()),
+        let (virtual_server, node) = (listener.virtual_server.clone(), node.name.clone());
+        let (address, error) = (listener.address.clone(), known(listener.error.as_deref()));
+        let problem = match listener.http3 {
+            true => ServingProblem::Http3NotListening { virtual_server, node, address, error },
+            false => ServingProblem::NotListening { virtual_server, node, address, error },
         };
         Diagnostic::from(problem).with_error_key(listener.error_key.as_deref())
     })

@@ -12,7 +12,7 @@ use axum::Json;
 use axum::extract::State as Extract;
 use ballast_vrrp::{NodeId, State};
 use serde::{Deserialize, Serialize};
-use tokio::time::{interval, sleep};
+use tokio::time::{Instant, interval, sleep};
 
 use crate::engine::{Command, LINGER_MAX_TIME, LINGER_MIN_TIME, Left};
 use crate::{Ha, Inner};
@@ -21,6 +21,8 @@ use crate::{Ha, Inner};
 pub(crate) const CLIENTS_FINISHED: &str = "ha/clients-finished";
 /// How long the new owner may take to hear of it.
 const TELL_LIMIT: Duration = Duration::from_secs(1);
+/// How long before the addresses must go the last connections are closed.
+const CUT_MARGIN: Duration = Duration::from_millis(200);
 /// How often it is looked whether addresses are still here.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -67,10 +69,14 @@ impl Ha {
 
 impl Inner {
     async fn finish(&self, group: &str, addresses: Vec<IpAddr>, to: NodeId) {
-        let _quiet = self.view.quiesce(addresses.clone(), LINGER_MAX_TIME).await;
+        let until = Instant::now() + LINGER_MAX_TIME - CUT_MARGIN;
+        let left = || until.saturating_duration_since(Instant::now());
+        let _quiet = self.view.quiesce(addresses.clone(), left()).await;
         // The last answers are on their way, and so may clients be that have not heard of the move.
-        sleep(LINGER_MIN_TIME).await;
-        let _still_quiet = self.view.quiesce(addresses, LINGER_MAX_TIME).await;
+        sleep(LINGER_MIN_TIME.min(left())).await;
+        let _still_quiet = self.view.quiesce(addresses.clone(), left()).await;
+        // Without the addresses, a client that only waits for a response could not be notified.
+        self.view.cut(addresses).await;
         if let Some(attached) = self.attached.load_full() {
             let node_id = attached.store.node_id();
             let told = ClientsFinished { group: group.to_owned(), node_id };

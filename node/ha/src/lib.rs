@@ -115,6 +115,11 @@ pub trait TrafficView: Send + Sync + 'static {
     /// Lets idle clients of these addresses go, and others after their next answer, until what it returns is dropped.
     /// Returns when none is left, after `limit` at most.
     fn quiesce(&self, addresses: Vec<IpAddr>, limit: Duration) -> BoxFuture<'static, Quiet>;
+
+    /// Closes the remaining connections to these addresses. Returns when their clients have been notified.
+    fn cut(&self, _addresses: Vec<IpAddr>) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 /// Whether the data plane forwards; if not, why, in a sentence.

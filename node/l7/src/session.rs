@@ -12,7 +12,7 @@ use ballast_model::Protocol;
 use ballast_telemetry::{CounterShard, FailureReason};
 use ballast_virtual_servers::tls::{TlsProfile, TlsProfiles};
 use ballast_virtual_servers::{Admission, VirtualServer};
-use ballast_workers::{ConnectionGuard, WorkerContext};
+use ballast_workers::ConnectionGuard;
 use rustls::pki_types::CertificateDer;
 
 use self::announced::Announced;
@@ -121,7 +121,6 @@ impl Session {
 
     /// The session of a stream: it shares everything with the connection but its deadline.
     pub(crate) fn of_stream(&self) -> Self {
-        let WorkerContext { connections, clock, .. } = &*self.worker.context;
         Self {
             worker: Rc::clone(&self.worker),
             server: Arc::clone(&self.server),
@@ -132,7 +131,7 @@ impl Session {
             proxy: self.proxy.clone(),
             local: self.local,
             facts: Rc::clone(&self.facts),
-            guard: connections.open(self.shared.admission.slot().id, clock),
+            guard: self.guard.of_stream(),
             tls_version: self.tls_version,
             version: self.version,
             is_trusted: self.is_trusted,
@@ -170,9 +169,8 @@ impl Session {
     /// Whether responses advertise HTTP/3.
     #[inline]
     pub(crate) fn advertises_http3(&self) -> bool {
-        let http = &self.server.http;
-        http.http3
-            && http.quic.alt_svc_max_age_s > 0
+        self.server.serves_http3()
+            && self.server.http.quic.alt_svc_max_age_s > 0
             && self.profile.as_ref().is_none_or(|profile| profile.allows_quic())
     }
 

@@ -135,6 +135,11 @@ impl State {
         }
     }
 
+    fn fit_send_window(&mut self) {
+        let window = self.quinn.congestion_state().window().saturating_mul(2);
+        self.quinn.set_send_window(window.clamp(SEND_WINDOW_MIN_BYTES, SEND_WINDOW_MAX_BYTES));
+    }
+
     fn lose(&mut self, lost: Lost) {
         self.lost.get_or_insert(lost);
         self.streams.values_mut().for_each(Wakers::wake_all);
@@ -218,8 +223,7 @@ impl Connection {
         if !self.send(state, now) {
             cx.waker().wake_by_ref();
         }
-        let window = state.quinn.congestion_state().window().saturating_mul(2);
-        state.quinn.set_send_window(window.clamp(SEND_WINDOW_MIN_BYTES, SEND_WINDOW_MAX_BYTES));
+        state.fit_send_window();
         state.dispatch();
         let retry_at = state.unsent.as_ref().map(|_| now + SOCKET_FULL_PAUSE);
         if let Some(at) = state.quinn.poll_timeout().into_iter().chain(retry_at).min()
@@ -387,6 +391,23 @@ impl Connection {
             }
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// Like [`poll_write`](Self::poll_write), for a few bytes that must not wait behind the data of other streams.
+    pub fn poll_write_urgent(
+        &self,
+        cx: &Context<'_>,
+        id: StreamId,
+        bytes: &mut Bytes,
+    ) -> Poll<Result<(), StreamError>> {
+        {
+            let quinn = &mut self.state.borrow_mut().quinn;
+            let _closed = quinn.send_stream(id).set_priority(1);
+            quinn.set_send_window(u64::MAX);
+        }
+        let written = self.poll_write(cx, id, bytes);
+        self.state.borrow_mut().fit_send_window();
+        written
     }
 
     /// Ends the sending side after what is queued.

@@ -27,7 +27,7 @@ use crate::socket::Datagram;
 const ADDRESS_BYTES: usize = 16 + 2 + 4;
 /// Both addresses and the ECN bits.
 const HEADER_BYTES: usize = 2 * ADDRESS_BYTES + 1;
-/// Clients are told to send no more than 1,472 bytes.
+/// The advertised `max_udp_payload_size` is 1,472 bytes.
 const MESSAGE_MAX_BYTES: usize = HEADER_BYTES + 1_500;
 const BACKLOG_COUNT: i32 = 1_024;
 /// How long accepting pauses when the process has no descriptor left.

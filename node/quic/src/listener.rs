@@ -3,6 +3,8 @@
 //! Invariant: limits and rules that go by the client's address see only addresses that the client has proved. Otherwise
 //! anyone could use up another client's limit, or pass as an allowed source.
 
+use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -14,7 +16,9 @@ use ballast_model::{HttpSettings, QuicRetry};
 use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::VirtualServer;
 use ballast_workers::{Admitted, ConnectionTask, DatagramListener, Refused};
-use quinn_proto::{ConnectionError, Incoming, ServerConfig, Transmit, TransportConfig, VarInt};
+use quinn_proto::{
+    ConnectionError, ConnectionId, Incoming, ServerConfig, Transmit, TransportConfig, VarInt,
+};
 
 use crate::connection::{Connection, SEND_WINDOW_MIN_BYTES};
 use crate::endpoint::Endpoint;
@@ -25,15 +29,17 @@ use crate::tls::ServerCrypto;
 const UNVALIDATED_MAX_COUNT: u32 = 100;
 /// A worker's unproved handshakes take at most one in so many of a virtual server's `connection_limit`.
 const UNVALIDATED_SHARE: u32 = 64;
-/// Unread request data that a stream may hold, and a connection, in bytes.
-const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
-const CONNECTION_WINDOW_BYTES: u32 = 4 * 1024 * 1024;
+/// Unread request data that a stream may hold, and a connection, in bytes. Stalled uploads leave room for other requests.
+const STREAM_WINDOW_BYTES: u32 = 512 * 1024;
+const CONNECTION_WINDOW_BYTES: u32 = 32 * STREAM_WINDOW_BYTES;
 /// HTTP/3 needs three unidirectional streams. Clients may open more to exercise extensions.
 const UNIDIRECTIONAL_MAX_COUNT: u8 = 8;
 /// The bounds of the idle timeout, in ms. It follows `keep_alive_timeout_ms`, and also detects clients that have vanished.
 const IDLE_MS: std::ops::RangeInclusive<u64> = 30_000..=600_000;
 /// Lets an idle connection be closed with GOAWAY before QUIC drops it silently.
 const IDLE_MARGIN_MS: u64 = 5_000;
+/// How many refused connection attempts a listener remembers.
+const REFUSED_MAX_COUNT: usize = 32;
 /// How often a closed listener checks whether its connections have ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -62,6 +68,8 @@ struct Listener {
     endpoint: Rc<Endpoint>,
     socket: Rc<Socket>,
     service: Rc<dyn Service>,
+    /// An attempt has several Initial packets and repeats them, but is logged and counted once.
+    refused: RefCell<VecDeque<(ConnectionId, FailureReason)>>,
 }
 
 impl Endpoint {
@@ -77,7 +85,9 @@ impl Endpoint {
         let local = listener.local;
         let socket = Rc::new(Socket::new(listener)?);
         self.sockets.borrow_mut().insert(local, Rc::downgrade(&socket));
-        Ok(Box::pin(Listener { endpoint: self, socket, service }.run()))
+        Ok(Box::pin(
+            Listener { endpoint: self, socket, service, refused: RefCell::default() }.run(),
+        ))
     }
 }
 
@@ -155,10 +165,9 @@ impl Listener {
             };
             return endpoint.ids.for_retry(retry).map_err(unfit).ok();
         }
-        let admitted = match listener.admission.admit_connection(peer, local) {
+        let admitted = match self.check_limits(incoming.orig_dst_cid(), [peer, local], server) {
             Ok(admitted) => admitted,
             Err(reason) => {
-                self.service.refused(&Refused { peer, server: Arc::clone(server), reason });
                 let mut quinn = endpoint.quinn.borrow_mut();
                 if reason != FailureReason::ConnectionDropped {
                     return Some(quinn.refuse(incoming, buffer));
@@ -185,9 +194,27 @@ impl Listener {
             },
         };
         let task = Rc::clone(&self.service).serve(Accepted { admitted, peer, local, connection });
-        // It ends by itself or with the runtime, and its guard counts it.
+        // Nobody joins the task: its guard counts it.
         drop(tokio::task::spawn_local(task));
         response
+    }
+
+    /// Applies the connection rules and limits to the attempt with that ID.
+    fn check_limits(
+        &self,
+        id: &ConnectionId,
+        [peer, local]: [SocketAddr; 2],
+        server: &Arc<VirtualServer>,
+    ) -> Result<Admitted, FailureReason> {
+        let mut refused = self.refused.borrow_mut();
+        if let Some((_, reason)) = refused.iter().find(|(known, _)| known == id) {
+            return Err(*reason);
+        }
+        self.socket.listener.admission.admit_connection(peer, local).inspect_err(|&reason| {
+            self.service.refused(&Refused { peer, server: Arc::clone(server), reason });
+            refused.truncate(REFUSED_MAX_COUNT - 1);
+            refused.push_front((*id, reason));
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a datagram leaves from the address that its client sent to, also from a wildcard socket.
 
+use std::cell::Cell;
 use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 
@@ -34,6 +35,8 @@ pub(crate) struct Datagram<'a> {
 pub(crate) struct Socket {
     pub(crate) listener: DatagramListener,
     state: UdpSocketState,
+    /// quinn-udp's own count drops to 1 after any `EINVAL`, which one client behind a blackhole route can cause.
+    segment_max_count: Cell<usize>,
 }
 
 impl Socket {
@@ -45,7 +48,8 @@ impl Socket {
         if setsockopt(socket, SndBufForce, &BUFFER_BYTES).is_err() {
             SockRef::from(socket).set_send_buffer_size(BUFFER_BYTES)?;
         }
-        Ok(Self { listener, state })
+        let segment_max_count = Cell::new(state.max_gso_segments().min(SEGMENT_MAX_COUNT));
+        Ok(Self { listener, state, segment_max_count })
     }
 
     /// Reads one batch into `storage`. Returns whether more may be waiting.
@@ -81,7 +85,7 @@ impl Socket {
 
     /// How many datagrams one [`send`](Self::send) takes.
     pub(crate) fn segment_max_count(&self) -> usize {
-        self.state.max_gso_segments().min(SEGMENT_MAX_COUNT)
+        self.segment_max_count.get()
     }
 
     /// Returns false if the socket's buffer is full. Any other failure is a loss, which QUIC repairs.
@@ -93,7 +97,13 @@ impl Socket {
             segment_size: transmit.segment_size,
             src_ip: transmit.src_ip,
         };
-        let sent = self.state.try_send((&*self.listener.socket).into(), &transmit);
-        !sent.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+        let Err(error) = self.state.try_send((&*self.listener.socket).into(), &transmit) else {
+            return true;
+        };
+        // The device can't segment (udp(7)).
+        if error.raw_os_error() == Some(nix::libc::EIO) {
+            self.segment_max_count.set(1);
+        }
+        error.kind() != io::ErrorKind::WouldBlock
     }
 }

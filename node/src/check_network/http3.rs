@@ -70,7 +70,10 @@ fn buffers() -> Check {
 fn port(address: SocketAddr) -> Option<Check> {
     let what = format!("HTTP/3 at {address}");
     if (0..ATTEMPT_COUNT).any(|_| probe(address).is_ok()) {
-        return Some(Check::ok(what, "responds over UDP from this node"));
+        return Some(Check::ok(
+            what,
+            "responds over UDP; to test this node's own firewall, run this on another node",
+        ));
     }
     TcpStream::connect_timeout(&address, TIMEOUT).ok()?;
     Some(Check::warning(

@@ -545,6 +545,7 @@ impl Compiler {
             rule_hits: self.counters.rule_hits().counters(&server.uid),
             tls: tls.map(|tls| Arc::clone(tls.profiles())),
             challenges: self.challenges.of(spec.protocol),
+            is_http3_down: Arc::default(),
             hsts: spec
                 .http
                 .hsts

@@ -65,6 +65,8 @@ pub struct VirtualServer {
     pub challenges: Option<Arc<Challenges>>,
     /// The `Strict-Transport-Security` value for responses over TLS.
     pub hsts: Option<Box<[u8]>>,
+    /// Whether the node has failed to listen on one of its UDP ports for HTTP/3.
+    pub is_http3_down: Arc<AtomicBool>,
     /// Most client connections at once on this node.
     pub connection_limit: u32,
     /// Its allow and deny rules, if it has any.
@@ -80,6 +82,12 @@ pub struct VirtualServer {
 }
 
 impl VirtualServer {
+    /// Whether clients can reach it over HTTP/3 on this node.
+    #[inline]
+    pub fn serves_http3(&self) -> bool {
+        self.http.http3 && !self.is_http3_down.load(Ordering::Relaxed)
+    }
+
     /// Why a connection from `client` would be refused by a connection rule or script, for `explain`.
     pub fn explain_refusal(&self, client: std::net::IpAddr) -> Option<(FailureReason, String)> {
         if let Some(rules) = &self.connection_rules

@@ -291,6 +291,17 @@ impl ConnectionGuard {
         self.connections.table.borrow_mut().entries[self.index].address = address;
     }
 
+    /// Registers a stream of this connection. It has its own deadline, and is cut together with the connection.
+    pub fn of_stream(&self) -> Self {
+        let (group, address) = {
+            let entry = &self.connections.table.borrow().entries[self.index];
+            (entry.group, entry.address)
+        };
+        let guard = self.connections.open(group, &self.clock);
+        guard.bind_to(address);
+        guard
+    }
+
     /// Moves the deadline to `timeout_ms` after the last reading of the clock.
     #[inline]
     pub fn set_timeout_ms(&self, timeout_ms: u64) {

@@ -511,12 +511,14 @@ impl Control {
             };
             errors.extend(fault.map(refusal));
             let listeners_here = reconcile::listeners(server, self.any);
+            let mut is_http3_down = false;
             for ((transport, declared), listener) in server.spec.sockets().zip(listeners_here) {
                 let address = listener.1;
                 let listening = slot_id.is_some()
                     && self.open.get(&listener).map(|open| open.owner) == slot_id
                     && !self.failures.contains_key(&listener);
                 let http3 = transport == Transport::Udp && server.spec.has_http3();
+                is_http3_down |= http3 && !listening;
                 let error = (!listening).then(|| match self.why_not(listener, slot_id, fault) {
                     why if http3 => message!("listener.of_http3", "HTTP/3 (UDP): {why}", why),
                     why => why,
@@ -533,6 +535,11 @@ impl Control {
                     error_key: error.as_ref().and_then(|error| error.key.clone()),
                     error: error.map(|error| error.text),
                 });
+            }
+            if let Some(slot) = self.compiler.slot(&server.uid)
+                && let Some(compiled) = &*slot.current().load()
+            {
+                compiled.is_http3_down.store(is_http3_down, Relaxed);
             }
         }
         self.errors = errors;

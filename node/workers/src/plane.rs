@@ -352,7 +352,7 @@ impl DataPlane {
         quiesced
     }
 
-    /// Cuts the TCP connections to local addresses that the node has lost, and with them their member connections.
+    /// Cuts the TCP and QUIC connections to local addresses that leave the node, and with them their member connections.
     pub async fn cut_at(&self, addresses: BTreeSet<IpAddr>) {
         // An error means that the plane has ended.
         let _ended = self.requests.send(PlaneRequest::CutAt(Arc::new(addresses))).await;

@@ -77,6 +77,42 @@ async fn a_planned_failover_loses_no_request_and_a_crash_resets_clients() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_grace_period_covers_old_processes_and_ends_with_a_close() -> Result<()> {
+    let mut world = World::start(1).await?;
+    let ca = declare(&world.cluster).await?;
+    let address = IpAddr::from(world.address(100));
+    world.put_group("floating", TrafficGroupSpec::new(VRID, [address])).await?;
+    let mut owner = world.wait_for_settled_owner(address).await?;
+    let connector = Connector::new((address, PORT).into(), NAME, ca.pem(), true)?.on(&world.client);
+    for is_upgraded in [true, false] {
+        let client = connector.connect().await?;
+        let path = if is_upgraded { "/length?delay_ms=3000" } else { "/length?delay_ms=60000" };
+        let (mut upload, response) = client.open(&client.head("POST", path, &[])).await?;
+        client.get("/").await?;
+        if is_upgraded {
+            world.cluster.nodes[owner].upgrade(LIMIT).await?;
+        }
+        owner = 1 - owner;
+        world.wait_for_heartbeats(owner).await?;
+        let to = world.cluster.nodes[owner].name();
+        let report = world.cluster.client().fail_over("floating", Some(to)).await?;
+        ensure!(report.moves[0].error.is_none(), "{report:?}");
+        upload.finish()?;
+        let response = read_response(response).await;
+        match is_upgraded {
+            true => ensure!(response?.status == 200),
+            // Not a stateless reset, which only a packet from the client would cause.
+            false => {
+                let why = client.quic.closed().await.to_string();
+                ensure!(response?.status == 503 && why.contains("closed by peer"), "{why}");
+            }
+        }
+        world.wait_for_holder(address, owner).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tier_in_mode_dr_keeps_migrating_clients_at_their_node() -> Result<()> {
     let traffic = NodeOptions::new(NodeRole::Traffic);
     let kernel = NodeOptions { kernel: Some(KernelDriver::Native), ..traffic.clone() };

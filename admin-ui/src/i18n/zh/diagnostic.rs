@@ -273,6 +273,11 @@ fn serving(problem: &ServingProblem) -> String {
         ServingProblem::NotListening { virtual_server, node, address, error } => {
             format!("虚拟服务器 {virtual_server}：节点 {node} 未监听 {address}：{error}")
         }
+        ServingProblem::Http3NotListening { virtual_server, node, address, error } => {
+            format!(
+                "虚拟服务器 {virtual_server}：节点 {node} 上 {address} 的客户端只能使用 TCP：{error}"
+            )
+        }
         ServingProblem::RevocationListEnded { virtual_server, date, ended_before_s } => format!(
             "虚拟服务器 {virtual_server}：证书吊销列表（CRL）已于 {date} 过期（{}前）；更新 crl_pem 之前，该 CA 签发的客户端证书都会被拒绝",
             span(*ended_before_s)

@@ -119,21 +119,28 @@ fn http3(site: Site) -> AnyView {
             .with(|server| server.as_ref().is_some_and(|it| it.spec.http.http3))
             .then_some(())?;
         let name = site.name.get_value();
-        let traffic = site.live.status.with(|it| summary::Reports::new(it.as_ref()).traffic(&name));
+        let (traffic, fault) = site.live.status.with(|status| {
+            let reports = summary::Reports::new(status.as_ref());
+            (reports.traffic(&name), reports.http3_fault(&name))
+        });
+        if let Some(fault) = fault {
+            return Some((fault, true));
+        }
         let (count, all) = (traffic.http3_requests_total, traffic.requests_total);
         let (part, total) = (format::count(count), format::count(all.max(count)));
-        Some(match (count, all) {
+        let share = match (count, all) {
             (0, 0) => say!("No requests yet", "尚无请求"),
             (0, _) => say!(
                 "Not used yet. Check that firewalls allow the UDP port.",
                 "尚未被使用。请确认防火墙已放行该 UDP 端口。"
             ),
-            _ => say!("{part} of {total} requests", "{total} 个请求中的 {part} 个"),
-        })
+            _ => say!("{part} of {total} requests", "{total} 个请求中有 {part} 个使用 HTTP/3"),
+        };
+        Some((share, false))
     });
-    let item = |text: String| {
+    let item = |(text, is_fault): (String, bool)| {
         view! {
-            <li class="way-stop">
+            <li class="way-stop" class:bad=is_fault>
                 <div><strong>"HTTP/3"</strong> " · UDP" <p class="quiet small">{text}</p></div>
             </li>
         }

@@ -144,17 +144,27 @@ fn push_conflicts(
     errors: &mut FieldErrors,
     includes_disabled: bool,
 ) {
-    let mut conflicts = BTreeMap::<&str, (SocketAddr, usize)>::new();
+    let mut conflicts = BTreeMap::<&str, (SocketAddr, usize, Transport)>::new();
     for (transport, span) in draft.spec.socket_spans() {
         for overlap in owners.overlaps(transport, span, &draft.name) {
             let listener = SocketAddr::new(span.address(), overlap.first);
-            conflicts.entry(overlap.owner).or_insert((listener, 0)).1 += overlap.port_count;
+            conflicts.entry(overlap.owner).or_insert((listener, 0, transport)).1 +=
+                overlap.port_count;
         }
     }
-    for (other, (listener, count)) in conflicts {
-        errors.at("/spec/addresses", "listener_conflict", || {
+    for (other, (listener, count, transport)) in conflicts {
+        // TCP ports come first, so only the UDP ports are taken.
+        let is_http3 = transport == Transport::Udp && draft.spec.has_http3();
+        let field = if is_http3 { "/spec/http/http3" } else { "/spec/addresses" };
+        errors.at(field, "listener_conflict", || {
             let server = Message::resource(Kind::VirtualServer, other);
             let conflict = match count - 1 {
+                _ if is_http3 => message!(
+                    "virtual_server.http3_conflict",
+                    "needs {listener} over UDP, where {server} already listens",
+                    server,
+                    listener
+                ),
                 0 => message!(
                     "virtual_server.listener_conflict",
                     "conflicts with {server}, which already listens on {listener}",

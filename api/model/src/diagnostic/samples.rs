@@ -201,6 +201,12 @@ fn serving() -> impl Iterator<Item = ServingProblem> {
             address: "10.0.0.1:80".to_owned(),
             error: error(),
         },
+        ServingProblem::Http3NotListening {
+            virtual_server: server(),
+            node: node(),
+            address: "10.0.0.1:443".to_owned(),
+            error: error(),
+        },
         ServingProblem::ScriptFailing {
             script: "flash-sale".to_owned(),
             node: node(),

@@ -39,6 +39,14 @@ diagnoses! {
             address: String,
             error: String,
         }
+        /// A node is not listening on the UDP port of a virtual server with HTTP/3. It does not advertise HTTP/3, and
+        /// clients use TCP.
+        Http3NotListening(Warning, "http3_not_listening") {
+            virtual_server: String,
+            node: String,
+            address: String,
+            error: String,
+        }
         /// A script has failed within the last minute. With `fail_closed` those clients were refused; with `fail_open`
         /// they were served without the script.
         ScriptFailing(Warning, "script_failing") {
@@ -179,7 +187,10 @@ impl Diagnosis for ServingProblem {
                 [only] => server(only),
                 _ => return cause.resource.clone(),
             },
-            Self::NotListening { virtual_server, node, .. } => server(virtual_server).on(node),
+            Self::NotListening { virtual_server, node, .. }
+            | Self::Http3NotListening { virtual_server, node, .. } => {
+                server(virtual_server).on(node)
+            }
             Self::ServerErrors { virtual_server, .. }
             | Self::RevocationListEnded { virtual_server, .. }
             | Self::RevocationListEnding { virtual_server, .. } => server(virtual_server),
@@ -230,6 +241,10 @@ impl fmt::Display for ServingProblem {
             Self::NotListening { virtual_server, node, address, error } => write!(
                 f,
                 "virtual server {virtual_server}: node {node} is not listening on {address}: {error}"
+            ),
+            Self::Http3NotListening { virtual_server, node, address, error } => write!(
+                f,
+                "virtual server {virtual_server}: clients of {address} on node {node} must use TCP: {error}"
             ),
             Self::ScriptFailing { script, node, fails_open, error } => {
                 let effect = if *fails_open { "served without it" } else { "refused" };

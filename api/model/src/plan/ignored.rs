@@ -1,9 +1,9 @@
-//! Warns of settings for another protocol than the virtual server's. They are valid, but have no effect.
+//! Warns of settings for a protocol that the virtual server does not use. They are valid, but have no effect.
 
 use super::Warning;
 use crate::config::{AnyDraft, Kind};
 use crate::message;
-use crate::spec::virtual_server::{HttpSettings, Protocol, TcpSettings, UdpSettings};
+use crate::spec::virtual_server::{HttpSettings, Protocol, QuicSettings, TcpSettings, UdpSettings};
 
 pub(super) fn warnings(draft: &AnyDraft) -> Vec<Warning> {
     let AnyDraft::VirtualServer(draft) = draft else { return Vec::new() };
@@ -29,7 +29,16 @@ pub(super) fn warnings(draft: &AnyDraft) -> Vec<Warning> {
         );
         Warning::about("settings_ignored", Kind::VirtualServer, &draft.name, message)
     };
-    ignored.map(warn).collect()
+    let is_quic_unused =
+        used == "http" && !spec.http.http3 && spec.http.quic != QuicSettings::default();
+    let quic = is_quic_unused.then(|| {
+        let message = message!(
+            "plan.quic_ignored",
+            "the http.quic settings have no effect unless http.http3 is set"
+        );
+        Warning::about("settings_ignored", Kind::VirtualServer, &draft.name, message)
+    });
+    ignored.map(warn).chain(quic).collect()
 }
 
 #[cfg(test)]
@@ -46,6 +55,8 @@ mod tests {
             ("tcp", "http", json!({ "via": false }), 1),
             ("tcp", "http", json!(HttpSettings::default()), 0),
             ("tcp", "udp", json!({ "responses": 0 }), 1),
+            ("https", "http", json!({ "quic": { "early_data": true } }), 1),
+            ("https", "http", json!({ "quic": { "early_data": true }, "http3": true }), 0),
         ] {
             let spec = json!({ "protocol": protocol, "addresses": [], section: settings });
             let draft =

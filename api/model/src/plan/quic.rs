@@ -31,8 +31,8 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         (count > 0).then(|| {
             let message = message!(
                 "plan.quic_server_id_missing",
-                "{pool} has members without a quic_server_id ({count}); their clients may reach \
-                 another member after an address change",
+                "quic_server_id is missing for {count} of the members of {pool}; their clients may \
+                 reach another member after an address change",
                 pool = Message::resource(Kind::Pool, &server.pool),
                 count
             );

@@ -273,8 +273,8 @@ pub struct MemberSpec {
     /// Settings of the pool that do not apply to this member. If empty, all of them apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub opt_out: Vec<PoolSetting>,
-    /// Server ID that the member puts in its QUIC connection IDs (1 to 65,535), unique within the pool. It is used by
-    /// virtual servers with `udp.quic_lb`. For a member that is a Ballast node, it is the node ID modulo 65,536.
+    /// Server ID that the member puts in its QUIC connection IDs, which for a Ballast node is its node ID modulo 65,536.
+    /// It is 1 to 65,535, unique within the pool, and used by virtual servers with `udp.quic_lb`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quic_server_id: Option<u16>,
     /// Administrative state of the member. If omitted, an existing member keeps its state and a new member is enabled.

@@ -56,7 +56,7 @@ pub(super) fn http3(
     has_body: bool,
 ) -> Option<ExplainHttp3> {
     let profile = server.tls.as_ref()?.of(client.server_name.as_deref());
-    let quic = (server.http.http3 && profile.allows_quic()).then_some(&server.http.quic)?;
+    let quic = (server.serves_http3() && profile.allows_quic()).then_some(&server.http.quic)?;
     let alt_svc = (quic.alt_svc_max_age_s > 0).then(|| {
         let mut value = Vec::new();
         push_alt_svc(&mut value, quic, client.port);

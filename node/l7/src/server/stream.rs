@@ -1,6 +1,10 @@
-//! The steps that HTTP/2 and HTTP/3 share between a stream's head and its exchange.
+//! The steps that HTTP/2 and HTTP/3 share before and after a stream's exchange.
+
+use std::future::poll_fn;
+use std::task::{Context, Poll};
 
 use ballast_telemetry::FailureReason;
+use ballast_workers::ConnectionGuard;
 
 use crate::codec::client_head::ClientHead;
 use crate::codec::request::RequestLimits;
@@ -9,6 +13,11 @@ use crate::session::Session;
 use crate::session::failure::Failure;
 use crate::session::record::Record;
 use crate::session::worker::HttpWorker;
+
+/// How long a client may take to accept an aborted response, or pause in a body that is discarded, in ms.
+pub(super) const REST_MS: u64 = 2_000;
+/// How long a request body is discarded after the response, in ms.
+const DRAIN_MAX_MS: u64 = 30_000;
 
 /// Why a request is refused without running the rules.
 pub(super) fn refusal(session: &Session, head: &ClientHead) -> Option<Failure> {
@@ -60,4 +69,20 @@ pub(super) fn count_failed(session: &Session, status: u16, failure: impl Into<Fa
     record.status = status;
     record.fail(failure.into());
     session.finish(&mut record);
+}
+
+/// Discards the rest of the request body after a complete response. Some clients ignore a response if the stream is
+/// reset right after it (curl 7.88, Chromium over HTTP/3), and others read it only after they have sent everything
+/// (Java 17). `discard` returns false at the end of the body.
+pub(super) async fn drain_request_body(
+    guard: &ConnectionGuard,
+    mut discard: impl FnMut(&mut Context<'_>) -> Poll<bool>,
+) {
+    let end_ms = guard.coarse_ms().saturating_add(DRAIN_MAX_MS);
+    while guard.coarse_ms() < end_ms {
+        guard.set_timeout_ms(REST_MS);
+        if guard.until_ended(poll_fn(&mut discard)).await != Ok(true) {
+            return;
+        }
+    }
 }

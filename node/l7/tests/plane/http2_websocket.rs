@@ -158,6 +158,24 @@ async fn a_websocket_does_not_hold_up_a_move_of_its_address_and_outlasts_it() {
 }
 
 #[tokio::test]
+async fn a_connection_opened_during_a_move_gets_its_first_response_before_goaway() {
+    let origin = Origin::start(|_, mut io| async move {
+        while io.message().await.is_some() {
+            io.send(ok("")).await;
+        }
+    })
+    .await;
+    let site = Site::start(&[origin.address]).await;
+    let _quiet = soon(site.plane.quiesce(&[site.address.ip()], QUIESCE_MAX)).await;
+    // The second client waits for its request while the first is served and closed.
+    let clients = [Client::connect(&site).await, Client::connect(&site).await];
+    for mut client in clients {
+        assert_eq!(client.get("/").await.status, 200);
+        soon(client.connection).await.unwrap().expect("an orderly end");
+    }
+}
+
+#[tokio::test]
 async fn a_member_that_has_not_understood_the_key_is_not_believed() {
     let origin = Origin::start(|_, mut io| async move {
         io.head().await.unwrap();

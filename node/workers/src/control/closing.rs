@@ -57,7 +57,7 @@ impl Control {
     }
 
     /// Closes UDP sockets at once whose clients go from HTTP/3 to layer 4 or the other way, because the handler that reads
-    /// them can't serve those. They are then opened anew.
+    /// them can't serve those. They are then reopened.
     pub(super) async fn replace_other_protocols(&mut self, desired: &Owners) {
         let wants_other = |listener: Listener, was_http: bool| {
             let any = (listener.0, any_address(listener.1));

@@ -238,3 +238,18 @@ async fn a_handshake_flood_gets_retries_and_little_in_return() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upload_can_be_finished_after_an_early_response() -> Result<()> {
+    let mut site = Site::start(1).await?;
+    site.spec["http"]["body_max_bytes"] = 1_000.into();
+    site.apply().await?;
+    let client = site.connector()?.connect().await?;
+    let head = client.head("POST", "/length", &[("content-length", "4000000")]);
+    let (mut upload, response) = client.open(&head).await?;
+    ensure!(read_response(response).await?.status == 413);
+    upload.write_all(&frame(DATA, &vec![0; 4_000_000])).await?;
+    upload.finish()?;
+    ensure!(upload.stopped().await?.is_none(), "Chromium would not deliver the response");
+    Ok(())
+}

@@ -105,6 +105,8 @@ async fn the_udp_port_follows_the_configuration() -> Result<()> {
     site.cluster
         .wait_for_status("the problem", LIMIT, |it| it.problems.iter().any(is_named))
         .await?;
+    let status = site.cluster.client().status().await?;
+    ensure!(status.diagnostics.iter().any(|it| it.code == "http3_not_listening"), "{status:?}");
     Ok(())
 }
 

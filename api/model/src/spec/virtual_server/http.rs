@@ -128,8 +128,8 @@ pub struct HttpSettings {
     pub http2: bool,
     /// Limits for each HTTP/2 or HTTP/3 client connection.
     pub http2_limits: Http2Limits,
-    /// Whether clients can use HTTP/3 (RFC 9114), for the `https` protocol only. The virtual server then also listens on
-    /// the UDP ports with the same numbers, and advertises them in an `Alt-Svc` header.
+    /// Whether clients of an `https` virtual server can use HTTP/3 on the same ports over UDP, which firewalls must
+    /// allow. Responses advertise it in an `Alt-Svc` header.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub http3: bool,
     /// QUIC settings, used if `http3` is set.

@@ -15,9 +15,10 @@ const ALT_SVC_MAX_AGE_MAX_S: u32 = 30 * 86_400;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct QuicSettings {
-    /// Whether returning clients can send requests before the handshake is complete (0-RTT). `GET`, `HEAD` and
-    /// `OPTIONS` requests without a body are forwarded at once with `Early-Data: 1` (RFC 8470). All others wait for the
-    /// handshake. Has no effect for server names that request client certificates.
+    /// Whether returning clients can send requests before the handshake is complete (0-RTT), at the risk that an attacker
+    /// makes a `GET` run twice. `GET`, `HEAD` and `OPTIONS` requests without a body are forwarded at once with
+    /// `Early-Data: 1` (RFC 8470). All others wait for the handshake. Has no effect for server names that request client
+    /// certificates.
     pub early_data: bool,
     /// When clients must prove their address with a Retry packet before the handshake, which costs one round trip.
     pub retry: QuicRetry,

@@ -1,4 +1,4 @@
-use http::{HeaderMap, Method, Request};
+use http::{HeaderMap, Request};
 
 use super::*;
 use crate::codec::http2::body::{Sender, decode_trailers};

@@ -152,7 +152,7 @@ impl IncomingBody {
 }
 
 /// Validates trailers. From a client, a framing field is an error. From a member, the exchange drops it.
-pub(super) fn decode_trailers(trailers: &HeaderMap, sender: Sender) -> Result<Headers, BodyFault> {
+pub(crate) fn decode_trailers(trailers: &HeaderMap, sender: Sender) -> Result<Headers, BodyFault> {
     let mut headers = Headers::new();
     for (name, value) in trailers {
         let (name, value) = (name.as_str().as_bytes(), value.as_bytes());

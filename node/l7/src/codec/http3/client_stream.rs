@@ -75,6 +75,11 @@ impl ClientStream {
         self.reset.set(Some(code));
     }
 
+    /// Whether QUIC has the whole response.
+    pub(crate) fn is_done(&self) -> bool {
+        self.state == State::Done
+    }
+
     /// Whether a response has begun and will not be completed.
     pub(crate) fn is_aborted(&self) -> bool {
         self.state == State::Sending

@@ -241,6 +241,16 @@ impl Incoming {
     }
 
     /// Why [`peek`](Self::peek) will return nothing more.
+    /// Discards the next bytes, without parsing them. Returns false at the end of the stream.
+    pub(crate) fn poll_discard(&mut self, cx: &Context<'_>) -> Poll<bool> {
+        if self.has_ended || self.fault.is_some() {
+            return Poll::Ready(false);
+        }
+        let read = ready!(self.streams.quic.poll_read(cx, self.id));
+        self.has_ended = read == Ok(None);
+        Poll::Ready(matches!(read, Ok(Some(_))))
+    }
+
     pub(super) fn fault(&self) -> Option<ReadFault> {
         self.fault
     }

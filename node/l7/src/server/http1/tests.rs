@@ -35,6 +35,7 @@ fn server(members: Vec<ballast_model::MemberSpec>) -> VirtualServer {
         rule_hits: None,
         tls: None,
         challenges: None,
+        is_http3_down: Arc::default(),
         hsts: None,
         connection_rules: None,
         connection_scripts: Default::default(),

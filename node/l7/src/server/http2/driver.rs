@@ -77,6 +77,7 @@ pub(super) struct Driver<'a, S: Stream, F> {
     reading: Pace,
     /// Whether streams have ended whose answers the client has not taken yet: nobody else looks after those.
     owes_answers: bool,
+    opened_ms: u64,
     accepted_count: u64,
     tally: Tally,
     sent: Rc<SentByStreams>,
@@ -101,6 +102,7 @@ impl<'a, S: Stream, F: Future<Output = ()>> Driver<'a, S, F> {
         let reading = Pace::of_reader(http, http.body_idle_timeout_ms);
         let inflows = wire.inflows();
         Self {
+            opened_ms: session.guard.coarse_ms(),
             session,
             wire,
             h2,

@@ -10,15 +10,10 @@ use crate::codec::client_head::ClientHead;
 use crate::codec::http2::client_stream::ClientStream;
 use crate::exchange::{Ending, Exchange, tunnel};
 use crate::io::peer::Link;
-use crate::server::stream::accept;
+use crate::server::stream::{REST_MS, accept, drain_request_body};
 use crate::session::Session;
 use crate::session::failure::Failure;
 use crate::session::record::Record;
-
-/// How long a client may take to accept an aborted response, or pause in a body that is discarded, in ms.
-const REST_MS: u64 = 2_000;
-/// How long a request body is discarded after the response, in ms.
-const DRAIN_MAX_MS: u64 = 30_000;
 
 /// A new stream.
 pub(super) struct Start {
@@ -43,7 +38,7 @@ pub(super) fn run_stream(mut start: Start) -> impl Future<Output = ()> {
         };
         match ending {
             Ending::KeepAlive | Ending::Close { .. } if stream.finish() => {
-                drain_request_body(stream, &session.guard).await;
+                drain_request_body(&session.guard, |cx| stream.poll_discard_request(cx)).await;
             }
             Ending::Tunnel(tunnel) => {
                 tunnel_count.set(tunnel_count.get() + 1);
@@ -54,18 +49,6 @@ pub(super) fn run_stream(mut start: Start) -> impl Future<Output = ()> {
         }
         if stream.is_aborted() {
             flush_aborted(stream, &session.guard).await;
-        }
-    }
-}
-
-/// Discards the rest of the request body after a complete response. Some clients ignore a response if the stream is
-/// reset right after it (curl 7.88), and others read it only after they have sent everything (Java 17).
-async fn drain_request_body(stream: &mut ClientStream, guard: &ConnectionGuard) {
-    let end_ms = guard.coarse_ms().saturating_add(DRAIN_MAX_MS);
-    while guard.coarse_ms() < end_ms {
-        guard.set_timeout_ms(REST_MS);
-        if guard.until_ended(poll_fn(|cx| stream.poll_discard_request(cx))).await != Ok(true) {
-            return;
         }
     }
 }

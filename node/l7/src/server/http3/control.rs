@@ -39,7 +39,7 @@ impl Control {
         self.own = self.own.or_else(|| quic.open_unidirectional());
         if let Some(id) = self.own.filter(|_| !self.unsent.is_empty()) {
             // `poll_receive` notices if the client has stopped it.
-            let _stopped = quic.poll_write(cx, id, &mut self.unsent);
+            let _stopped = quic.poll_write_urgent(cx, id, &mut self.unsent);
         }
     }
 

@@ -40,6 +40,8 @@ enum Waiting {
     Streams,
     /// The client, to acknowledge the last responses.
     Acknowledgments,
+    /// Its first request, although it should end. Clients do not retry a request if a new connection rejects it.
+    FirstRequest,
     Request,
     /// The client, to close.
     Close,
@@ -185,7 +187,10 @@ impl<'a, F: Future<Output = ()>> Driver<'a, F> {
             return stream.reset_with(code::REQUEST_REJECTED);
         }
         self.counts.add_request();
-        if self.accepted_count >= u64::from(limits.request_max_count)
+        // After a GOAWAY, Chromium fails the requests that are queued for a stream. So a burst may finish first.
+        let is_busy =
+            self.shared.quic.sending_count() > usize::from(limits.stream_max_count) / 2 + 2;
+        if self.accepted_count >= u64::from(limits.request_max_count) * (1 + u64::from(is_busy))
             || self.session.exceeded_limit().is_some()
             || !self.session.is_trusted
         {
@@ -213,9 +218,18 @@ impl<'a, F: Future<Output = ()>> Driver<'a, F> {
         }
     }
 
+    fn should_end(&self) -> bool {
+        self.session.guard.is_ending() || self.shared.quic.is_unwanted()
+    }
+
+    fn is_new(&self) -> bool {
+        self.accepted_count == 0
+            && self.session.guard.coarse_ms() < self.start_us / 1_000 + LEAVE_MS
+    }
+
     /// Keeps the deadline, and follows requests to end. Returns false if the connection must be closed now.
     fn keep_waiting(&mut self, cx: &Context<'_>) -> bool {
-        if self.session.guard.is_ending() || self.shared.quic.is_unwanted() {
+        if self.should_end() && !self.is_new() {
             self.leave();
         }
         let tunnel_count = self.shared.tunnel_count.get();
@@ -229,7 +243,9 @@ impl<'a, F: Future<Output = ()>> Driver<'a, F> {
             match (self.session.guard.check(cx), waiting) {
                 (Ok(()), _) => return !self.shared.quic.is_dismissed(),
                 (Err(Interrupted::Expired), Waiting::Streams) => self.shared.quic.ping(),
-                (Err(Interrupted::Expired), Waiting::Request) => self.leave(),
+                (Err(Interrupted::Expired), Waiting::FirstRequest | Waiting::Request) => {
+                    self.leave();
+                }
                 (Err(Interrupted::Expired), Waiting::Handshake) => {
                     self.record_loss(Lost::TimedOut);
                     return false;
@@ -250,6 +266,8 @@ impl<'a, F: Future<Output = ()>> Driver<'a, F> {
             (Waiting::Acknowledgments, server.http.body_idle_timeout_ms)
         } else if self.leaving_since_ms.is_some() {
             (Waiting::Close, LEAVE_MS)
+        } else if self.should_end() {
+            (Waiting::FirstRequest, LEAVE_MS)
         } else {
             (Waiting::Request, server.http.keep_alive_timeout_ms)
         };

@@ -17,7 +17,7 @@ use crate::codec::http3::client_stream::ClientStream;
 use crate::codec::http3::incoming::ReadFault;
 use crate::codec::http3::{code, head, is_safe_early};
 use crate::exchange::{Ending, Exchange, Refused, tunnel};
-use crate::server::stream::{accept, count_failed, nonce, refusal};
+use crate::server::stream::{accept, count_failed, drain_request_body, nonce, refusal};
 use crate::session::Session;
 use crate::session::failure::Failure;
 use crate::session::record::Record;
@@ -69,6 +69,8 @@ pub(super) fn run(mut start: Start) -> impl Future<Output = ()> {
             streams.tunnel_count.update(|count| count + 1);
             tunnel::run(session, stream, tunnel).await;
             streams.tunnel_count.update(|count| count - 1);
+        } else if stream.is_done() {
+            drain_request_body(&session.guard, |cx| stream.incoming.poll_discard(cx)).await;
         }
         if stream.is_aborted() {
             // A reset discards unsent data, so the client might not even see the status. Wait for one tick.
@@ -134,6 +136,7 @@ fn waits_for_end(method: &[u8], fields: &Headers) -> bool {
 async fn reject(session: &Session, stream: &mut ClientStream, start_us: u64, why: NoRequest) {
     let (code, failure) = match why {
         NoRequest::Fault(ReadFault::TooLarge) => {
+            session.counters.http3_request(false);
             let mut record = Record::new(start_us, start_us);
             record.describe_refused(session, [None; 3], Default::default());
             let failure = Failure::with_status(FailureReason::HeaderTooLarge, 431);

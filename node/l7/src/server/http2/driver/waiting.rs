@@ -16,6 +16,8 @@ use crate::session::Session;
 /// What a connection waits for; decides about its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Waiting {
+    /// Its first request, although it should end. Clients do not retry a request if a new connection rejects it.
+    FirstRequest,
     /// Another request.
     Idle,
     /// The rest of a header, which began then, in ms.
@@ -40,9 +42,15 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
             Waiting::Client
         } else if self.is_leaving {
             Waiting::Leave
+        } else if self.is_new() && self.session.guard.is_ending() {
+            Waiting::FirstRequest
         } else {
             Waiting::Idle
         }
+    }
+
+    fn is_new(&self) -> bool {
+        self.accepted_count == 0 && self.session.guard.coarse_ms() < self.opened_ms + LEAVE_MS
     }
 
     /// Keeps the deadline, and hears when the connection shall end.
@@ -54,7 +62,7 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
             false => self.session.guard.check(cx),
         };
         match checked {
-            Ok(()) if self.session.guard.is_ending() && !self.is_leaving => {
+            Ok(()) if self.session.guard.is_ending() && !self.is_leaving && !self.is_new() => {
                 self.leave();
                 cx.waker().wake_by_ref();
             }
@@ -75,7 +83,7 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
                     Waiting::Streams if self.windows.are_wide() => {
                         self.windows.rest(self.inflows.taken_bytes());
                     }
-                    Waiting::Idle | Waiting::Streams => self.leave(),
+                    Waiting::FirstRequest | Waiting::Idle | Waiting::Streams => self.leave(),
                     Waiting::Header(_) => self.break_off(FailureReason::HeaderTimeout),
                     Waiting::Client => self.break_off(FailureReason::Http2WindowStall),
                 }
@@ -102,6 +110,7 @@ impl<S: Stream, F: Future<Output = ()>> Driver<'_, S, F> {
         self.sent_bytes = self.wire.sent_bytes();
         let Session { server, guard, .. } = &*self.session;
         match waiting {
+            Waiting::FirstRequest => guard.set_deadline_ms(self.opened_ms + LEAVE_MS),
             // Who opens a connection is about to ask.
             Waiting::Idle if self.accepted_count == 0 => guard.set_timeout_ms(
                 server.http.keep_alive_timeout_ms.min(server.http.header_timeout_ms),

@@ -123,6 +123,7 @@ fn compile() -> Result<PathBuf> {
         .env("CARGO_ENCODED_RUSTFLAGS", build::flags(&[ERASED_VIEWS, RELOCATIONS]))
         // Every build of the same sources must make the same files.
         .env("CARGO_INCREMENTAL", "0")
+        .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .env_remove("RUSTFLAGS");
     toolchain.configure(&mut cargo);
     process::run(&mut cargo)?;

@@ -198,6 +198,7 @@ fn Navigation() -> impl IntoView {
         Kind::Monitor,
         Kind::Policy,
         Kind::Script,
+        Kind::WafRuleSet,
         Kind::Certificate,
         Kind::AcmeAccount,
         Kind::Region,
@@ -214,6 +215,9 @@ fn Navigation() -> impl IntoView {
         <nav class="sidebar" aria-label=t.navigation>
             {overview}
             {link("/measurements".to_owned(), Symbol::Measurements, either("Metrics", "监控"))}
+            <Show when=move || session.may(Role::Operator)>
+                {link("/security".to_owned(), Symbol::Security, either("Security", "安全"))}
+            </Show>
             <p class="nav-head">{either("Traffic", "流量")}</p>
             {link("/sites".to_owned(), Symbol::Language, either("Sites", "站点"))}
             {all(&traffic)}

@@ -27,6 +27,7 @@ pub(crate) fn begun(kind: Kind, taken: &[u8]) -> Value {
     let spec = match kind {
         Kind::Monitor => json!({ "type": "http", "http": {} }),
         Kind::Pool => json!({ "members": [{}] }),
+        Kind::WafRuleSet => json!({ "files": {} }),
         Kind::Script => json!({ "source": crate::script::EXAMPLE }),
         Kind::Token | Kind::User => json!({ "role": "viewer" }),
         Kind::TrafficGroup => json!({ "virtual_router_id": vrid, "addresses": [{}] }),

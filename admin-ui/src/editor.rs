@@ -11,6 +11,7 @@ mod fields;
 mod inputs;
 mod lists;
 mod policy;
+mod rule_files;
 mod rule_form;
 mod rule_table;
 mod script_test;

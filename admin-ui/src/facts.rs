@@ -17,6 +17,7 @@ pub(crate) fn fields(forms: &Forms, kind: Kind) -> Vec<&Field> {
             && !field.is_long()
             && !field.is_secret()
             && field.name != "use_password"
+            && kind != Kind::WafRuleSet
             && (kind != Kind::Script || field.name != "source")
             && !matches!(forms.resolve(&field.shape), Shape::Json | Shape::Object(_))
     };

@@ -92,6 +92,14 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
                 "地区是一组 IP 网段（IP 地址组），供策略匹配。",
             ],
         ),
+        Kind::WafRuleSet => (
+            ["WAF rule set", "WAF 规则集"],
+            ["WAF rule sets", "WAF 规则集"],
+            [
+                "A WAF rule set holds ModSecurity rules, such as the OWASP Core Rule Set. Virtual servers use it in their WAF filter.",
+                "WAF 规则集包含 ModSecurity 规则，例如 OWASP 核心规则集，供虚拟服务器的 WAF 过滤器使用。",
+            ],
+        ),
         Kind::Script => (
             ["script", "脚本"],
             ["Scripts", "脚本"],

@@ -15,8 +15,8 @@ use crate::i18n::{self, texts, words};
 use crate::live::Live;
 use crate::pages::{
     Account, Audit, Change, Changes, Enrol, Finding, HighAvailability, Map, NewSite, Nodes,
-    Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Settings, Sites, Tokens, User,
-    Users, VirtualServer, VirtualServers,
+    Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Security, Settings, Sites,
+    Tokens, User, Users, VirtualServer, VirtualServers,
 };
 
 words! {
@@ -49,6 +49,7 @@ pub(crate) enum ClusterPage {
     Map,
     Nodes,
     Numbers,
+    Security,
     Settings,
     Tokens,
     User,
@@ -91,6 +92,7 @@ fn cluster(page: ClusterPage) -> Drawn {
         ClusterPage::Map => view! { <Map /> }.into_any(),
         ClusterPage::Nodes => view! { <Nodes /> }.into_any(),
         ClusterPage::Numbers => view! { <Numbers /> }.into_any(),
+        ClusterPage::Security => view! { <Security /> }.into_any(),
         ClusterPage::Settings => view! { <Settings /> }.into_any(),
         ClusterPage::Tokens => view! { <Tokens /> }.into_any(),
         ClusterPage::User => view! { <User /> }.into_any(),

@@ -342,6 +342,8 @@ fn deed(action: &str, subject: &str) -> String {
             return say!("Created a token to replace {subject}", "创建了用于替换 {subject} 的令牌");
         }
         "purge_cache" => return say!("Purged the cache: {subject}", "清除了缓存：{subject}"),
+        "ban" => return say!("Banned a client: {subject}", "封禁了客户端：{subject}"),
+        "unban" => return say!("Lifted a ban: {subject}", "解除了封禁：{subject}"),
         "write_shared" => {
             return say!("Wrote to a shared table: {subject}", "写入了共享表：{subject}");
         }

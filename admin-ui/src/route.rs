@@ -102,6 +102,7 @@ fn page_at(path: &str) -> AnyView {
         ["nodes"] => Piece::Cluster(ClusterPage::Nodes),
         ["pools"] => Piece::Traffic(TrafficPage::Pools),
         ["pools", _] => Piece::Traffic(TrafficPage::Pool),
+        ["security"] => Piece::Cluster(ClusterPage::Security),
         ["settings"] => Piece::Cluster(ClusterPage::Settings),
         ["sites"] => Piece::Traffic(TrafficPage::Sites),
         ["tokens"] => Piece::Cluster(ClusterPage::Tokens),

@@ -5,6 +5,7 @@ action_groups:
   all:
     - acme_account
     - backup
+    - ban
     - cache_purge
     - certificate
     - cluster_info
@@ -28,4 +29,5 @@ action_groups:
     - traffic_group
     - user
     - virtual_server
+    - waf_rule_set
     - wait

@@ -38,6 +38,7 @@ pub fn proxy_protocol(data: &[u8]) {
 /// # Panics
 /// It has another meaning when it comes in pieces.
 pub fn client_hello(data: &[u8]) {
+    assert!(ballast_tls::ja4::of_records(data).is_none_or(|it| it.len() == 36));
     let Some((cut, input)) = cut_at(data) else { return };
     let whole = client_hello::parse(input);
     match client_hello::parse(&input[..cut]) {

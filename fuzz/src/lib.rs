@@ -20,12 +20,13 @@ pub mod ldap;
 pub mod packet;
 pub mod policy;
 pub mod vrrp;
+pub mod waf;
 
 /// A function of any bytes.
 pub type Target = fn(&[u8]);
 
 /// Every target by the name of its corpus.
-pub const TARGETS: [(&str, Target); 19] = [
+pub const TARGETS: [(&str, Target); 21] = [
     ("client_hello", layer4::client_hello),
     ("cookies", cookies::cookies),
     ("http1_chunks", http1::chunks),
@@ -45,6 +46,8 @@ pub const TARGETS: [(&str, Target); 19] = [
     ("policy_spec", policy::spec),
     ("proxy_protocol", layer4::proxy_protocol),
     ("vrrp", vrrp::advertisement),
+    ("waf_body", waf::body),
+    ("waf_rules", waf::rules),
 ];
 
 /// The first byte, which says where the rest is cut, and the rest.

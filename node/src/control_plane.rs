@@ -163,6 +163,9 @@ fn follow(shared: &Shared, store: &Store) -> TaskGroup {
     group.spawn("cache purge forwarding", |stop| {
         traffic::purges::forward(Arc::clone(&traffic.filters.purges), store.clone(), stop)
     });
+    group.spawn("security", |stop| {
+        traffic::security::maintain(Arc::clone(&traffic.filters.security), stop)
+    });
     group.spawn("shared table sync", |stop| {
         let (scripts, store) = (Arc::clone(&traffic.filters.scripts), store.clone());
         async move {

@@ -43,6 +43,7 @@ mod readiness;
 mod records;
 mod report;
 mod rule_hits;
+pub(crate) mod security;
 
 pub(crate) use follow::{follow, observe, settle};
 pub(crate) use measure::field_names;
@@ -103,7 +104,10 @@ impl Traffic {
         let pin_to_cpus = if config.pin_workers { machine::usable_cpus() } else { Vec::new() };
         let filters = Arc::new(config.filters.services());
         let limits = Arc::clone(&rate_limits);
-        filters.scripts.set_limiter(Arc::new(move |key, rate| limits.check_key(key, rate)));
+        let limiter: ballast_script::Limiter =
+            Arc::new(move |key, rate| limits.check_key(key, rate));
+        filters.scripts.set_limiter(Arc::clone(&limiter));
+        security::start(&filters, limiter, keys, &config.state_dir);
         let active_members_path = failback::path(&config.state_dir);
         let plane = DataPlane::start_with(
             DataPlaneConfig {

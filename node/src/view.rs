@@ -219,6 +219,8 @@ impl NodeView for View {
             members: traffic.map(Traffic::member_statuses).unwrap_or_default(),
             unavailable_roots: self.file_roots.unavailable(),
             scripts: self.scripts().map(ScriptStore::statuses).unwrap_or_default(),
+            waf_rule_sets: self.security().map(|it| it.rule_sets.statuses()).unwrap_or_default(),
+            defenses: self.security().map(|it| it.statuses(now_ms())).unwrap_or_default(),
             pool_outages: traffic.map(Traffic::pool_outages).unwrap_or_default(),
             virtual_servers: traffic.map(|t| t.plane.virtual_server_statuses()).unwrap_or_default(),
             raft,
@@ -400,6 +402,10 @@ impl NodeView for View {
 
     fn rule_hits(&self, query: &RuleHitsQuery) -> NodeRuleHits {
         self.traffic.as_ref().map(|traffic| traffic.rule_hits(query)).unwrap_or_default()
+    }
+
+    fn security(&self) -> Option<&ballast_security::SecurityStore> {
+        self.traffic.as_ref().map(|traffic| &*traffic.filters.security)
     }
 
     fn scripts(&self) -> Option<&ScriptStore> {

@@ -401,6 +401,18 @@ groups:
           summary: "Audit entries were removed before they reached syslog"
           description: "`ballastctl status` shows their indexes. Save the node logs for that period, which still list the requests. The alert clears after a day."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastauditentrieslost"
+      # Blocks are 4xx responses, so no other alert notices a false positive that breaks a site.
+      - alert: BallastWafBlocking
+        expr: |-
+          (sum by (job, cluster, virtual_server) (rate(ballast_security_blocked_total{layer="waf"}[2m])) > 0.2)
+          / sum by (job, cluster, virtual_server) (rate(ballast_waf_requests_total[2m])) > 0.2
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The WAF is blocking many requests to {{ $labels.virtual_server }}"
+          description: "Run `ballastctl waf proposals`. Many clients with the same match suggest a false positive."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastwafblocking"
       # A script that fails open causes no error responses, so no other alert notices it.
       - alert: BallastScriptFailing
         expr: |-

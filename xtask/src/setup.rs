@@ -42,6 +42,7 @@ pub(crate) fn run(purpose: Purpose) -> Result<()> {
         first.and(second)?;
         python::OPENAPI_PYTHON_CLIENT.install()?;
         python::AIOQUIC.install()?;
+        peers::install_trixie()?;
         // Without what updates it by itself: that brings an HTTP client with TLS.
         install_cargo_tool(
             "cargo-nextest",

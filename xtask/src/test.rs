@@ -192,6 +192,9 @@ fn with_programs(mut command: Command) -> Command {
         .env("BALLASTD", folder.join("ballastd"))
         .env("BALLASTCTL", folder.join("ballastctl"))
         .env("BALLAST_BIN_DIR", &folder);
+    if let Ok(root) = setup::peers::trixie_dir() {
+        command.env("BALLAST_TRIXIE_DIR", root);
+    }
     if let Ok(python) = python::AIOQUIC.path() {
         command.env("AIOQUIC_PYTHON", python);
     }

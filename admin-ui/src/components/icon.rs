@@ -41,6 +41,8 @@ pub(crate) enum Symbol {
     Scripts,
     Remove,
     Search,
+    Security,
+    Firewall,
     Settings,
     SignOut,
     ThemeDark,
@@ -74,6 +76,12 @@ impl Symbol {
             Self::Measurements => "M2 2v12h12M4.5 10.5 7 7l2.25 2L13.5 4",
             Self::Monitors => "M1.5 8.5h3l1.75-5 3 9 1.75-4h3.5",
             Self::Policies => "M2.5 2.5h4v4h-4ZM9.5 9.5h4v4h-4ZM4.5 6.5v5h5M6.5 4.5h7",
+            Self::Security => {
+                "M8 1.75 2.75 3.5v4c0 3.25 2 5.5 5.25 6.75 3.25-1.25 5.25-3.5 5.25-6.75v-4ZM8 5v3.5M8 10.5v.25"
+            }
+            Self::Firewall => {
+                "M2 3h12v10H2ZM2 6.3h12M2 9.7h12M8 3v3.3M5 6.3v3.4M11 6.3v3.4M8 9.7V13"
+            }
             Self::Scripts => "M5 4.5 1.5 8 5 11.5M11 4.5 14.5 8 11 11.5M9 3 7 13",
             Self::Regions => {
                 "M8 14.25S3 9.75 3 6.5a5 5 0 0 1 10 0c0 3.25-5 7.75-5 7.75ZM8 5a1.5 1.5 0 1 0 0 3 1.5 1.5 0 0 0 0-3"
@@ -156,6 +164,7 @@ pub(crate) fn symbol_of(kind: Kind) -> Symbol {
         Kind::Pool => Symbol::Pools,
         Kind::Region => Symbol::Regions,
         Kind::Script => Symbol::Scripts,
+        Kind::WafRuleSet => Symbol::Firewall,
         Kind::Token => Symbol::Tokens,
         Kind::TrafficGroup => Symbol::HighAvailability,
         Kind::User => Symbol::Users,

@@ -94,6 +94,7 @@ pub(super) fn control(place: Place) -> AnyView {
     match (state.kind, field.name.as_str()) {
         (Kind::Policy, "rules") => return rule_table(state),
         (Kind::Policy, "claims") => return claims(place),
+        (Kind::WafRuleSet, "files") => return super::rule_files::rule_files(place),
         (Kind::Script, "source") => return code(place),
         (Kind::Monitor, "use_password") => return stored_password(place),
         (Kind::TrafficGroup, "address")

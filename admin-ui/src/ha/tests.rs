@@ -56,6 +56,8 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
         pool_outages: Vec::new(),
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
+        waf_rule_sets: Vec::new(),
+        defenses: Vec::new(),
         virtual_servers: Vec::new(),
         ha: Some(HaStatus { groups, ..HaStatus::default() }),
     });

@@ -4,6 +4,7 @@ mod entries;
 mod script;
 mod shared_table;
 mod tabs;
+mod waf_rule_set;
 
 use ballast_model::diagnostic::Subject;
 use ballast_model::{Diagnostic, Kind, Problem};
@@ -96,6 +97,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
     let entries = match kind {
         Kind::CredentialSet => Some(entries::credentials(document_in(read))),
         Kind::Monitor => Some(entries::checked_members(name.clone())),
+        Kind::WafRuleSet => Some(waf_rule_set::card(name.clone(), document_in(read))),
         Kind::Script => Some(script::cards(name.clone(), document_in(read))),
         _ => None,
     };
@@ -186,7 +188,8 @@ fn document_in(read: RwSignal<Option<Read>>) -> Memo<Value> {
 
 fn text_of(kind: Kind, read: RwSignal<Option<Read>>) -> AnyView {
     let document = document_in(read);
-    let is_there = Memo::new(move |_| document.with(|document| !document.is_null()));
+    // A rule set is too large to copy as text.
+    let is_there = Memo::new(move |_| kind != Kind::WafRuleSet && !document.with(Value::is_null));
     view! {
         <Show when=move || is_there.get()>
             <Snippets kind document />

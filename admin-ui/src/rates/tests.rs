@@ -28,6 +28,8 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             pool_outages: Vec::new(),
             unavailable_roots: Vec::new(),
             scripts: Vec::new(),
+            waf_rule_sets: Vec::new(),
+            defenses: Vec::new(),
             virtual_servers: vec![VirtualServerStatus {
                 name: "www".to_owned(),
                 requests_total: *requests_total,

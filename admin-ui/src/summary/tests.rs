@@ -59,6 +59,8 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
             pool_outages: Vec::new(),
             unavailable_roots: Vec::new(),
             scripts: Vec::new(),
+            waf_rule_sets: Vec::new(),
+            defenses: Vec::new(),
             virtual_servers: Vec::new(),
         }),
         error: None,

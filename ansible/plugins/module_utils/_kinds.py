@@ -16,6 +16,7 @@ from ._options import (
     script,
     traffic_group,
     virtual_server,
+    waf_rule_set,
 )
 
 # What the API's paths call them.
@@ -35,6 +36,7 @@ PLURALS = {
     "traffic_group": "traffic-groups",
     "user": "users",
     "virtual_server": "virtual-servers",
+    "waf_rule_set": "waf-rule-sets",
 }
 # Those that a declaration may hold: the list where they stand, and their settings.
 DECLARED = {
@@ -49,4 +51,5 @@ DECLARED = {
     "script": ("scripts", script.OPTIONS),
     "traffic-group": ("traffic_groups", traffic_group.OPTIONS),
     "virtual-server": ("virtual_servers", virtual_server.OPTIONS),
+    "waf-rule-set": ("waf_rule_sets", waf_rule_set.OPTIONS),
 }

@@ -566,6 +566,58 @@ options:
                 description:
                   - The virtual server whose cache is purged. If omitted, the one that receives the request.
                 type: str
+          challenge:
+            description:
+              - >-
+                Browser challenge: requires a cookie, and a proof of work from busy clients.
+              - Requires clients to keep a cookie, and busy clients to solve a proof of work.
+            type: dict
+            suboptions:
+              cookie_requests_per_minute:
+                description:
+                  - >-
+                    Requests per minute that an address may send with the cookie alone (up to 1,000,000). Above that,
+                    it must solve a proof of work, which needs JavaScript. With 0, every client must.
+                  - The default is C(300).
+                type: int
+              difficulty_bits:
+                description:
+                  - Difficulty of the proof of work (8 to 24). Each bit doubles the time that a browser needs.
+                  - The default is C(18).
+                type: int
+              exempt_paths:
+                description:
+                  - >-
+                    Paths that are never challenged (up to 64). C(*) matches one segment, and a final C(**) matches
+                    the rest.
+                type: list
+                elements: str
+              exempt_user_agents:
+                description:
+                  - >-
+                    Clients whose C(User-Agent) contains one of these strings are never challenged (up to 64). Any
+                    client can send them.
+                type: list
+                elements: str
+              overload_rate_per_s:
+                description:
+                  - >-
+                    With C(when: overload), the virtual server also counts as overloaded above this many requests per
+                    second, on all nodes together (1 to 1,000,000).
+                type: int
+              validity_s:
+                description:
+                  - How long a passed challenge is valid, in seconds (60 to 30 days).
+                  - The default is C(86400).
+                type: int
+              when:
+                description:
+                  - When clients are challenged.
+                  - The default is C(always).
+                type: str
+                choices:
+                  - always
+                  - overload
           compression:
             description:
               - Compresses responses with gzip, Brotli or Zstandard.
@@ -707,7 +759,9 @@ options:
             choices:
               - cors
               - compression
+              - challenge
               - error_pages
+              - waf
               - basic_auth
               - api_key
               - forward_auth
@@ -1134,6 +1188,80 @@ options:
                       - The value that clients see.
                     type: str
                     required: true
+          waf:
+            description:
+              - >-
+                Web application firewall (WAF): inspects requests with ModSecurity rules, such as the OWASP Core Rule
+                Set.
+              - Inspects requests with a WAF rule set.
+            type: dict
+            suboptions:
+              allowed_methods:
+                description:
+                  - >-
+                    Request methods that CRS accepts (up to 64). If empty, the rule set decides; the CRS default is
+                    GET, HEAD, POST and OPTIONS.
+                type: list
+                elements: str
+              body_max_bytes:
+                description:
+                  - How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting uploaded files.
+                type: int
+              masked_parameters:
+                description:
+                  - >-
+                    Parameters and headers whose values are never recorded (up to 64), in addition to cookies and
+                    names such as C(password) and C(token).
+                type: list
+                elements: str
+              mode:
+                description:
+                  - Whether matching requests are only recorded, or blocked.
+                type: str
+                choices:
+                  - "off"
+                  - detect
+                  - block
+              on_large_body:
+                description:
+                  - What happens in C(block) mode to a body above either limit.
+                type: str
+                choices:
+                  - reject
+                  - inspect_prefix
+              paranoia_level:
+                description:
+                  - >-
+                    CRS paranoia level (1 to 4). Higher levels catch more attacks, with more false positives. If
+                    omitted, the rule set decides; the CRS default is 1.
+                type: int
+              response_max_bytes:
+                description:
+                  - >-
+                    How much of a text, HTML, XML or JSON response is buffered and inspected, in bytes (up to 4 MiB).
+                    With 0, only its status and headers are inspected.
+                type: int
+              rule_set:
+                description:
+                  - Name of the WAF rule set.
+                  - Required unless it is already set.
+                type: str
+              shadow_paranoia_level:
+                description:
+                  - >-
+                    A higher paranoia level (up to 4), whose matches are recorded but never block. Requires
+                    C(paranoia_level).
+                type: int
+              threshold:
+                description:
+                  - >-
+                    Anomaly score at which a request is blocked (1 to 100,000). If omitted, the rule set decides; the
+                    CRS default is 5, which is one critical match.
+                type: int
+              upload_max_bytes:
+                description:
+                  - How much of a multipart body is buffered, in bytes (1,024 to 32 MiB), including uploaded files.
+                type: int
       force_https:
         description:
           - Redirects all requests to HTTPS, for the C(http) protocol only. If omitted, requests are served normally.
@@ -1701,6 +1829,88 @@ options:
         share the pool; equal values are served in arrival order. UDP datagrams are never queued.
       - The default is C(0).
     type: int
+  security:
+    description:
+      - WAF exclusions and automatic bans.
+    type: dict
+    suboptions:
+      auto_ban:
+        description:
+          - Bans repeat offenders on all nodes.
+          - Bans an IPv4 address or an IPv6 /64 network that exceeds one of the limits. Set at least one.
+        type: dict
+        suboptions:
+          duration_s:
+            description:
+              - How long a ban lasts, in seconds (1 to 30 days).
+              - The default is C(600).
+            type: int
+          login_failure_statuses:
+            description:
+              - >-
+                Response statuses that mean a failed login at these paths. Use 200 if the application shows the form
+                again.
+              - The default is C(401, 403).
+            type: list
+            elements: int
+          login_failures:
+            description:
+              - >-
+                Failed logins within the window (1 to 1,000,000), at an authentication filter or at one of
+                C(login_paths).
+            type: int
+          login_paths:
+            description:
+              - Paths to which the application's login form is posted (up to 64). C(*) matches one segment.
+            type: list
+            elements: str
+          rate_limit_hits:
+            description:
+              - >-
+                Requests and connections that rate limits and C(source_limits) may refuse within the window (1 to
+                1,000,000).
+            type: int
+          waf_blocks:
+            description:
+              - Requests that the WAF may block within the window (1 to 1,000,000).
+            type: int
+          window_s:
+            description:
+              - The window for the limits, in seconds (1 to 86,400).
+              - The default is C(60).
+            type: int
+      exempt_sources:
+        description:
+          - Networks that are never banned or challenged (up to 1,024). Trusted proxies are never banned either.
+        type: list
+        elements: str
+      waf_exclusions:
+        description:
+          - >-
+            False positives that the WAF ignores (up to 1,000). They apply to the C(waf) filters of the virtual server
+            and of its rules.
+        type: list
+        elements: dict
+        suboptions:
+          host:
+            description:
+              - Only for this host name.
+            type: str
+          path:
+            description:
+              - Only for this path. C(*) matches one segment, and a final C(**) matches the rest.
+            type: str
+          rule_ids:
+            description:
+              - IDs of the rules (up to 64). If empty, all rules skip the target.
+            type: list
+            elements: int
+          target:
+            description:
+              - >-
+                A SecLang target, such as C(ARGS:text) or C(REQUEST_COOKIES:/^_ga/). If omitted, the rules do not run
+                at all.
+            type: str
   source_limits:
     description:
       - Connection limits per client IP address or subnet.

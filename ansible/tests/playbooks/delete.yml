@@ -17,6 +17,8 @@
       ballast.lb.policy: {name: shop, state: absent}
     - name: Delete a JWT provider
       ballast.lb.jwt_provider: {name: login, state: absent}
+    - name: Delete a WAF rule set
+      ballast.lb.waf_rule_set: {name: own, state: absent}
     - name: Delete a script
       ballast.lb.script: {name: tag, state: absent}
 

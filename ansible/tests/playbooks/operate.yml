@@ -119,6 +119,15 @@
         nodes: [lb1, lb2, witness]
         index: "{{ change.index }}"
 
+    - name: Ban a client and lift the ban, twice each
+      ballast.lb.ban:
+        virtual_server: site
+        network: 203.0.113.7
+        state: "{{ item.0 }}"
+      loop: [[present, true], [present, false], [absent, true], [absent, false]]
+      register: ban
+      failed_when: ban is failed or ban.changed != item.1
+
     - name: List connections on all nodes
       ballast.lb.connection_info:
         client: 203.0.113.0/24

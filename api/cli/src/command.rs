@@ -28,6 +28,7 @@ mod region;
 mod restore;
 mod schema;
 mod script;
+mod security;
 mod status;
 mod support_bundle;
 mod tail;
@@ -35,6 +36,7 @@ mod token;
 mod unconfirmed;
 mod user;
 mod validate;
+mod waf;
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -93,6 +95,10 @@ enum Command {
     Cache(cache::Cache),
     #[command(subcommand)]
     Script(script::Script),
+    #[command(subcommand)]
+    Security(security::Security),
+    #[command(subcommand)]
+    Waf(waf::Waf),
     Capture(capture::Capture),
     #[command(subcommand)]
     Certificate(certificate::Certificate),
@@ -202,6 +208,8 @@ impl Cli {
             Command::Audit(command) => command.run(&context).await,
             Command::Backup(command) => command.run(&context).await,
             Command::Cache(command) => command.run(&context).await,
+            Command::Security(command) => command.run(&context).await,
+            Command::Waf(command) => command.run(&context).await,
             Command::Script(command) => command.run(&context).await,
             Command::Capture(command) => command.run(&context).await,
             Command::Connections(command) => command.run(&context).await,

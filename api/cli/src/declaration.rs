@@ -293,10 +293,10 @@ impl Declaration {
         for it in &asked.taken {
             let Some(pointer) = within(&it.pointer) else { continue };
             // Code is not a secret, and a change to it must be reviewable.
-            if key == Kind::Script.field()
+            let is_script = key == Kind::Script.field()
                 && pointer == "/spec/source"
-                && it.text.contains("function")
-            {
+                && it.text.contains("function");
+            if is_script || (key == Kind::WafRuleSet.field() && pointer.starts_with("/spec/")) {
                 continue;
             }
             if pointer.contains("/request_headers/") && it.text.len() >= SECRET_MIN_BYTES {

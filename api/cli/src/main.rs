@@ -13,6 +13,7 @@ mod failure;
 mod output;
 mod plan;
 mod prompt;
+mod rule_files;
 mod settings;
 mod text;
 mod times;

@@ -46,6 +46,7 @@ mod packets;
 mod preserve;
 mod resources;
 mod script;
+mod security;
 mod server_test;
 mod sessions;
 mod sign_in;

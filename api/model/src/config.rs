@@ -24,6 +24,7 @@ use crate::spec::token::TokenSpec;
 use crate::spec::traffic_group::TrafficGroupSpec;
 use crate::spec::user::UserSpec;
 use crate::spec::virtual_server::VirtualServerSpec;
+use crate::spec::waf_rule_set::WafRuleSetSpec;
 use crate::validate::FieldErrors;
 
 mod acme;
@@ -374,6 +375,8 @@ kinds! {
     User, users, UserSpec, "user", "users";
     /// A frontend: the addresses and ports that clients connect to.
     VirtualServer, virtual_servers, VirtualServerSpec, "virtual-server", "virtual-servers";
+    /// Rule files for the web application firewall.
+    WafRuleSet, waf_rule_sets, WafRuleSetSpec, "waf-rule-set", "waf-rule-sets", serde(skip_serializing_if = "Table::is_empty");
 }
 
 // Written out: the derived one does not see names that come through a macro.
@@ -415,6 +418,7 @@ impl Kind {
                 | Self::Pool
                 | Self::Region
                 | Self::Script
+                | Self::WafRuleSet
                 | Self::TrafficGroup
                 | Self::VirtualServer
         )

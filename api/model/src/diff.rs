@@ -25,10 +25,10 @@ pub struct FieldDiff {
 }
 
 impl FieldDiff {
-    /// The lines of a script that were removed and added, each with its number. `None` for other fields.
+    /// The lines of a script or rule file that were removed and added, each with its number. `None` for other fields.
     pub fn changed_lines(&self) -> Option<[Vec<(usize, &str)>; 2]> {
         let texts = [self.before.as_ref()?.as_str()?, self.after.as_ref()?.as_str()?];
-        if self.pointer != "/spec/source" {
+        if self.pointer != "/spec/source" && !self.pointer.starts_with("/spec/files/") {
             return None;
         }
         let [mut old, mut new] = texts.map(|text| (1..).zip(text.lines()).collect::<Vec<_>>());

@@ -429,6 +429,13 @@ pub const ADDED: &[Added] = &[
         pointer: "/spec/members",
         is_used: |members| any_has(members, "/quic_server_id"),
     },
+    Added { since: OPERATIONS, kind: Kind::WafRuleSet, pointer: "/spec", is_used: |_| true },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::VirtualServer,
+        pointer: "/spec/security",
+        is_used: |_| true,
+    },
     // more ADDED
 ];
 

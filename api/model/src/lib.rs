@@ -42,6 +42,7 @@ pub mod resource;
 #[cfg(feature = "openapi")]
 mod schema;
 pub mod script;
+pub mod security;
 pub mod server_test;
 pub mod sign_in;
 pub mod spec;
@@ -107,6 +108,7 @@ pub use spec::pool::tls::PoolTls;
 pub use spec::pool::{AdminState, Algorithm, MemberSpec, PoolSpec};
 pub use spec::scope::{LabelSelector, Scope};
 pub use spec::script::{OnScriptError, ScriptLimits, ScriptSpec};
+pub use spec::security::{AutoBan, SecuritySettings, WafExclusion};
 pub use spec::tls::TlsVersion;
 pub use spec::tls::suite::{CipherSuite, KeyExchangeGroup};
 pub use spec::token::TokenSpec;
@@ -123,6 +125,7 @@ pub use spec::virtual_server::{
     RequestIdSettings, ServerTls, SniRoute, SourceLimits, SynCookies, TcpSettings, TlsPassthrough,
     TracingSettings, Transport, Tunnel, UdpSettings, UnknownName, UnmatchedName, VirtualServerSpec,
 };
+pub use spec::waf_rule_set::WafRuleSetSpec;
 pub use state::{
     Cluster, EndedSessions, JoinTicket, ProvisionalChange, Snapshot, State, UndoneChange,
 };

@@ -253,6 +253,25 @@ limits! {
         pub const SCRIPT_BODY_MAX_BYTES: u32 = 1024 * 1024;
     }
 
+    "WAF and bans" {
+        /// Maximum total size of a WAF rule set's files, in bytes.
+        pub const WAF_RULE_SET_MAX_BYTES: usize = 4 * 1024 * 1024;
+        /// Maximum files in a WAF rule set.
+        pub const WAF_FILE_MAX_COUNT: usize = 512;
+        /// Maximum `body_max_bytes` and `response_max_bytes` of a `waf` filter.
+        pub const WAF_BODY_MAX_BYTES: u32 = 4 * 1024 * 1024;
+        /// Maximum `upload_max_bytes` of a `waf` filter.
+        pub const WAF_UPLOAD_MAX_BYTES: u32 = 32 * 1024 * 1024;
+        /// Maximum WAF exclusions per virtual server.
+        pub const WAF_EXCLUSION_MAX_COUNT: usize = 1_000;
+        /// Maximum duration of a ban, in seconds.
+        pub const BAN_MAX_S: u32 = 30 * 86_400;
+        /// Maximum bans in a cluster. Automatic bans can use nine tenths of them.
+        pub const BAN_MAX_COUNT: usize = 100_000;
+        /// Maximum bans per virtual server. Automatic bans can use nine tenths of them.
+        pub const SERVER_BAN_MAX_COUNT: usize = 20_000;
+    }
+
     "History and audit" {
         /// Maximum length of a change note, in bytes.
         pub const NOTE_MAX_BYTES: usize = 1_024;

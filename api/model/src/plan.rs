@@ -23,6 +23,7 @@ use crate::spec::pool::{AdminState, PoolSpec};
 use crate::spec::script::ScriptSpec;
 use crate::spec::traffic_group::TrafficGroupSpec;
 use crate::spec::virtual_server::{Protocol, VirtualServerSpec};
+use crate::spec::waf_rule_set::WafRuleSetSpec;
 
 mod auth;
 mod cache;
@@ -76,6 +77,9 @@ pub struct Declaration {
     pub traffic_groups: Vec<Draft<TrafficGroupSpec>>,
     /// Virtual servers.
     pub virtual_servers: Vec<Draft<VirtualServerSpec>>,
+    /// WAF rule sets. Omitted when empty, for compatibility with older clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub waf_rule_sets: Vec<Draft<WafRuleSetSpec>>,
 }
 
 /// How a declaration is compared with what is there.
@@ -149,6 +153,7 @@ impl Declaration {
             scripts: drafts(&config.scripts),
             traffic_groups: drafts(&config.traffic_groups),
             virtual_servers: drafts(&config.virtual_servers),
+            waf_rule_sets: drafts(&config.waf_rule_sets),
         }
     }
 
@@ -168,6 +173,7 @@ impl Declaration {
             .chain(list(Kind::CredentialSet, self.credential_sets, AnyDraft::CredentialSet))
             .chain(list(Kind::JwtProvider, self.jwt_providers, AnyDraft::JwtProvider))
             .chain(list(Kind::Script, self.scripts, AnyDraft::Script))
+            .chain(list(Kind::WafRuleSet, self.waf_rule_sets, AnyDraft::WafRuleSet))
             .chain(list(Kind::Policy, self.policies, AnyDraft::Policy))
             .chain(list(Kind::AcmeAccount, self.acme_accounts, AnyDraft::AcmeAccount))
             .chain(list(Kind::Certificate, self.certificates, AnyDraft::Certificate))

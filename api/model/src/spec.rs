@@ -12,11 +12,13 @@ pub mod policy;
 pub mod pool;
 pub mod scope;
 pub mod script;
+pub mod security;
 pub mod tls;
 pub mod token;
 pub mod traffic_group;
 pub mod user;
 pub mod virtual_server;
+pub mod waf_rule_set;
 
 /// `true`, as a default for serde.
 fn yes() -> bool {

@@ -101,6 +101,12 @@ pub struct NodeStatus {
     /// The cost and errors of each script.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scripts: Vec<crate::script::ScriptStatus>,
+    /// The compiled WAF rule sets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waf_rule_sets: Vec<crate::security::WafRuleSetStatus>,
+    /// The virtual servers that are blocking or challenging clients.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub defenses: Vec<crate::security::DefenseStatus>,
     /// Traffic counters for each virtual server since this node started.
     pub virtual_servers: Vec<VirtualServerStatus>,
     /// The status of each JWT provider's keys on this node.

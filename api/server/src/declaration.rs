@@ -32,13 +32,14 @@ use pruning::Pruning;
 pub(crate) use pruning::some;
 
 /// What a declaration may hold, so that what is named stands before what names it.
-const DECLARED: [Kind; 11] = [
+const DECLARED: [Kind; 12] = [
     Kind::Monitor,
     Kind::Pool,
     Kind::Region,
     Kind::CredentialSet,
     Kind::JwtProvider,
     Kind::Script,
+    Kind::WafRuleSet,
     Kind::Policy,
     Kind::AcmeAccount,
     Kind::Certificate,

@@ -50,6 +50,7 @@ mod route;
 mod routes;
 mod scope;
 mod scripts;
+mod security;
 mod serve;
 mod server_test;
 mod sessions;
@@ -229,6 +230,11 @@ pub trait NodeView: Send + Sync + 'static {
     /// This node's hit counts of policy rules.
     fn rule_hits(&self, _query: &RuleHitsQuery) -> NodeRuleHits {
         NodeRuleHits::default()
+    }
+
+    /// The node's bans and attack statistics. A witness has none.
+    fn security(&self) -> Option<&ballast_security::SecurityStore> {
+        None
     }
 
     /// The node's scripts. A witness has none.

@@ -33,6 +33,9 @@ use ballast_model::packets::{PacketQuestion, PacketReport};
 use ballast_model::script::{
     ScriptTest, ScriptTestReport, SharedEntries, SharedWrite, SharedWriteReport,
 };
+use ballast_model::security::{
+    BanList, BanReport, BanRequest, SecurityReport, WafEventList, WafProposalList,
+};
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
 use ballast_model::sign_in::{
     ProviderTestReport, ProviderTestRequest, SignInOptions, TicketRequest,
@@ -43,7 +46,7 @@ use ballast_model::{
     AcmeAccountSpec, CertificateSpec, CredentialSetSpec, Declaration, Draft, IdentityProviderSpec,
     JwtProviderSpec, Kind, MemberSpec, MonitorSpec, NodeSpec, Plan, PolicySpec, PoolSpec, Problem,
     RegionSpec, Resource, ScriptSpec, TokenSpec, TrafficGroupSpec, UndoneChange, UserSpec,
-    VirtualServerSpec,
+    VirtualServerSpec, WafRuleSetSpec,
 };
 use serde_json::{Map, Value, json};
 use utoipa::OpenApi;
@@ -80,6 +83,7 @@ pub(crate) use text::DocumentText;
     Draft<PoolSpec>,
     Draft<RegionSpec>,
     Draft<ScriptSpec>,
+    Draft<WafRuleSetSpec>,
     Draft<TokenSpec>,
     Draft<UserSpec>,
     Draft<VirtualServerSpec>,
@@ -118,6 +122,7 @@ pub(crate) use text::DocumentText;
     Page<Resource<PoolSpec>>,
     Page<Resource<RegionSpec>>,
     Page<Resource<ScriptSpec>>,
+    Page<Resource<WafRuleSetSpec>>,
     Page<Resource<TokenSpec>>,
     Page<Resource<UserSpec>>,
     Page<Resource<VirtualServerSpec>>,
@@ -143,6 +148,7 @@ pub(crate) use text::DocumentText;
     Resource<PoolSpec>,
     Resource<RegionSpec>,
     Resource<ScriptSpec>,
+    Resource<WafRuleSetSpec>,
     Resource<TokenSpec>,
     Resource<UserSpec>,
     Resource<VirtualServerSpec>,
@@ -151,6 +157,12 @@ pub(crate) use text::DocumentText;
     CacheReport,
     PurgeReport,
     PurgeRequest,
+    BanList,
+    BanReport,
+    BanRequest,
+    SecurityReport,
+    WafEventList,
+    WafProposalList,
     ScriptTest,
     ScriptTestReport,
     SharedEntries,
@@ -410,6 +422,7 @@ pub(crate) fn schema_of(wrapper: &str, kind: Kind) -> Value {
         Kind::AcmeAccount => "AcmeAccountSpec",
         Kind::Certificate => "CertificateSpec",
         Kind::Script => "ScriptSpec",
+        Kind::WafRuleSet => "WafRuleSetSpec",
         Kind::CredentialSet => "CredentialSetSpec",
         Kind::IdentityProvider => "IdentityProviderSpec",
         Kind::JwtProvider => "JwtProviderSpec",

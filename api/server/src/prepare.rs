@@ -23,6 +23,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use crate::app::{App, sha256_hex};
 use crate::auth::{TOKEN_PREFIX, TOKEN_SHOWN_CHARS, password};
 use crate::failure::Answer;
+use crate::security::rule_sets;
 
 mod acme;
 mod credentials;
@@ -93,6 +94,7 @@ pub(crate) async fn prepare(
                 errors.within("tls", |errors| authorities("ca_pem", pem, errors));
             }
         }),
+        AnyDraft::WafRuleSet(draft) => rule_sets::prepare(config, draft, errors).await,
         AnyDraft::Script(draft) => crate::scripts::prepare(app, config, draft, errors).await,
         AnyDraft::Token(draft) => {
             let is_new = config.tokens.get(&draft.name).is_none();
@@ -103,6 +105,7 @@ pub(crate) async fn prepare(
             user(app, previous, &mut draft.spec).await?;
         }
         AnyDraft::VirtualServer(draft) => in_spec(draft, errors, |spec, errors| {
+            errors.within("security", |errors| rule_sets::check_exclusions(&spec.security, errors));
             if let Some(tls) = &spec.tls {
                 errors.within("tls", |errors| client_authorities(tls, errors));
             }

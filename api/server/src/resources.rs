@@ -200,6 +200,7 @@ fn pins(scope: &Scope, state: &State, draft: &AnyDraft) -> bool {
         | AnyDraft::Node(_)
         | AnyDraft::Region(_)
         | AnyDraft::Script(_)
+        | AnyDraft::WafRuleSet(_)
         | AnyDraft::TrafficGroup(_)
         | AnyDraft::VirtualServer(_) => false,
     }

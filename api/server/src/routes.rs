@@ -56,6 +56,7 @@ pub(crate) fn routes() -> Vec<Route> {
         (Kind::VirtualServer.plural(), vec![server_test::route()]),
         (Kind::VirtualServer.plural(), crate::cache::routes()),
         (Kind::Script.plural(), crate::scripts::routes()),
+        ("security", crate::security::routes()),
         ("sessions", of_sessions()),
         ("sign-in", identity::routes()),
         ("account", account::routes()),
@@ -296,12 +297,15 @@ fn of_kind(kind: Kind) -> Vec<Route> {
         | Kind::Pool
         | Kind::Region
         | Kind::Script
+        | Kind::WafRuleSet
         | Kind::TrafficGroup
         | Kind::VirtualServer => EDITOR,
         Kind::IdentityProvider | Kind::Node | Kind::Token | Kind::User => ADMIN,
     };
     let body_max_bytes = match kind {
-        Kind::CredentialSet | Kind::Policy | Kind::Region | Kind::Script => LARGE_BODY_MAX_BYTES,
+        Kind::CredentialSet | Kind::Policy | Kind::Region | Kind::Script | Kind::WafRuleSet => {
+            LARGE_BODY_MAX_BYTES
+        }
         _ => BODY_MAX_BYTES,
     };
     let parameters = if kind.is_declarable() { PROVISIONAL_WRITE } else { WRITE };

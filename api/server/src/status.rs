@@ -219,6 +219,7 @@ pub(crate) fn problems(
     problems.extend(listener_problems(nodes));
     problems.extend(crate::file_roots::problems(config, nodes));
     problems.extend(crate::scripts::problems(config, nodes));
+    problems.extend(crate::security::problems(nodes));
     problems.extend(server_errors::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
     problems.extend(certificate_problems(nodes, true));
@@ -488,6 +489,9 @@ impl Observed {
                 let mut providers = status.jwt_providers.iter();
                 json!({ "keys": providers.find(|provider| provider.name == name) })
             })),
+            AnyResource::WafRuleSet(_) => Some(per_node(
+                &|status| json!({ "rule_set": status.waf_rule_sets.iter().find(|it| it.name == name) }),
+            )),
             AnyResource::Script(_) => Some(per_node(
                 &|status| json!({ "script": status.scripts.iter().find(|script| script.name == name) }),
             )),

@@ -34,6 +34,13 @@ pub enum Buffered {
     Streamed,
 }
 
+/// Why only the beginning of a body was read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cut {
+    Limit,
+    Memory,
+}
+
 impl Context<'_> {
     /// Reads up to `max_bytes` of `body`. Afterward `body` still yields everything, so it can be forwarded.
     ///
@@ -48,10 +55,24 @@ impl Context<'_> {
         if body.length().is_some_and(|length| length > max_bytes as u64) {
             return self.overflow(overflow, Some(max_bytes));
         }
+        match self.peek(body, max_bytes).await? {
+            (content, None) => Ok(Buffered::Whole(content)),
+            (_, Some(cut)) => self.overflow(overflow, (cut == Cut::Limit).then_some(max_bytes)),
+        }
+    }
+
+    /// Reads the first `max_bytes` of `body`, which afterward still yields everything.
+    pub(crate) async fn peek(
+        &self,
+        body: &mut Body,
+        max_bytes: usize,
+    ) -> Result<(Bytes, Option<Cut>), Rejection> {
+        let whole_bytes =
+            body.length().and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
         let (mut content, mut reservations) = (Vec::new(), Vec::new());
         let mut events = VecDeque::new();
         let exceeded = loop {
-            let data = match body.next_event().await {
+            let mut data = match body.next_event().await {
                 Ok(BodyEvent::Data(data)) => data,
                 Ok(BodyEvent::End) => break None,
                 Ok(trailers) => {
@@ -63,19 +84,25 @@ impl Context<'_> {
                     return Err(rejection.with_detail(error.to_string()));
                 }
             };
-            let needed = content.len() + data.len();
-            if needed > content.capacity() && needed <= max_bytes {
-                let capacity = needed.max(content.capacity() * 2).max(STEP_BYTES).min(max_bytes);
+            let needed = (content.len() + data.len()).min(max_bytes);
+            if needed > content.capacity() {
+                let capacity = (content.capacity() * 2)
+                    .max(STEP_BYTES)
+                    .min(whole_bytes)
+                    .clamp(needed, max_bytes);
                 if let Some(reservation) = self.reserve(capacity - content.capacity()) {
                     reservations.push(reservation);
                     content.reserve_exact(capacity - content.len());
                 }
             }
-            if needed > content.capacity().min(max_bytes) {
-                events.push_back(BodyEvent::Data(data));
-                break Some((needed > max_bytes).then_some(max_bytes));
+            let has_memory = needed <= content.capacity();
+            if has_memory {
+                content.extend_from_slice(&data.split_to(needed - content.len()));
             }
-            content.extend_from_slice(&data);
+            if !data.is_empty() {
+                events.push_back(BodyEvent::Data(data));
+                break Some(if has_memory { Cut::Limit } else { Cut::Memory });
+            }
         };
         let content = Bytes::from(content);
         // Trailers need a framing without a length.
@@ -84,10 +111,7 @@ impl Context<'_> {
         events.push_front(BodyEvent::Data(content.clone()));
         *body =
             Body::new(Replay { events, rest: body.take(), _reservations: reservations }, length);
-        match exceeded {
-            None => Ok(Buffered::Whole(content)),
-            Some(limit) => self.overflow(overflow, limit),
-        }
+        Ok((content, exceeded))
     }
 
     /// `limit` is the limit that was exceeded, or `None` if memory is short.

@@ -130,6 +130,14 @@ pub struct Context<'a> {
     pub tls: Option<crate::Tls>,
     /// The claims of the JWT that a rule has verified. Only set if a script may read them.
     pub claims: Option<Rc<Claims>>,
+    /// The client's protocol, such as `HTTP/1.1` or `HTTP/2.0`.
+    pub protocol: &'static str,
+    /// The virtual server's security settings and state.
+    pub guard: Option<&'a Arc<ballast_security::Guard>>,
+    /// The client's JA4 fingerprint, if it was recorded.
+    pub fingerprint: Option<Rc<str>>,
+    /// How close the node is to its limits.
+    pub pressure_percent: u8,
     /// Whether a script has chosen the pool or member, so that the cache must not be used.
     pub(crate) is_rerouted: Cell<bool>,
     /// The request headers that scripts have set. They are part of the cache key.
@@ -160,6 +168,10 @@ impl<'a> Context<'a> {
             route: Route::default(),
             tls: None,
             claims: None,
+            protocol: "HTTP/1.1",
+            guard: None,
+            fingerprint: None,
+            pressure_percent: 0,
             is_rerouted: Cell::new(false),
             variant: std::cell::OnceCell::new(),
             host,

@@ -135,7 +135,7 @@ impl Filter for ErrorPagesFilter {
                 crate::transform::remove_byte_fields(headers);
                 BODY_FIELDS.iter().for_each(|name| headers.remove(name));
                 headers.set("Content-Type", &page.content_type);
-                response.body = content.into();
+                response.body = crate::with_block_id(content, headers).into();
             }
             Err(error) => *state = Some(error),
         }

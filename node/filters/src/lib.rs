@@ -27,6 +27,7 @@ mod testing;
 
 mod auth;
 mod cache;
+mod challenge;
 mod compression;
 mod cors;
 mod error_pages;
@@ -35,6 +36,7 @@ mod static_files;
 mod substitution;
 mod transform;
 mod url_mapping;
+mod waf;
 
 pub use auth::CredentialStore;
 pub use ballast_script::{ScriptStore, Tls};
@@ -46,3 +48,4 @@ pub use context::{Client, Context, Destination, FetchError, Host, Reservation, R
 pub use filter::{Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection};
 pub use registry::FilterSet;
 pub use services::Services;
+pub use waf::{BLOCK_ID_HEADER, InspectionThreads, with_block_id};

@@ -37,6 +37,8 @@ register! {
     ApiKey, api_key => crate::auth::ApiKeyFilter;
     ForwardAuth, forward_auth => crate::auth::ForwardAuthFilter;
     Lua, lua => crate::lua::LuaFilter;
+    Waf, waf => crate::waf::WafFilter;
+    Challenge, challenge => crate::challenge::ChallengeFilter;
 }
 
 /// The compiled filters of a virtual server or a rule.

@@ -14,6 +14,10 @@ pub struct Services {
     pub compression: std::sync::Arc<crate::CompressionCounters>,
     /// The compiled scripts, with their shared tables.
     pub scripts: std::sync::Arc<crate::ScriptStore>,
+    /// WAF rule sets, bans and attack statistics.
+    pub security: std::sync::Arc<ballast_security::SecurityStore>,
+    /// The threads on which the WAF inspects large messages.
+    pub inspection_threads: crate::InspectionThreads,
     /// The directories that files may be served from.
     pub directories: std::sync::Arc<crate::files::Directories>,
 }

@@ -73,6 +73,18 @@ pub(crate) enum Version {
     Http3,
 }
 
+impl Version {
+    /// The version as a request line would have it.
+    pub(crate) fn protocol(self, is_http_10: bool) -> &'static str {
+        match self {
+            Self::Http1 if is_http_10 => "HTTP/1.0",
+            Self::Http1 => "HTTP/1.1",
+            Self::Http2 => "HTTP/2.0",
+            Self::Http3 => "HTTP/3.0",
+        }
+    }
+}
+
 /// What a connection and its streams share.
 #[derive(Debug)]
 struct Shared {
@@ -158,6 +170,11 @@ impl Session {
         }
         facts.server_name = server_name.map(Rc::from);
         self.profile = Some(Arc::clone(profile));
+    }
+
+    /// Sets the JA4 fingerprint. It is dropped for a trusted proxy's requests, because it would be the proxy's.
+    pub(crate) fn set_fingerprint(&mut self, fingerprint: Option<String>) {
+        Rc::make_mut(&mut self.facts).fingerprint = fingerprint.map(Rc::from);
     }
 
     /// Whether requests are streams that share the connection.

@@ -177,7 +177,12 @@ impl Listener {
             }
         };
         let initial = Arc::clone(&endpoint.initial_crypto);
-        let crypto = ServerCrypto { initial, profiles, early_data: server.http.quic.early_data };
+        let crypto = ServerCrypto {
+            initial,
+            profiles,
+            early_data: server.http.quic.early_data,
+            records_fingerprint: server.guard.is_watching(),
+        };
         let mut config = ServerConfig::new(Arc::new(crypto), Arc::new(endpoint.ids.clone()));
         config.transport_config(Arc::new(transport(&server.http)));
         let (now, config) = (Instant::now(), Some(Arc::new(config)));
@@ -221,6 +226,7 @@ impl Listener {
 fn needs_retry(server: &VirtualServer, unvalidated_count: u32) -> bool {
     server.http.quic.retry == QuicRetry::Always
         || server.source_limits.is_some()
+        || server.guard.bans_automatically()
         || server.connection_rules.is_some()
         || !server.connection_scripts.is_empty()
         || unvalidated_count

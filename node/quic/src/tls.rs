@@ -28,6 +28,8 @@ const HELLO_MAX_BYTES: usize = 16 * 1024;
 pub struct Negotiated {
     /// The server name that the client asked for (SNI).
     pub server_name: Option<String>,
+    /// Its JA4 fingerprint, if the virtual server records them.
+    pub fingerprint: Option<String>,
     /// Whether it resumed a session.
     pub is_resumed: bool,
     /// The certificates that it presented.
@@ -50,6 +52,7 @@ pub(crate) struct ServerCrypto {
     pub(crate) initial: Arc<dyn crypto::ServerConfig>,
     pub(crate) profiles: Arc<TlsProfiles>,
     pub(crate) early_data: bool,
+    pub(crate) records_fingerprint: bool,
 }
 
 impl crypto::ServerConfig for ServerCrypto {
@@ -68,8 +71,15 @@ impl crypto::ServerConfig for ServerCrypto {
     ) -> Box<dyn crypto::Session> {
         let mut encoded = Vec::new();
         parameters.write(&mut encoded);
-        let (hello, tls, next_secrets) = Default::default();
-        Box::new(Handshake { settings: self, parameters: encoded, hello, tls, next_secrets })
+        let (hello, fingerprint, tls, next_secrets) = Default::default();
+        Box::new(Handshake {
+            settings: self,
+            parameters: encoded,
+            hello,
+            fingerprint,
+            tls,
+            next_secrets,
+        })
     }
 }
 
@@ -79,6 +89,7 @@ struct Handshake {
     parameters: Vec<u8>,
     /// The beginning of the ClientHello, until it is complete.
     hello: Vec<u8>,
+    fingerprint: Option<String>,
     tls: Option<ServerConnection>,
     next_secrets: Option<Secrets>,
 }
@@ -133,6 +144,7 @@ impl crypto::Session for Handshake {
         let tls = self.tls.as_ref()?;
         Some(Box::new(Negotiated {
             server_name: tls.server_name().map(str::to_owned),
+            fingerprint: self.fingerprint.clone(),
             is_resumed: tls.handshake_kind() == Some(HandshakeKind::Resumed),
             certificates: tls.peer_certificates().map(<[_]>::to_vec),
         }))
@@ -171,6 +183,9 @@ impl crypto::Session for Handshake {
         }
         let hello = std::mem::take(&mut self.hello);
         self.tls = Some(self.start(&hello)?);
+        if self.settings.records_fingerprint {
+            self.fingerprint = ballast_tls::ja4::of_quic(&hello);
+        }
         Ok(true)
     }
 

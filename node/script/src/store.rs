@@ -29,6 +29,7 @@ struct Entry {
 pub struct ScriptStore {
     by_name: ArcSwap<BTreeMap<String, Entry>>,
     limiter: OnceLock<Limiter>,
+    ban_table: OnceLock<Arc<SharedTable>>,
 }
 
 impl fmt::Debug for ScriptStore {
@@ -41,6 +42,11 @@ impl ScriptStore {
     /// Sets the rate limits that scripts use. Call it once, before the first update.
     pub fn set_limiter(&self, limiter: Limiter) {
         self.limiter.get_or_init(|| limiter);
+    }
+
+    /// Adds the bans to [`tables`](Self::tables), so that they are replicated and handed over in the same way.
+    pub fn set_ban_table(&self, table: Arc<SharedTable>) {
+        self.ban_table.get_or_init(|| table);
     }
 
     /// Compiles the scripts that have changed, and gives all of them their current regions.
@@ -103,10 +109,13 @@ impl ScriptStore {
         names.iter().map(find).collect()
     }
 
-    /// The shared table of each script, by its uid.
+    /// The shared table of each script by its uid, and the bans.
     pub fn tables(&self) -> BTreeMap<String, Arc<SharedTable>> {
         let by_name = self.by_name.load();
-        by_name.values().map(|it| (it.lasting.uid.clone(), Arc::clone(&it.lasting.table))).collect()
+        let own =
+            by_name.values().map(|it| (it.lasting.uid.clone(), Arc::clone(&it.lasting.table)));
+        own.chain(self.ban_table.get().map(|table| ("bans".to_owned(), Arc::clone(table))))
+            .collect()
     }
 
     /// The changes to each table, by uid, for the process that replaces this one. `positions` records what was exported,
@@ -118,7 +127,7 @@ impl ScriptStore {
             (records, *position) = table.changes(*position, usize::MAX);
             (uid, records)
         };
-        self.tables().into_iter().map(changes).collect()
+        self.tables().into_iter().map(changes).filter(|(_, records)| !records.is_empty()).collect()
     }
 
     /// Merges another process's [`export`](Self::export).

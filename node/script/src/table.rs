@@ -27,6 +27,26 @@ pub struct Record {
 }
 
 impl Record {
+    /// The key.
+    pub fn key(&self) -> &str {
+        &self.key
+    }
+
+    /// The value, or `null` for a deletion.
+    pub fn value(&self) -> &Value {
+        &self.value
+    }
+
+    /// When it was written, in ms since the Unix epoch.
+    pub fn written_at_ms(&self) -> u64 {
+        self.version.0
+    }
+
+    /// When it expires, in ms since the Unix epoch.
+    pub fn expires_at_ms(&self) -> u64 {
+        self.expires_at_ms
+    }
+
     /// From when its room may be reused, in ms since the Unix epoch.
     fn free_at_ms(&self) -> u64 {
         if self.value.is_null() { 0 } else { self.expires_at_ms }
@@ -72,7 +92,7 @@ impl SharedTable {
     }
 
     /// Sets how many keys it holds. Keys above a lowered capacity stay until they expire.
-    pub(crate) fn set_capacity(&self, capacity: usize) {
+    pub fn set_capacity(&self, capacity: usize) {
         self.lock().capacity = capacity;
     }
 
@@ -120,6 +140,11 @@ impl SharedTable {
         if is_news {
             let _counted = inner.put(record, now_ms);
         }
+    }
+
+    /// The position of the last change, or 0.
+    pub fn position(&self) -> u64 {
+        self.lock().last_position
     }
 
     /// Up to `max_count` changes after `position`, and the position of the last one.

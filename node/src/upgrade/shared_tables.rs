@@ -17,7 +17,7 @@ use crate::traffic::Traffic;
 pub(super) struct Sender(BTreeMap<String, u64>);
 
 impl Sender {
-    /// Packs what was not packed before. Returns `None` without scripts.
+    /// Packs what was not packed before. Returns `None` if there is nothing.
     pub(super) async fn pack(&mut self, traffic: Option<&Traffic>) -> Option<OwnedFd> {
         let (scripts, mut positions) = (Arc::clone(&traffic?.filters.scripts), self.0.clone());
         let packing = spawn_blocking(move || {

@@ -338,6 +338,15 @@ reasons! {
     /// The node is out of file descriptors, memory, ports or streams.
     Overload, Node, "overload", "503, closed",
         "Run `ballastctl status` to see which. Raise that limit, or add a node.";
+    /// The client is banned, by `security.auto_ban` or by an operator.
+    Banned, Client, "banned", "403, reset",
+        "`ballastctl security bans` shows why, and `ballastctl security unban` lifts the ban.";
+    /// The client had not passed the browser challenge.
+    Challenged, Client, "challenged", "403",
+        "Browsers continue by themselves. Exempt API clients and monitors.";
+    /// The WAF blocked the request or its response.
+    WafBlocked, Client, "waf_blocked", "403, 400, 413",
+        "Run `ballastctl waf show` with the block ID, which is in the response and in the access log.";
     /// A script with `on_error: fail_closed` raised an error, exceeded a limit or could not read a body.
     ScriptFailed, Configuration, "script_failed", "500, 413, 415, 502, reset",
         "Run `ballastctl get script NAME`, or see `detail` in the access log.";

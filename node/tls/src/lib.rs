@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 pub mod fault;
+pub mod ja4;
 pub mod leaf;
 pub mod member;
 pub mod ocsp;

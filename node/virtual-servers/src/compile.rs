@@ -75,7 +75,7 @@ struct Sources {
     route_pool_ids: Vec<u64>,
     /// Of the regions that connection rules reference.
     region_versions: Vec<(u64, u64)>,
-    script_revisions: Vec<u64>,
+    program_revisions: Vec<u64>,
     /// Uid and revision of each certificate.
     certificates: Vec<(String, u64)>,
     /// Of the answers to authorities.
@@ -155,6 +155,7 @@ impl Compiler {
         if have_policies_changed {
             let unseal = |sealed: &_| (self.unseal)(sealed).ok();
             self.filter_services.scripts.update(config, &unseal, &|it| self.policies.region(it));
+            self.filter_services.security.rule_sets.update(config);
         }
         let is_same = !have_policies_changed
             && self.source.as_ref().is_some_and(|(servers, certificates)| {
@@ -210,6 +211,7 @@ impl Compiler {
     fn forget(&mut self, config: &Config) {
         let uids = config.virtual_servers.iter().map(|server| server.uid.as_str()).collect();
         self.counters.retain(&uids);
+        self.filter_services.security.retain(|uid| uids.contains(uid));
         self.forget_certificates(config);
     }
 
@@ -506,7 +508,7 @@ impl Compiler {
         let filter_pools = filters::pools(config, &server.spec.http.filters, &self.pool_slots);
         Sources {
             revision: server.revision,
-            script_revisions: filters::script_revisions(config, &server.spec),
+            program_revisions: filters::program_revisions(config, &server.spec),
             pool_id: pool.id,
             region_versions: regions
                 .filter_map(|name| self.policies.region_version(name))
@@ -557,6 +559,7 @@ impl Compiler {
                 self.policies.region(name)
             }),
             connection_scripts: ConnectionScripts::default(),
+            guard: Arc::new(self.filter_services.security.guard(server)),
             source_limits: spec.source_limits.is_set().then(|| spec.source_limits.clone()),
             priority: spec.priority,
             queue_priority: spec.queue_priority,

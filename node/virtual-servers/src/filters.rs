@@ -66,9 +66,12 @@ pub(crate) fn pools(
     pools
 }
 
-/// The revisions of the scripts that `server` itself references.
-pub(crate) fn script_revisions(config: &Config, server: &VirtualServerSpec) -> Vec<u64> {
+/// The revisions of the scripts and the WAF rule set that `server` itself references.
+pub(crate) fn program_revisions(config: &Config, server: &VirtualServerSpec) -> Vec<u64> {
     let names = server.http.filters.lua.iter().flat_map(|lua| &lua.scripts);
     let names = names.chain(&server.connection_scripts);
-    names.filter_map(|name| Some(config.scripts.get(name)?.revision)).collect()
+    let rule_set =
+        server.http.filters.waf.as_ref().and_then(|it| config.waf_rule_sets.get(&it.rule_set));
+    let scripts = names.filter_map(|name| Some(config.scripts.get(name)?.revision));
+    scripts.chain(rule_set.map(|it| it.revision)).collect()
 }

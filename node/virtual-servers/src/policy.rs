@@ -13,7 +13,7 @@ use ballast_model::config::Table;
 use ballast_model::spec::policy::Secrets;
 use ballast_model::{
     Config, JwtProviderSpec, Kind, PolicySpec, RegionSpec, Resource, ScriptSpec, Spec,
-    VirtualServerSpec,
+    VirtualServerSpec, WafRuleSetSpec,
 };
 use ballast_policy::{CompiledPolicy, CompiledRegion, PoolIndex};
 
@@ -96,7 +96,7 @@ pub(crate) struct SetSources {
     /// The same, and until when it has the networks that it has.
     regions: Vec<(String, u64, u64)>,
     providers: Vec<String>,
-    script_revisions: Vec<u64>,
+    program_revisions: Vec<u64>,
     /// The identity headers of the virtual server's own filters, which rules can disable.
     identity_headers: Vec<String>,
     pools: Vec<u64>,
@@ -126,7 +126,13 @@ struct KnownRegion {
     compiled: CompiledRegion,
 }
 
-type Source = (Table<PolicySpec>, Table<RegionSpec>, Table<JwtProviderSpec>, Table<ScriptSpec>);
+type Source = (
+    Table<PolicySpec>,
+    Table<RegionSpec>,
+    Table<JwtProviderSpec>,
+    Table<ScriptSpec>,
+    Table<WafRuleSetSpec>,
+);
 
 /// What a policy names, so that ten thousand rules are walked once for each revision.
 #[derive(Debug)]
@@ -145,12 +151,15 @@ impl PolicyStore {
     ) -> bool {
         self.found.clear();
         let is_same = !self.is_due(now_ms)
-            && self.source.as_ref().is_some_and(|(policies, regions, providers, scripts)| {
-                scripts.is_same(&config.scripts)
-                    && policies.is_same(&config.policies)
-                    && regions.is_same(&config.regions)
-                    && providers.is_same(&config.jwt_providers)
-            });
+            && self.source.as_ref().is_some_and(
+                |(policies, regions, providers, scripts, rule_sets)| {
+                    scripts.is_same(&config.scripts)
+                        && rule_sets.is_same(&config.waf_rule_sets)
+                        && policies.is_same(&config.policies)
+                        && regions.is_same(&config.regions)
+                        && providers.is_same(&config.jwt_providers)
+                },
+            );
         if is_same {
             return false;
         }
@@ -173,6 +182,7 @@ impl PolicyStore {
             config.regions.clone(),
             config.jwt_providers.clone(),
             config.scripts.clone(),
+            config.waf_rule_sets.clone(),
         ));
         true
     }
@@ -226,9 +236,14 @@ impl PolicyStore {
                     let until_ms = self.regions.get(&name).map_or(0, |region| region.until_ms);
                     sources.regions.extend(region.map(|r| (r.uid.clone(), r.revision, until_ms)));
                 }
+                Kind::WafRuleSet => {
+                    sources
+                        .program_revisions
+                        .extend(config.waf_rule_sets.get(&name).map(|it| it.revision));
+                }
                 Kind::Script => {
                     let Some(script) = config.scripts.get(&name) else { continue };
-                    sources.script_revisions.push(script.revision);
+                    sources.program_revisions.push(script.revision);
                     let slots = script.spec.pools.iter().filter_map(|name| pools.get(name));
                     sources.pools.extend(slots.map(|slot| slot.id));
                 }

@@ -57,6 +57,11 @@ impl PressureLevel {
         shed_at < 100 && self.0.load(Relaxed) >= shed_at
     }
 
+    /// The last measurement.
+    pub fn percent(&self) -> u8 {
+        self.0.load(Relaxed)
+    }
+
     /// Notes what was measured; what it was before.
     pub fn set(&self, percent: u8) -> u8 {
         self.0.swap(percent, Relaxed)

@@ -73,6 +73,8 @@ pub struct VirtualServer {
     pub connection_rules: Option<ConnectionRules>,
     /// The scripts that run for each new connection.
     pub connection_scripts: ConnectionScripts,
+    /// Its bans, WAF exclusions and attack statistics.
+    pub guard: Arc<ballast_security::Guard>,
     /// The limits per source, if any is set.
     pub source_limits: Option<SourceLimits>,
     /// How important its traffic is when the node is overloaded.
@@ -88,8 +90,33 @@ impl VirtualServer {
         self.http.http3 && !self.is_http3_down.load(Ordering::Relaxed)
     }
 
-    /// Why a connection from `client` would be refused by a connection rule or script, for `explain`.
+    /// Refuses a banned client.
+    ///
+    /// # Errors
+    /// It is banned.
+    #[inline]
+    pub fn check_ban(&self, client: std::net::IpAddr) -> Result<(), FailureReason> {
+        self.guard.ban(client, ballast_clock::now_ms).map_or(Ok(()), |_| Err(FailureReason::Banned))
+    }
+
+    /// Counts a refused connection toward the security report and automatic bans.
+    pub fn note_refusal(&self, client: std::net::IpAddr, reason: FailureReason) {
+        let now_ms = ballast_clock::now_ms();
+        self.guard.refused(
+            reason,
+            0,
+            &ballast_security::Refusal { client, target: b"", fingerprint: "", now_ms },
+        );
+    }
+
+    /// Why a connection from `client` would be refused by a ban, connection rule or script, for `explain`.
     pub fn explain_refusal(&self, client: std::net::IpAddr) -> Option<(FailureReason, String)> {
+        if let Some((cause, left_s)) = self.guard.ban(client, ballast_clock::now_ms) {
+            return Some((
+                FailureReason::Banned,
+                format!("{client} is banned for another {left_s} s ({cause})"),
+            ));
+        }
         if let Some(rules) = &self.connection_rules
             && let Err(reason) = rules.check(client)
         {

@@ -53,6 +53,7 @@ impl Shared {
     ) -> Result<(Admission, OpenCount), FailureReason> {
         let Accepted { slot, server, peer } = accepted;
         // First, so that denied clients use up no limit.
+        server.check_ban(peer.ip())?;
         if let Some(rules) = &server.connection_rules {
             let proxies = server.accept_proxy_protocol.as_ref();
             if proxies.is_none_or(|it| announce::is_expected(it, peer.ip()) != Ok(true)) {

@@ -82,7 +82,10 @@ impl Connection {
             .and_then(|()| self.server.connection_scripts.check(self.peer)),
             Ok(Announced::Client { source, destination }) => {
                 (self.peer, self.local) = (source, destination);
-                let counted = open.count_source(group, &self.server, source);
+                let counted = self
+                    .server
+                    .check_ban(source.ip())
+                    .and_then(|()| open.count_source(group, &self.server, source));
                 counted.map(|excess| self.admission.excess = excess)
             }
             Err(reason) => Err(reason),

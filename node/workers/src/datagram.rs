@@ -150,8 +150,10 @@ impl SessionAdmission {
         let admit = |counted| {
             Ok((counted, self.shared.admit(&Accepted { slot: &slot, server, peer }, worker)?))
         };
-        let (counted, (admission, mut open)) =
-            counted.and_then(admit).inspect_err(|reason| self.count_refused(&counters, *reason))?;
+        let (counted, (admission, mut open)) = counted.and_then(admit).inspect_err(|reason| {
+            self.count_refused(&counters, *reason);
+            server.note_refusal(peer.ip(), *reason);
+        })?;
         open.count(&counters);
         let WorkerContext { connections, clock, .. } = &*self.context;
         let guard = connections.open_at(slot.id, local, clock);

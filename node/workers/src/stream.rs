@@ -41,7 +41,15 @@ pub struct ClientStream {
     state: State,
     end_follows: bool,
     has_received: bool,
+    /// The first bytes that were read, while they are being recorded.
+    recording: Option<Box<Recording>>,
 }
+
+/// Enough for a TLS ClientHello.
+const RECORDING_MAX_BYTES: usize = 16 * 1024;
+
+#[derive(Debug, Default)]
+struct Recording(Vec<u8>);
 
 #[derive(Debug)]
 enum State {
@@ -56,7 +64,17 @@ impl ClientStream {
     /// A connection as it was accepted; it must be non-blocking.
     pub fn new(stream: std::net::TcpStream) -> Self {
         let state = State::Fresh(stream, UNREGISTERED_MAX_COUNT);
-        Self { state, end_follows: false, has_received: false }
+        Self { state, end_follows: false, has_received: false, recording: None }
+    }
+
+    /// Starts keeping a copy of the first bytes that are read.
+    pub fn record(&mut self) {
+        self.recording = Some(Box::default());
+    }
+
+    /// Stops recording, and returns the bytes.
+    pub fn take_recording(&mut self) -> Option<Vec<u8>> {
+        self.recording.take().map(|recording| recording.0)
     }
 
     /// Notes that the connection is ended as soon as what is written next has been taken: what does not
@@ -198,6 +216,11 @@ impl AsyncRead for ClientStream {
             }
         }
         self.has_received |= buffer.filled().len() > before;
+        if let Some(recording) =
+            self.recording.as_mut().filter(|it| it.0.len() < RECORDING_MAX_BYTES)
+        {
+            recording.0.extend_from_slice(&buffer.filled()[before..]);
+        }
         Poll::Ready(Ok(()))
     }
 }

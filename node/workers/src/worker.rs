@@ -445,6 +445,7 @@ impl Worker {
     /// Answers a refused client if its protocol has an answer for that. Otherwise the connection is reset, because a
     /// client could take a plain close for an empty response.
     fn refuse(&self, stream: ClientStream, refused: &Refused) {
+        refused.server.note_refusal(refused.peer.ip(), refused.reason);
         self.shared.events.refused.fetch_add(1, Ordering::Relaxed);
         // The clock stands still while no connection is open.
         self.context.clock.tick();

@@ -31,6 +31,7 @@ pub mod arp_watch;
 pub mod capture;
 pub mod certificates;
 pub mod cluster;
+pub mod crs;
 pub mod ctl;
 pub mod decapsulate;
 pub mod exchange;
@@ -48,6 +49,7 @@ pub mod process;
 pub mod programs;
 pub mod tcp_packet;
 pub mod topology;
+pub mod unpacked;
 pub mod wait;
 
 pub use arp_watch::ArpWatch;

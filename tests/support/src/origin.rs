@@ -8,6 +8,7 @@
 //! | `?delay_ms=N` | after N ms |
 //! | `?status=N` | with that status |
 //! | `?close` | with `Connection: close` |
+//! | `?html` | with `Content-Type: text/html` |
 //! | `/echo` | the request's body, streamed back |
 //! | `/length` | how many bytes the request's body had, in decimal |
 //! | `/headers` | the request's method, target and header fields as JSON |
@@ -269,6 +270,9 @@ async fn answer(mut request: Request<Incoming>, state: &State) -> Response<Body>
     };
     if let Some(status) = query.number("status").and_then(|n| u16::try_from(n).ok()) {
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::OK);
+    }
+    if query.has("html") {
+        response.headers_mut().insert("content-type", HeaderValue::from_static("text/html"));
     }
     if query.has("close") {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));

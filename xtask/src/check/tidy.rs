@@ -24,6 +24,7 @@ const PURE_CRATES: &[(&str, &str)] = &[
     ("ballast-policy", "node/policy/src/"),
     ("ballast-timeline", "node/timeline/src/"),
     ("ballast-vrrp", "node/vrrp/src/"),
+    ("ballast-waf", "node/waf/src/"),
 ];
 
 /// What pure crates may not depend on, not even through others.

@@ -56,6 +56,12 @@ const PACKAGES: &[Package] = &[
         purpose: Purpose::Bench,
         probe: Probe::File("/usr/lib/nginx/modules/ngx_http_lua_module.so"),
     },
+    Package {
+        name: "modsecurity-crs",
+        purpose: Purpose::Bench,
+        probe: Probe::File("/etc/modsecurity/crs/crs-setup.conf"),
+    },
+    program("fossil", Purpose::Test, "fossil"),
     program("wrk", Purpose::Bench, "wrk"),
     program("strace", Purpose::Bench, "strace"),
     program("valgrind", Purpose::Bench, "valgrind"),

@@ -1,4 +1,4 @@
-//! Unpacks the current HAProxy, nginx, Caddy and curl from Debian's development suites, for `bench l7`.
+//! Unpacks programs from newer Debian suites: current peers for benchmarks, and stable ones for tests.
 //!
 //! Invariant: nothing is installed. apt gets a private state, and the programs run with their own C library.
 
@@ -12,17 +12,24 @@ use crate::process::{self, Step};
 use crate::workspace;
 
 const SUITES: [&str; 2] = ["sid", "experimental"];
-const PACKAGES: [&str; 6] =
-    ["haproxy", "nginx", "libnginx-mod-stream", "libnginx-mod-http-lua", "caddy", "curl"];
+const PACKAGES: [&str; 7] = [
+    "haproxy",
+    "nginx",
+    "libnginx-mod-stream",
+    "libnginx-mod-http-lua",
+    "libnginx-mod-http-modsecurity",
+    "caddy",
+    "curl",
+];
 /// The newest HAProxy branch is in experimental. Everything else comes from sid.
 const PREFERENCES: &str = "Package: haproxy\nPin: release a=experimental\nPin-Priority: 990\n";
 
 /// Returns the root of the unpacked packages, or `None` if they cannot be downloaded.
 pub(crate) fn current() -> Result<Option<PathBuf>> {
     // Change the name with `PACKAGES`, so that an earlier download is not reused.
-    let root = workspace::tools_dir()?.join("peers-3");
+    let root = workspace::tools_dir()?.join("peers-4");
     if !root.is_dir()
-        && let Err(error) = download(&root)
+        && let Err(error) = download(&root, &SUITES, &PACKAGES)
     {
         eprintln!("  cannot download the current peers; using the installed versions: {error:#}");
         return Ok(None);
@@ -31,8 +38,23 @@ pub(crate) fn current() -> Result<Option<PathBuf>> {
     Ok(Some(root))
 }
 
-fn download(root: &Path) -> Result<()> {
-    let step = Step::start(format!("current peers from Debian sid: {}", PACKAGES.join(", ")));
+/// Where [`install_trixie`] unpacks. Change the name with its packages.
+pub(crate) fn trixie_dir() -> Result<PathBuf> {
+    Ok(workspace::tools_dir()?.join("trixie-1"))
+}
+
+/// Debian 12's curl has no HTTP/3, and its libmodsecurity has bypasses that the WAF must not imitate.
+pub(crate) fn install_trixie() -> Result<()> {
+    let root = trixie_dir()?;
+    if root.is_dir() {
+        Ok(())
+    } else {
+        download(&root, &["trixie"], &["curl", "libmodsecurity3t64"])
+    }
+}
+
+fn download(root: &Path, suites: &[&str], packages: &[&str]) -> Result<()> {
+    let step = Step::start(format!("peers from Debian {}: {}", suites[0], packages.join(", ")));
     let state = root.with_extension("partial");
     if state.exists() {
         fs::remove_dir_all(&state)?;
@@ -42,13 +64,13 @@ fn download(root: &Path) -> Result<()> {
     let keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
     let source =
         |suite| format!("deb [signed-by={keyring}] http://deb.debian.org/debian {suite} main\n");
-    fs::write(state.join("sources.list"), SUITES.map(source).concat())?;
+    fs::write(state.join("sources.list"), suites.iter().map(source).collect::<String>())?;
     fs::write(state.join("preferences"), PREFERENCES)?;
     fs::write(state.join("status"), "")?;
     let log = workspace::root().join("target/xtask/peers.log");
     process::run_logged(apt(&state).arg("update"), &log)?;
     let install = ["install", "--yes", "--download-only", "--no-install-recommends"];
-    process::run_logged(apt(&state).args(install).args(PACKAGES), &log)?;
+    process::run_logged(apt(&state).args(install).args(packages), &log)?;
     let unpacked = state.join("root");
     for package in workspace::files(&state.join("cache/archives"), &["deb"]) {
         process::run(Command::new("dpkg").arg("-x").arg(package).arg(&unpacked))?;

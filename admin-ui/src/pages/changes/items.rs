@@ -164,7 +164,15 @@ fn row(kind: Kind, field: FieldDiff, names: RwSignal<Option<&'static Forms>>) ->
 }
 
 /// A value as people read it: what has fields as YAML.
+/// The value as text. Rule files and other large values are cut off.
 fn shown(value: &Value) -> String {
+    let text = in_full(value);
+    text.char_indices()
+        .nth(20_000)
+        .map_or_else(|| text.clone(), |(end, _)| format!("{}…", &text[..end]))
+}
+
+fn in_full(value: &Value) -> String {
     match value {
         Value::String(text) if text == SECRET => Words::chosen().secret.to_owned(),
         Value::String(text) => text.clone(),

@@ -164,6 +164,18 @@ OPTIONS = {
                             "virtual_server": {"type": "str"},
                         },
                     },
+                    "challenge": {
+                        "type": "dict",
+                        "options": {
+                            "cookie_requests_per_minute": {"type": "int"},
+                            "difficulty_bits": {"type": "int"},
+                            "exempt_paths": {"type": "list", "elements": "str"},
+                            "exempt_user_agents": {"type": "list", "elements": "str"},
+                            "overload_rate_per_s": {"type": "int"},
+                            "validity_s": {"type": "int"},
+                            "when": {"type": "str", "choices": ["always", "overload"]},
+                        },
+                    },
                     "compression": {
                         "type": "dict",
                         "options": {
@@ -212,7 +224,9 @@ OPTIONS = {
                         "choices": [
                             "cors",
                             "compression",
+                            "challenge",
                             "error_pages",
+                            "waf",
                             "basic_auth",
                             "api_key",
                             "forward_auth",
@@ -343,6 +357,22 @@ OPTIONS = {
                                     "public": {"type": "str", "required": True},
                                 },
                             },
+                        },
+                    },
+                    "waf": {
+                        "type": "dict",
+                        "options": {
+                            "allowed_methods": {"type": "list", "elements": "str"},
+                            "body_max_bytes": {"type": "int"},
+                            "masked_parameters": {"type": "list", "elements": "str"},
+                            "mode": {"type": "str", "choices": ["off", "detect", "block"]},
+                            "on_large_body": {"type": "str", "choices": ["reject", "inspect_prefix"]},
+                            "paranoia_level": {"type": "int"},
+                            "response_max_bytes": {"type": "int"},
+                            "rule_set": {"type": "str", "required": True},
+                            "shadow_paranoia_level": {"type": "int"},
+                            "threshold": {"type": "int"},
+                            "upload_max_bytes": {"type": "int"},
                         },
                     },
                 },

@@ -146,6 +146,18 @@ OPTIONS = {
                             "virtual_server": {"type": "str"},
                         },
                     },
+                    "challenge": {
+                        "type": "dict",
+                        "options": {
+                            "cookie_requests_per_minute": {"type": "int"},
+                            "difficulty_bits": {"type": "int"},
+                            "exempt_paths": {"type": "list", "elements": "str"},
+                            "exempt_user_agents": {"type": "list", "elements": "str"},
+                            "overload_rate_per_s": {"type": "int"},
+                            "validity_s": {"type": "int"},
+                            "when": {"type": "str", "choices": ["always", "overload"]},
+                        },
+                    },
                     "compression": {
                         "type": "dict",
                         "options": {
@@ -194,7 +206,9 @@ OPTIONS = {
                         "choices": [
                             "cors",
                             "compression",
+                            "challenge",
                             "error_pages",
+                            "waf",
                             "basic_auth",
                             "api_key",
                             "forward_auth",
@@ -323,6 +337,22 @@ OPTIONS = {
                             },
                         },
                     },
+                    "waf": {
+                        "type": "dict",
+                        "options": {
+                            "allowed_methods": {"type": "list", "elements": "str"},
+                            "body_max_bytes": {"type": "int"},
+                            "masked_parameters": {"type": "list", "elements": "str"},
+                            "mode": {"type": "str", "choices": ["off", "detect", "block"]},
+                            "on_large_body": {"type": "str", "choices": ["reject", "inspect_prefix"]},
+                            "paranoia_level": {"type": "int"},
+                            "response_max_bytes": {"type": "int"},
+                            "rule_set": {"type": "str"},
+                            "shadow_paranoia_level": {"type": "int"},
+                            "threshold": {"type": "int"},
+                            "upload_max_bytes": {"type": "int"},
+                        },
+                    },
                 },
             },
             "force_https": {"type": "dict", "options": {"port": {"type": "int"}, "status": {"type": "int"}}},
@@ -438,6 +468,34 @@ OPTIONS = {
     "priority": {"type": "str", "choices": ["low", "normal", "high"]},
     "protocol": {"type": "str", "choices": ["http", "https", "tcp", "tls", "tls_passthrough", "udp"]},
     "queue_priority": {"type": "int"},
+    "security": {
+        "type": "dict",
+        "options": {
+            "auto_ban": {
+                "type": "dict",
+                "options": {
+                    "duration_s": {"type": "int"},
+                    "login_failure_statuses": {"type": "list", "elements": "int"},
+                    "login_failures": {"type": "int"},
+                    "login_paths": {"type": "list", "elements": "str"},
+                    "rate_limit_hits": {"type": "int"},
+                    "waf_blocks": {"type": "int"},
+                    "window_s": {"type": "int"},
+                },
+            },
+            "exempt_sources": {"type": "list", "elements": "str"},
+            "waf_exclusions": {
+                "type": "list",
+                "elements": "dict",
+                "options": {
+                    "host": {"type": "str"},
+                    "path": {"type": "str"},
+                    "rule_ids": {"type": "list", "elements": "int"},
+                    "target": {"type": "str"},
+                },
+            },
+        },
+    },
     "source_limits": {
         "type": "dict",
         "options": {

@@ -12,6 +12,9 @@
 - name: Manage JWT providers
   ansible.builtin.import_tasks: ../../../tools/examples/jwt_provider.yml
 
+- name: Manage WAF rule sets
+  ansible.builtin.import_tasks: ../../../tools/examples/waf_rule_set.yml
+
 - name: Manage scripts
   ansible.builtin.import_tasks: ../../../tools/examples/script.yml
 

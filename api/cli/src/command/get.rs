@@ -84,6 +84,7 @@ impl Get {
                 | Kind::Policy
                 | Kind::Pool
                 | Kind::Script
+                | Kind::WafRuleSet
                 | Kind::Token
                 | Kind::VirtualServer => request.query("status", "true"),
                 _ => request,
@@ -134,6 +135,9 @@ pub(super) fn render_one(kind: Kind, value: Value, colours: bool) -> Result<Stri
         let set: Resource<CredentialSetSpec> = read(&value)?;
         text += &credentials::render(&set.spec, ballast_clock::now_ms(), colours);
     }
+    if kind == Kind::WafRuleSet {
+        text += &super::waf::render_status(&value["status"]);
+    }
     if kind == Kind::Script {
         text += &super::script::render_status(&value["status"], colours);
     }
@@ -169,6 +173,7 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
         Kind::Policy => rows(values, &["RULES", "POOLS"], policy),
         Kind::Pool => rows(values, &["ALGORITHM", "MEMBERS", "MONITORS"], pool),
         Kind::Region => rows(values, &["NETWORKS"], region),
+        Kind::WafRuleSet => rows(values, &["FILES", "SIZE"], super::waf::row),
         Kind::Script => rows(values, &["LINES", "ON ERROR", "POOLS"], script),
         Kind::Token => tokens(values),
         Kind::TrafficGroup => {

@@ -115,10 +115,7 @@ impl Change {
 /// Removes a network, and returns whether it was listed. One that a larger network contains would stay in the region.
 fn take_out(region: &mut RegionSpec, network: Cidr) -> Result<bool, String> {
     let was_listed = region.remove(network);
-    let holds = |larger: &Cidr| {
-        larger.prefix_length() <= network.prefix_length() && larger.contains(network.address())
-    };
-    match region.networks(now_ms()).find(holds) {
+    match region.networks(now_ms()).find(|larger| larger.covers(network)) {
         Some(larger) => Err(format!(
             "cannot remove {network}: it is part of {larger}, which is in the region; remove {larger}, then add back \
              the networks to keep"

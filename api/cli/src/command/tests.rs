@@ -366,6 +366,8 @@ fn cluster_status() -> ClusterStatus {
         pool_outages: vec![],
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
+        waf_rule_sets: Vec::new(),
+        defenses: Vec::new(),
         virtual_servers: vec![],
     };
     let reports = [

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::places::Places;
 use super::yaml;
+use crate::rule_files;
 
 /// The key of a text with variables of the environment; in YAML the tag `!env`.
 pub(super) const ENV: &str = "$env";
@@ -79,6 +80,12 @@ impl Outside<'_> {
     ) {
         if let Some((key, argument)) = asked(value) {
             let found = match key {
+                FILE if pointer.ends_with("/spec/archive") => {
+                    rule_files::archive(&self.directory.join(argument)).map(Value::from)
+                }
+                FILE if pointer.ends_with("/spec/files") => {
+                    rule_files::files(&self.directory.join(argument)).map(Value::from_iter)
+                }
                 FILE => self.file(argument).map(Value::from),
                 ENV => self.text(argument).map(Value::from),
                 _ => self.text(argument).and_then(|text| match yaml::plain(&text) {

@@ -207,6 +207,8 @@ fn serving() -> impl Iterator<Item = ServingProblem> {
             address: "10.0.0.1:443".to_owned(),
             error: error(),
         },
+        ServingProblem::ManyRequestsBlocked { virtual_server: "www".to_owned(), percent: 40 },
+        ServingProblem::ChallengeActive { virtual_server: "www".to_owned() },
         ServingProblem::ScriptFailing {
             script: "flash-sale".to_owned(),
             node: node(),

@@ -47,6 +47,17 @@ diagnoses! {
             address: String,
             error: String,
         }
+        /// The WAF and bans have refused at least 20 of a virtual server's requests, and at least a fifth of them, within
+        /// two minutes. This is either an attack or a false positive.
+        ManyRequestsBlocked(Warning, "many_requests_blocked") {
+            virtual_server: String,
+            percent: u64,
+        }
+        /// Overload has turned on a virtual server's browser challenge. Clients that are not browsers get 403, unless
+        /// they are exempt.
+        ChallengeActive(Warning, "challenge_active") {
+            virtual_server: String,
+        }
         /// A script has failed within the last minute. With `fail_closed` those clients were refused; with `fail_open`
         /// they were served without the script.
         ScriptFailing(Warning, "script_failing") {
@@ -200,6 +211,10 @@ impl Diagnosis for ServingProblem {
             Self::FileRootUnavailable { kind, name, node, .. } => {
                 Subject::new(*kind, name).on(node)
             }
+            Self::ManyRequestsBlocked { virtual_server, .. }
+            | Self::ChallengeActive { virtual_server } => {
+                Subject::new(Kind::VirtualServer, virtual_server)
+            }
             Self::ScriptFailing { script, node, .. } => Subject::new(Kind::Script, script).on(node),
             Self::HealthUnknown { pool, .. } => Subject::new(Kind::Pool, pool),
             Self::JwtKeysNotFetched { provider, node, .. } => {
@@ -245,6 +260,15 @@ impl fmt::Display for ServingProblem {
             Self::Http3NotListening { virtual_server, node, address, error } => write!(
                 f,
                 "virtual server {virtual_server}: clients of {address} on node {node} must use TCP: {error}"
+            ),
+            Self::ManyRequestsBlocked { virtual_server, percent } => write!(
+                f,
+                "virtual server {virtual_server}: the WAF and bans are refusing {percent}% of requests; check the \
+                 security report for false positives"
+            ),
+            Self::ChallengeActive { virtual_server } => write!(
+                f,
+                "virtual server {virtual_server} is overloaded, so clients must pass the browser challenge"
             ),
             Self::ScriptFailing { script, node, fails_open, error } => {
                 let effect = if *fails_open { "served without it" } else { "refused" };

@@ -86,9 +86,10 @@ fn what_uses_nothing_new_is_written_as_ever() {
         ),
         (Kind::AcmeAccount, json!({ "directory_url": "https://ca.example.com/directory" })),
     ];
-    // Those nodes are never sent a credential set or a script.
-    let mut kinds =
-        Kind::ALL.iter().filter(|kind| !matches!(kind, Kind::CredentialSet | Kind::Script));
+    // Those nodes are never sent these kinds.
+    let mut kinds = Kind::ALL
+        .iter()
+        .filter(|kind| !matches!(kind, Kind::CredentialSet | Kind::Script | Kind::WafRuleSet));
     assert!(kinds.all(|kind| documents.iter().any(|(listed, _)| listed == kind)));
     insta::assert_json_snapshot!(documents.map(|(kind, spec)| put(kind, "a", &spec)));
 }

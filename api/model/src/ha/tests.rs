@@ -97,6 +97,8 @@ fn status(node: &str, parts: &[(&str, GroupState)]) -> NodeStatus {
         pool_outages: Vec::new(),
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
+        waf_rule_sets: Vec::new(),
+        defenses: Vec::new(),
         virtual_servers: Vec::new(),
         ha: Some(ha),
     }

@@ -8,6 +8,7 @@ use crate::validate::FieldErrors;
 
 pub mod auth;
 pub mod cache;
+pub mod challenge;
 pub mod compression;
 pub mod cors;
 pub mod error_pages;
@@ -15,6 +16,7 @@ pub mod lua;
 pub mod static_files;
 pub mod substitution;
 pub mod url_mapping;
+pub mod waf;
 
 /// The settings of one filter.
 trait FilterSettings {
@@ -74,6 +76,7 @@ macro_rules! filters {
 
 use auth::{ApiKeyAuth, BasicAuth, ForwardAuth};
 use cache::{Cache, CachePurge};
+use challenge::BrowserChallenge;
 use compression::Compression;
 use cors::Cors;
 use error_pages::ErrorPages;
@@ -81,6 +84,7 @@ use lua::LuaScripts;
 use static_files::StaticFiles;
 use substitution::Substitution;
 use url_mapping::UrlMapping;
+use waf::Waf;
 // filter imports
 
 filters! {
@@ -88,8 +92,12 @@ filters! {
     Cors, cors: Cors;
     /// Compresses responses with gzip, Brotli or Zstandard.
     Compression, compression: Compression;
+    /// Browser challenge: requires a cookie, and a proof of work from busy clients.
+    Challenge, challenge: BrowserChallenge;
     /// Replaces the bodies of error responses with custom pages.
     ErrorPages, error_pages: ErrorPages;
+    /// Web application firewall (WAF): inspects requests with ModSecurity rules, such as the OWASP Core Rule Set.
+    Waf, waf: Waf;
     /// HTTP basic authentication with the users of a credential set. A request must pass every authentication filter
     /// that applies to it.
     BasicAuth, basic_auth: BasicAuth;

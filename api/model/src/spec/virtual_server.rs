@@ -122,6 +122,9 @@ pub struct VirtualServerSpec {
     /// Scripts whose `on_connect` handler runs for each new connection, after `connection_rules` (up to 8).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub connection_scripts: Vec<String>,
+    /// WAF exclusions and automatic bans.
+    #[serde(default, skip_serializing_if = "crate::SecuritySettings::is_empty")]
+    pub security: crate::SecuritySettings,
     /// Connection limits per client IP address or subnet.
     #[serde(default)]
     pub source_limits: SourceLimits,
@@ -247,6 +250,7 @@ impl VirtualServerSpec {
             connection_limit: None,
             connection_rules: Vec::new(),
             connection_scripts: Vec::new(),
+            security: crate::SecuritySettings::default(),
             source_limits: SourceLimits::default(),
             priority: Priority::default(),
             queue_priority: 0,
@@ -288,6 +292,7 @@ impl Spec for VirtualServerSpec {
         self.validate_ports(errors);
         self.validate_mode(errors);
         self.validate_connection_rules(errors);
+        errors.within("security", |errors| self.validate_security(errors));
         let can_respond = self.protocol.is_http()
             && (!self.policies.is_empty()
                 || !self.http.filters.is_empty()

@@ -39,6 +39,8 @@ struct Lists<'a> {
     #[serde(borrow)]
     scripts: List<'a>,
     #[serde(borrow)]
+    waf_rule_sets: List<'a>,
+    #[serde(borrow)]
     traffic_groups: List<'a>,
     #[serde(borrow)]
     virtual_servers: List<'a>,
@@ -58,6 +60,7 @@ pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
         (Kind::CredentialSet, lists.credential_sets),
         (Kind::JwtProvider, lists.jwt_providers),
         (Kind::Script, lists.scripts),
+        (Kind::WafRuleSet, lists.waf_rule_sets),
         (Kind::Policy, lists.policies),
         (Kind::AcmeAccount, lists.acme_accounts),
         (Kind::Certificate, lists.certificates),

@@ -61,6 +61,8 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         pool_outages: Vec::new(),
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
+        waf_rule_sets: Vec::new(),
+        defenses: Vec::new(),
         virtual_servers: Vec::new(),
     };
     NodeReport {

@@ -19,6 +19,8 @@ use crate::refusals::{OTHERS, network_of};
 
 const SIGN_IN: &str = "sign_in";
 const PURGE: &str = "purge_cache";
+const BAN: &str = "ban";
+const UNBAN: &str = "unban";
 const WRITE_SHARED: &str = "write_shared";
 pub(crate) const BACKUP: &str = "download_backup";
 pub(crate) const SUPPORT_BUNDLE: &str = "download_support_bundle";
@@ -68,6 +70,12 @@ pub(crate) async fn purged(call: &Call, subject: &str) {
 pub(crate) async fn wrote_shared(call: &Call, script: &str) {
     let role = call.caller.as_ref().map(|caller| caller.role).unwrap_or_default();
     record(call, WRITE_SHARED, script, call.origin(), role).await;
+}
+
+/// Records that the caller has banned a network, or lifted its ban if `duration_s` is 0.
+pub(crate) async fn banned(call: &Call, subject: &str, duration_s: u32) {
+    let role = call.caller.as_ref().map(|caller| caller.role).unwrap_or_default();
+    record(call, if duration_s == 0 { UNBAN } else { BAN }, subject, call.origin(), role).await;
 }
 
 /// Commits all that is pending. What can't be committed now is kept for the next time.
@@ -124,7 +132,8 @@ impl Accesses {
 
     fn add(&self, mut access: Access) {
         let entries = &mut self.pending().entries;
-        let is_frequent = [SIGN_IN, PURGE, WRITE_SHARED].contains(&access.action.as_str());
+        let is_frequent =
+            [SIGN_IN, PURGE, WRITE_SHARED, BAN, UNBAN].contains(&access.action.as_str());
         let max_count = if is_frequent { SIGN_IN_MAX_COUNT } else { DOWNLOAD_MAX_COUNT };
         if entries.len() >= max_count && !entries.contains_key(&key(&access)) {
             access.origin = Origin { actor: OTHERS.to_owned(), ..Origin::default() };

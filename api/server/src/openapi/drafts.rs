@@ -90,6 +90,7 @@ fn least(kind: Kind) -> Value {
         Kind::Monitor => json!({ "type": "http" }),
         Kind::Node => json!({ "node_id": 1, "role": "traffic", "cluster_address": "" }),
         Kind::Region => json!({ "cidrs": [] }),
+        Kind::WafRuleSet => json!({}),
         Kind::Script => json!({ "source": "" }),
         Kind::Token | Kind::User => json!({ "role": "viewer" }),
         Kind::TrafficGroup => json!({ "virtual_router_id": 1, "addresses": [] }),

@@ -63,6 +63,7 @@ fn status_of(kind: Kind) -> Option<Value> {
         Kind::Pool => {
             per_node(json!({ "members": list("MemberStatus"), "dns": list("DnsStatus") }))
         }
+        Kind::WafRuleSet => per_node(json!({ "rule_set": nullable(schema("WafRuleSetStatus")) })),
         Kind::Script => per_node(json!({ "script": nullable(schema("ScriptStatus")) })),
         Kind::Token => per_node(json!({
             "answers": { "type": "boolean", "description": "Whether the node responded." },

@@ -72,6 +72,7 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
         | Kind::Pool
         | Kind::Region
         | Kind::Script
+        | Kind::WafRuleSet
         | Kind::TrafficGroup
         | Kind::VirtualServer => None,
     }

@@ -59,6 +59,8 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     status.members.retain(|it| sees(Kind::Pool, &it.pool));
     status.pool_outages.retain(|it| sees(Kind::Pool, &it.pool));
     status.scripts.retain(|it| sees(Kind::Script, &it.name));
+    status.waf_rule_sets.retain(|it| sees(Kind::WafRuleSet, &it.name));
+    status.defenses.retain(|it| sees(Kind::VirtualServer, &it.virtual_server));
     crate::file_roots::limit(config, status, |kind, name| self::sees(scope, config, kind, name));
     status.dns.retain(|it| sees(Kind::Pool, &it.pool));
     status.persistence_tables.retain(|it| sees(Kind::Pool, &it.pool));

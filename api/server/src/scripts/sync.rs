@@ -1,4 +1,4 @@
-//! Keeps the shared tables of scripts the same on all traffic nodes.
+//! Keeps the shared tables of scripts, and the bans, the same on all traffic nodes.
 //!
 //! Each node sends each other one the changes that it has not confirmed, including those that came from a third node. A
 //! node that has restarted responds with another table ID, and is sent everything.
@@ -96,16 +96,15 @@ async fn receive(
 pub async fn sync_shared_tables(scripts: &ScriptStore, store: &Store) {
     let mut watch = store.watch();
     loop {
-        let (has_scripts, peers) = targets(store);
+        let peers = targets(store);
         // Each peer has its own loop, so that one that is down does not delay the others.
         let sending = async {
-            let peers = peers.iter().filter(|_| has_scripts);
-            join_all(peers.map(|node_id| send_to(scripts, store, *node_id))).await;
+            join_all(peers.iter().map(|node_id| send_to(scripts, store, *node_id))).await;
             std::future::pending::<()>().await;
         };
         let changed = async {
             while watch.changed().await.is_ok() {
-                if targets(store) != (has_scripts, peers.clone()) {
+                if targets(store) != peers {
                     return;
                 }
             }
@@ -115,13 +114,12 @@ pub async fn sync_shared_tables(scripts: &ScriptStore, store: &Store) {
     }
 }
 
-/// Whether there are scripts, and the other traffic nodes.
-fn targets(store: &Store) -> (bool, Vec<u64>) {
+/// The other traffic nodes.
+fn targets(store: &Store) -> Vec<u64> {
     let snapshot = store.snapshot();
     let config = &snapshot.state.config;
     let traffic = config.nodes.iter().filter(|node| node.spec.role == NodeRole::Traffic);
-    let peers = traffic.map(|node| node.spec.node_id).filter(|id| *id != store.node_id());
-    (!config.scripts.is_empty(), peers.collect())
+    traffic.map(|node| node.spec.node_id).filter(|id| *id != store.node_id()).collect()
 }
 
 async fn send_to(scripts: &ScriptStore, store: &Store, node_id: u64) {
@@ -137,7 +135,9 @@ async fn send_to(scripts: &ScriptStore, store: &Store, node_id: u64) {
                 }
             }
         }
-        tokio::time::sleep(INTERVAL).await;
+        // The ban table exists even if nothing uses it.
+        let is_idle = tables.len() <= 1 && tables.values().all(|table| table.position() == 0);
+        tokio::time::sleep(if is_idle { PROBE_INTERVAL } else { INTERVAL }).await;
     }
 }
 

@@ -39,6 +39,8 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         pool_outages: Vec::new(),
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
+        waf_rule_sets: Vec::new(),
+        defenses: Vec::new(),
         virtual_servers: Vec::new(),
     };
     NodeReport {

@@ -113,6 +113,10 @@ fn hide(
         Value::Array(list) => {
             list.iter_mut().for_each(|inner| hide(inner, field, is_free, names, hidden));
         }
+        // Scrubbing every word of a rule set from the logs would make them unreadable.
+        Value::Object(files) if field == "files" && !is_free => {
+            files.values_mut().for_each(|text| *text = HIDDEN.into());
+        }
         Value::Object(fields) => {
             for (name, inner) in fields {
                 let is_free = is_free || FREE.contains(&name.as_str());

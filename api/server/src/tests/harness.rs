@@ -131,6 +131,8 @@ impl NodeView for FakeView {
             pool_outages: Vec::new(),
             unavailable_roots: Vec::new(),
             scripts: Vec::new(),
+            waf_rule_sets: Vec::new(),
+            defenses: Vec::new(),
             virtual_servers: Vec::new(),
         }
     }

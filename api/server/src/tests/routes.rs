@@ -30,6 +30,7 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             "tail" | "connections" | "scripts/{name}/shared" | "virtual-servers/{name}/packets",
             _,
         ) => Some(Role::Operator),
+        ("virtual-servers/{name}/bans", _) | (_, "security") => Some(Role::Operator),
         ("support-bundle", _) => Some(Role::Admin),
         _ if is_read => Some(Role::Viewer),
         ("apply" | "rollback", _) | (_, "unconfirmed") => Some(Role::Editor),
@@ -46,7 +47,8 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
         (
             _,
             "acme-accounts" | "certificates" | "jwt-providers" | "monitors" | "policies" | "pools"
-            | "credential-sets" | "regions" | "scripts" | "traffic-groups" | "virtual-servers",
+            | "credential-sets" | "regions" | "scripts" | "waf-rule-sets" | "traffic-groups"
+            | "virtual-servers",
         ) => Some(Role::Editor),
         _ => Some(Role::Admin),
     }

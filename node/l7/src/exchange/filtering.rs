@@ -213,6 +213,10 @@ impl Exchange<'_> {
             cx.route = *prefixes;
         }
         cx.tls = session.facts.tls(session.tls_version);
+        cx.protocol = session.version.protocol(request.parsed.is_http_10);
+        (cx.guard, cx.fingerprint) =
+            (Some(&session.server.guard), session.facts.fingerprint.clone());
+        cx.pressure_percent = session.worker.context.pressure.percent();
         cx.claims = request.routing.as_mut().and_then(|routing| routing.claims.take());
         cx.route.member_has_tls =
             request.pool.with_spec(|pool| member_has_tls(pool, cx.client.scheme));

@@ -158,7 +158,7 @@ impl<'a> DryRun<'a> {
         };
         let host = DryHost { sets: &sets, now_ms };
         let mut cx = Context::new(&host, &server.name, client, destination);
-        (cx.route, cx.tls, cx.claims) = (route, tls, claims);
+        (cx.route, cx.tls, cx.claims, cx.guard) = (route, tls, claims, Some(&server.guard));
         if is_authenticated {
             cx.set_authenticated();
         }

@@ -113,6 +113,7 @@ impl<'a> PolicyRuling<'a, '_> {
 #[inline]
 pub(crate) fn admit(inbound: &Inbound<'_, '_>, runner: &impl Runner) -> Result<(), Failure> {
     let Inbound { server, raw, head, .. } = inbound;
+    server.check_ban(inbound.source)?;
     if runner.pressure().sheds(server.priority) {
         return Err(FailureReason::Shed.into());
     }

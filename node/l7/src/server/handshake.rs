@@ -18,17 +18,22 @@ use crate::session::record::Record;
 pub(crate) async fn accept(
     session: &mut Session,
     tls: &TlsProfiles,
-    stream: ClientStream,
+    mut stream: ClientStream,
 ) -> Option<Box<TlsStream<ClientStream>>> {
     let start_us = session.worker.context.clock.coarse_us();
     session.guard.set_timeout_ms(session.server.http.header_timeout_ms);
+    if session.server.guard.is_watching() {
+        stream.record();
+    }
     // In boxes: the connection's task is as large as what it ever holds.
     let mut handshake = Box::new(ClientHandshake::new(stream));
     let accepting = Box::pin(handshake.accept(tls, session.server.challenges.as_deref()));
     let accepted = session.guard.until_ended(accepting).await;
     let failed = match accepted {
         Ok(Ok(_)) if handshake.is_validation => return None,
-        Ok(Ok(stream)) => {
+        Ok(Ok(mut stream)) => {
+            let recording = stream.get_mut().0.take_recording();
+            session.set_fingerprint(recording.as_deref().and_then(ballast_tls::ja4::of_records));
             let agreed = stream.get_ref().1;
             let is_resumed = agreed.handshake_kind() == Some(HandshakeKind::Resumed);
             session.counters.tls_handshake(is_resumed);

@@ -27,6 +27,8 @@ pub(crate) struct ClientFacts {
     pub(crate) forwarded_host: Option<Box<[u8]>>,
     /// The server name of the TLS handshake (SNI).
     pub(crate) server_name: Option<Rc<str>>,
+    /// The JA4 fingerprint of the TLS handshake.
+    pub(crate) fingerprint: Option<Rc<str>>,
     /// The address and port it connected to.
     pub(crate) local: SocketAddr,
     /// Whether members are told who it is.
@@ -66,6 +68,7 @@ impl ClientFacts {
             proxy: announced.proxy,
             forwarded_host: announced.host.clone(),
             server_name: None,
+            fingerprint: None,
             local,
             identity: ClientIdentity::default(),
             identity_lines: None,

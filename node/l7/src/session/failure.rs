@@ -2,6 +2,7 @@
 //!
 //! Invariant: a failed request has exactly one [`FailureReason`].
 
+use ballast_filters::{BLOCK_ID_HEADER, with_block_id};
 use ballast_http::{Headers, Response, ResponseHead};
 use ballast_model::{ErrorPage, HttpSettings};
 use ballast_telemetry::FailureReason;
@@ -60,7 +61,7 @@ impl From<FailureReason> for Failure {
             R::Internal => 500,
             // RFC 5842 §7.2.
             R::RequestLoop => 508,
-            R::PolicyDenied | R::TokenInsufficient => 403,
+            R::Banned | R::PolicyDenied | R::TokenInsufficient => 403,
             R::RateLimited => 429,
             R::TokenKeysMissing => 503,
             R::TokenRejected => 401,
@@ -118,10 +119,18 @@ impl Failure {
             headers.append("Retry-After", "1");
         }
         let (content_type, text) = match ErrorPage::of(pages, self.status) {
-            Some(page) => (page.content_type.as_str(), page.body.clone()),
+            Some(page) => {
+                (page.content_type.as_str(), with_block_id(page.body.clone().into(), &headers))
+            }
             None => {
                 let (status, code) = (self.status, self.reason.code());
-                ("text/plain", format!("{status} {}: {code}\n", reason_phrase(status)))
+                let mut text = format!("{status} {}: {code}\n", reason_phrase(status));
+                if let Some(id) = headers.get_str(BLOCK_ID_HEADER) {
+                    text += &format!(
+                        "If this is a mistake, send this ID to the site's operator: {id}\n"
+                    );
+                }
+                ("text/plain", text.into())
             }
         };
         headers.append("Content-Type", content_type);

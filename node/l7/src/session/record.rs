@@ -137,7 +137,10 @@ impl Record {
         if let Some(earlier) = self.filters.take().filter(|_| fields.user.is_empty()) {
             fields.user = earlier.user;
         }
-        self.reason = self.reason.or(fields.reason);
+        // A filter that closes the connection may know a better reason.
+        let is_closed = self.reason == Some(FailureReason::PolicyClosed);
+        self.reason =
+            if is_closed { fields.reason.or(self.reason) } else { self.reason.or(fields.reason) };
         self.filters = self.is_described().then(|| Box::new(fields));
     }
 
@@ -319,6 +322,9 @@ impl Record {
         if let Some(reason) = self.reason {
             counters.failure(reason);
         }
+        if self.reason.is_some() || session.server.guard.bans_automatically() {
+            self.notify_guard(session);
+        }
         let phases = self.phases(total_us);
         counters.phases(&phases);
         if session.is_observed() || self.access_log == Some(true) {
@@ -328,6 +334,22 @@ impl Record {
             self.offer_spans(session);
         }
         worker.give_text(std::mem::take(&mut self.text));
+    }
+
+    /// Counts the request toward the security report and automatic bans.
+    fn notify_guard(&self, session: &Session) {
+        let request = ballast_security::Refusal {
+            client: session.peer.ip(),
+            target: self.part(2),
+            fingerprint: session.facts.fingerprint.as_deref().unwrap_or_default(),
+            now_ms: session.worker.context.clock.coarse_unix_ms(),
+        };
+        if let Some(reason) = self.reason {
+            session.server.guard.refused(reason, self.status, &request);
+        }
+        if self.first_byte_us.is_some() && self.part(1) == b"POST" {
+            session.server.guard.posted(self.status, &request);
+        }
     }
 
     /// Counts the failure of a whole connection of HTTP/2, which is no request's, and writes it down like one.

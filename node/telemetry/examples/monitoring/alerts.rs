@@ -502,6 +502,19 @@ pub(crate) const ALERTS: &[Alert] = &[
         page: "history.md#export",
     },
     Alert {
+        name: "BallastWafBlocking",
+        severity: Warning,
+        query: &[
+            "(sum by (job, cluster, virtual_server) (rate(ballast_security_blocked_total{layer=\"waf\"}[2m])) > 0.2)",
+            "/ sum by (job, cluster, virtual_server) (rate(ballast_waf_requests_total[2m])) > 0.2",
+        ],
+        hold: "5m",
+        reason: "Blocks are 4xx responses, so no other alert notices a false positive that breaks a site.",
+        summary: "The WAF is blocking many requests to {{ $labels.virtual_server }}",
+        advice: "Run `ballastctl waf proposals`. Many clients with the same match suggest a false positive.",
+        page: "waf.md#from-detection-to-blocking",
+    },
+    Alert {
         name: "BallastScriptFailing",
         severity: Warning,
         query: &["sum by (job, cluster, script) (rate(ballast_script_errors_total[2m])) > 0"],

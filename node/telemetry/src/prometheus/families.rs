@@ -104,6 +104,16 @@ families! {
         CACHE_MAX_BYTES = Gauge "ballast_cache_max_bytes" [];
     }
 
+    "Security" {
+        /// Refused requests and connections, by layer: `ban`, `connection_limit`, `access_rule`, `rate_limit`,
+        /// `challenge`, `waf` or `authentication`. `waf_detected` counts requests that `block` mode would refuse.
+        SECURITY_BLOCKED_TOTAL = Counter "ballast_security_blocked_total" ["virtual_server", "layer"];
+        /// Requests that the WAF inspected.
+        WAF_REQUESTS_TOTAL = Counter "ballast_waf_requests_total" ["virtual_server"];
+        /// Active bans. Every node has all of them.
+        SECURITY_BANS = Gauge "ballast_security_bans" ["virtual_server"];
+    }
+
     "Scripts" {
         /// Calls of a script's handlers.
         SCRIPT_CALLS_TOTAL = Counter "ballast_script_calls_total" ["script", "handler"];

@@ -290,6 +290,20 @@ tests:
           - { labels: 'ALERTS{alertname="BallastAuditExportBehind", alertstate="firing", severity="warning", job="lb", cluster="a"}', value: 1 }
           - { labels: 'ALERTS{alertname="BallastAuditExportBehind", alertstate="firing", severity="warning", job="lb", cluster="b"}', value: 1 }
 
+  # The second virtual server blocks as many requests, but serves far more.
+  - name: WAF blocks
+    interval: 15s
+    input_series:
+      - { series: 'ballast_security_blocked_total{job="lb", cluster="a", virtual_server="wiki", layer="waf"}', values: "0+10x60" }
+      - { series: 'ballast_waf_requests_total{job="lb", cluster="a", virtual_server="wiki"}', values: "0+20x60" }
+      - { series: 'ballast_security_blocked_total{job="lb", cluster="a", virtual_server="shop", layer="waf"}', values: "0+10x60" }
+      - { series: 'ballast_waf_requests_total{job="lb", cluster="a", virtual_server="shop"}', values: "0+900x60" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastWafBlocking", alertstate="firing", severity="warning", job="lb", cluster="a", virtual_server="wiki"}', value: 1 }
+
   # The second script failed only once.
   - name: script errors
     interval: 15s

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 /// The kinds in the order of the page: their schema's name, and their heading.
-const KINDS: [(&str, &str); 15] = [
+const KINDS: [(&str, &str); 16] = [
     ("VirtualServer", "Virtual server"),
     ("Pool", "Pool"),
     ("Monitor", "Monitor"),
@@ -19,6 +19,7 @@ const KINDS: [(&str, &str); 15] = [
     ("JwtProvider", "JWT provider"),
     ("CredentialSet", "Credential set"),
     ("Script", "Script"),
+    ("WafRuleSet", "WAF rule set"),
     ("TrafficGroup", "Traffic group"),
     ("Node", "Node"),
     ("User", "User"),

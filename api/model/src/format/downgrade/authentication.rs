@@ -34,6 +34,7 @@ pub(super) fn fail_closed(state: &mut Value) {
 fn authenticates(filters: &Value) -> bool {
     // A script may be an access control too.
     ["basic_auth", "api_key", "forward_auth", "lua"].iter().any(|name| filters.get(name).is_some())
+        || filters["waf"]["mode"] == "block"
 }
 
 fn unavailable(name: &Value, when: Option<&Value>) -> Value {

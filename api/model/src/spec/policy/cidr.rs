@@ -31,6 +31,18 @@ impl Cidr {
         Self::checked(address, prefix_length).map_err(|error| error.text)
     }
 
+    /// The network that contains `address`. A prefix length above its family's maximum means that maximum.
+    pub fn around(address: IpAddr, prefix_length: u8) -> Self {
+        let address = address.to_canonical();
+        let prefix_length = prefix_length.min(if address.is_ipv4() { 32 } else { 128 });
+        Self { address: masked(address, prefix_length), prefix_length }
+    }
+
+    /// Whether it contains all of `other`.
+    pub fn covers(self, other: Self) -> bool {
+        self.prefix_length <= other.prefix_length && self.contains(other.address)
+    }
+
     fn checked(address: IpAddr, prefix_length: u8) -> Result<Self, Message> {
         let max = if address.is_ipv4() { 32 } else { 128 };
         if prefix_length > max {

@@ -39,6 +39,7 @@ fn server(members: Vec<ballast_model::MemberSpec>) -> VirtualServer {
         hsts: None,
         connection_rules: None,
         connection_scripts: Default::default(),
+        guard: Default::default(),
         filters: None,
         udp: UdpSettings::default(),
         passthrough: None,

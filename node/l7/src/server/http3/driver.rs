@@ -146,6 +146,7 @@ impl<'a, F: Future<Output = ()>> Driver<'a, F> {
             && let Some(tls) = self.session.server.tls.clone()
         {
             self.session.secure(&tls, negotiated.server_name, negotiated.certificates.as_deref());
+            self.session.set_fingerprint(negotiated.fingerprint);
             self.is_secured = true;
         }
     }

@@ -1,0 +1,145 @@
+//! Lists, adds and lifts bans.
+
+use std::sync::Arc;
+
+use ballast_model::Cidr;
+use ballast_model::security::{Ban, BanList, BanRequest};
+use leptos::ev::SubmitEvent;
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+
+use super::{Page, Query, quiet};
+use crate::components::{Button, SelectField, Table, TextField, focus_first_fault};
+use crate::i18n::{either, say};
+use crate::live::clock;
+use crate::session::explain_write;
+
+const ROW_MAX_COUNT: usize = 20;
+
+pub(super) fn section(page: Page, servers: Memo<Vec<String>>) -> AnyView {
+    let read = move |client: ballast_client::Client, [server, search]: Query| {
+        page.search.track();
+        async move { client.bans(server.as_deref(), search.as_deref()).await }
+    };
+    view! { {page.load(read, table)} {form(page, servers)} }.into_any()
+}
+
+/// Bans a network, or lifts its ban if `duration_s` is 0. `undo_s` is the duration that undoes this.
+pub(super) fn write(
+    page: Page,
+    server: String,
+    network: Cidr,
+    duration_s: u32,
+    undo_s: Option<u32>,
+) {
+    let client = page.session.client();
+    spawn_local(async move {
+        let title = match duration_s {
+            0 => say!("Ban of {network} lifted", "已解除对 {network} 的封禁"),
+            _ => say!("{network} banned from {server}", "已在 {server} 上封禁 {network}"),
+        };
+        match (client.ban(&server, &BanRequest::new(network, duration_s)).await, undo_s) {
+            (Err(error), _) if error.status() == Some(401) => page.session.expired(),
+            (Err(error), _) => page
+                .toasts
+                .bad(either("Could not change the ban", "无法更改封禁"), &explain_write(&error)),
+            (Ok(report), Some(undo_s)) if report.was_banned == (duration_s == 0) => {
+                let undo = move || write(page, server.clone(), network, undo_s, None);
+                page.toasts.undoable(title, &report.pending_nodes, Arc::new(undo));
+            }
+            (Ok(report), _) => page.toasts.taken(title, &report.pending_nodes),
+        }
+        page.refresh();
+    });
+}
+
+fn table(page: Page, BanList { bans, total_count }: BanList) -> AnyView {
+    if bans.is_empty() {
+        return quiet(either("No bans", "没有封禁"));
+    }
+    let row = |Ban { virtual_server, network, cause, until_ms, .. }: Ban| {
+        let cause = match cause.as_str() {
+            "waf_blocks" => either("Too many WAF blocks", "WAF 拦截次数过多"),
+            "rate_limit_hits" => either("Too many rate limit hits", "触发速率限制次数过多"),
+            "login_failures" => either("Too many failed logins", "登录失败次数过多"),
+            _ => either("Manual", "手动"),
+        };
+        let (label, server, parsed) = (
+            say!("Unban {network}", "解除封禁 {network}"),
+            virtual_server.clone(),
+            network.parse().ok(),
+        );
+        let press = move || {
+            let left_s = until_ms.saturating_sub(page.live.now_ms.get_untracked()) / 1_000;
+            if let Some(network) = parsed {
+                write(page, server.clone(), network, 0, left_s.max(1).try_into().ok());
+            }
+        };
+        view! {
+            <tr>
+                <th scope="row" class="script-text">{network}</th>
+                <td>{virtual_server}</td>
+                <td>{cause}</td>
+                <td>{clock(until_ms)}</td>
+                <td class="number"><Button text=either("Unban", "解除封禁") label press /></td>
+            </tr>
+        }
+    };
+    let more = say!(
+        "These are the newest of {total_count} bans. Search for an address to find others.",
+        "以上是 {total_count} 条封禁中最新的部分。可按地址查找其他封禁。"
+    );
+    let more = (bans.len() > ROW_MAX_COUNT).then(|| quiet(more));
+    let heads = [
+        either("Client", "客户端"),
+        either("Virtual server", "虚拟服务器"),
+        either("Cause", "原因"),
+        either("Until", "截止时间"),
+        "",
+    ];
+    let (heads, rows) = (
+        heads.map(|it| (it, "")).to_vec(),
+        bans.into_iter().take(ROW_MAX_COUNT).map(row).collect_view(),
+    );
+    view! { <Table caption=either("Banned clients", "被封禁的客户端") heads>{rows}</Table> {more} }
+        .into_any()
+}
+
+fn form(page: Page, servers: Memo<Vec<String>>) -> AnyView {
+    let (address, duration_s, error) =
+        (RwSignal::new(String::new()), RwSignal::new(3_600_u32), RwSignal::new(None));
+    let submit = move |event: SubmitEvent| {
+        event.prevent_default();
+        let only = servers.with_untracked(|all| all.first().filter(|_| all.len() == 1).cloned());
+        let server = Some(page.server.get_untracked()).filter(|it| !it.is_empty()).or(only);
+        error.set(match (address.get_untracked().trim().parse(), server) {
+            (Err(_), _) => Some(say!(
+                "Enter an address or a range such as 203.0.113.0/24",
+                "请输入地址或网段，例如 203.0.113.0/24"
+            )),
+            (_, None) => Some(say!(
+                "Select a virtual server at the top of the page",
+                "请在页面顶部选择虚拟服务器"
+            )),
+            (Ok(network), Some(server)) => {
+                write(page, server, network, duration_s.get_untracked(), Some(0));
+                None
+            }
+        });
+        focus_first_fault();
+    };
+    let choices = vec![
+        (600, either("10 minutes", "10 分钟")),
+        (3_600, either("1 hour", "1 小时")),
+        (86_400, either("1 day", "1 天")),
+        (604_800, either("7 days", "7 天")),
+    ];
+    view! {
+        <form class="security-form" novalidate=true on:submit=submit>
+            <TextField label=either("Address or network", "地址或网段") value=address error=Signal::derive(move || error.get()) />
+            <SelectField label=either("Duration", "时长") value=duration_s choices />
+            <Button text=either("Ban", "封禁") submit=true />
+        </form>
+    }
+    .into_any()
+}

@@ -1,0 +1,222 @@
+//! The browser challenge: a signed cookie for everyone, and a proof of work for addresses that send many requests.
+//!
+//! The cookie is `EXPIRY.MAC`, or `EXPIRY.MAC.NONCE` where the SHA-256 of the whole starts with enough zero bits. It is
+//! bound to the virtual server, the client's network and its user agent. Nodes store nothing, so each accepts it.
+
+use aws_lc_rs::{digest, hmac};
+use ballast_http::{RequestHead, Response};
+use ballast_model::Cidr;
+use ballast_model::spec::filters::challenge::{BrowserChallenge, ChallengeWhen};
+use ballast_model::spec::security::path_matches;
+use ballast_policy::limiter::{Admission, Rate};
+use ballast_security::{client_network, unambiguous_path};
+use ballast_telemetry::FailureReason;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use subtle::ConstantTimeEq;
+
+use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+
+const COOKIE: &str = "ballast_challenge=";
+/// The node's pressure at which it counts as overloaded. Load shedding starts at 80.
+const OVERLOAD_PERCENT: u8 = 70;
+const PAGE: &str = include_str!("challenge/page.html");
+const SCRIPT: &str = include_str!("challenge/solve.js");
+
+/// The placeholders of the page, in English and Chinese.
+const TEXTS: [[&str; 3]; 6] = [
+    ["{lang}", "en", "zh-CN"],
+    ["{title}", "Checking your browser", "正在验证您的浏览器"],
+    [
+        "{wait}",
+        "This takes a moment. The page will then load automatically.",
+        "请稍候，页面随后会自动加载。",
+    ],
+    [
+        "{failed}",
+        "This site needs cookies. Allow them, then select Continue.",
+        "本站需要 Cookie。请允许后选择“继续”。",
+    ],
+    [
+        "{manual}",
+        "Select Continue. If this page comes back, wait a minute or enable JavaScript and cookies.",
+        "请选择“继续”。如果再次出现此页面，请等待一分钟，或启用 JavaScript 和 Cookie。",
+    ],
+    ["{continue}", "Continue", "继续"],
+];
+
+#[derive(Debug)]
+pub(crate) struct ChallengeFilter {
+    settings: BrowserChallenge,
+    key: hmac::Key,
+    pages: [String; 2],
+    content_policy: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Pass {
+    Cookie,
+    ProofOfWork,
+}
+
+impl Filter for ChallengeFilter {
+    type Settings = BrowserChallenge;
+    /// Whether the client was challenged.
+    type State = bool;
+    const RUNS_FOR: RunsFor = RunsFor::Admitted;
+
+    fn new(settings: &BrowserChallenge, environment: &Environment<'_>) -> Result<Self, String> {
+        let key =
+            environment.services.security.challenge_key().ok_or("the cluster key is missing")?;
+        let page = PAGE.replace("{script}", SCRIPT);
+        let pages = [1, 2].map(|language| {
+            TEXTS.iter().fold(page.clone(), |page, it| page.replace(it[0], it[language]))
+        });
+        let hash = STANDARD.encode(digest::digest(&digest::SHA256, SCRIPT.as_bytes()));
+        let content_policy = format!(
+            "default-src 'none'; img-src data:; style-src 'unsafe-inline'; script-src 'sha256-{hash}'"
+        );
+        let mut settings = settings.clone();
+        settings.exempt_paths =
+            settings.exempt_paths.iter().filter_map(|it| unambiguous_path(it.as_bytes())).collect();
+        Ok(Self { settings, key, pages, content_policy })
+    }
+
+    async fn request_head(
+        &self,
+        is_challenged: &mut bool,
+        cx: &Context<'_>,
+        head: &mut RequestHead,
+    ) -> Result<Flow, Rejection> {
+        let bits = match self.difficulty(cx) {
+            Ok(bits) => bits,
+            Err(why) => {
+                cx.explain(|| format!("not challenged: {why}"));
+                remove_cookie(head);
+                return Ok(Flow::Continue);
+            }
+        };
+        cx.explain(|| {
+            format!("the client needs a {}", if bits == 0 { "cookie" } else { "proof of work" })
+        });
+        *is_challenged = true;
+        if cx.client.is_grpc {
+            return Err(Rejection::new(403, FailureReason::Challenged));
+        }
+        Ok(Flow::Respond(self.page(cx, bits)))
+    }
+
+    fn log(&self, is_challenged: &mut bool, fields: &mut LogFields) {
+        if *is_challenged {
+            fields.reason = Some(FailureReason::Challenged);
+        }
+    }
+}
+
+impl ChallengeFilter {
+    /// The bits of work that the client must do, with 0 for the cookie alone. The error says why it needs to do nothing.
+    fn difficulty(&self, cx: &Context<'_>) -> Result<u8, &'static str> {
+        let (settings, server) = (&self.settings, cx.virtual_server);
+        let exceeds = |key: String, rate| cx.check_rate(key.as_bytes(), rate) != Admission::Passed;
+        if self.is_exempt(cx) {
+            return Err("the request is exempt");
+        }
+        if settings.when == ChallengeWhen::Overload {
+            let is_flooded = |rate| exceeds(format!("overload {server}"), Rate::new(rate, 1, rate));
+            let is_now = cx.pressure_percent >= OVERLOAD_PERCENT
+                || settings.overload_rate_per_s.is_some_and(is_flooded);
+            if !cx.guard.map_or(is_now, |guard| guard.is_overloaded(is_now, cx.now_ms())) {
+                return Err("there is no overload");
+            }
+        }
+        let allowance = settings.cookie_requests_per_minute;
+        let key = || format!("challenge {server} {}", client_network(cx.client.address.ip()));
+        let values =
+            cookies(&cx.client.request).filter_map(|pair| pair.strip_prefix(COOKIE.as_bytes()));
+        match values.take(4).filter_map(|value| self.verify(cx, value)).max() {
+            Some(Pass::ProofOfWork) => Err("the client has a proof of work"),
+            _ if allowance == 0 => Ok(settings.difficulty_bits),
+            None => Ok(0),
+            Some(Pass::Cookie) if exceeds(key(), Rate::new(allowance, 60, allowance)) => {
+                Ok(settings.difficulty_bits)
+            }
+            Some(Pass::Cookie) => Err("the client has the cookie"),
+        }
+    }
+
+    fn is_exempt(&self, cx: &Context<'_>) -> bool {
+        let (request, paths) = (&cx.client.request, &self.settings.exempt_paths);
+        let agent = request.headers.get_str("user-agent").unwrap_or_default();
+        let is_listed = |path: String| paths.iter().any(|it| path_matches(it, path.as_bytes()));
+        cx.guard.is_some_and(|guard| guard.is_exempt(cx.client.address.ip()))
+            || self.settings.exempt_user_agents.iter().any(|it| agent.contains(it))
+            || (!paths.is_empty() && unambiguous_path(request.path()).is_some_and(is_listed))
+    }
+
+    fn token(&self, cx: &Context<'_>, expires_s: u64) -> String {
+        let address = cx.client.address.ip();
+        // Carrier-grade NAT often changes the last byte between connections.
+        let network = Cidr::around(address, if address.is_ipv4() { 24 } else { 64 });
+        let mut message = format!("{} {network} {expires_s} ", cx.virtual_server).into_bytes();
+        message.extend(cx.client.request.headers.get("user-agent").unwrap_or_default());
+        let tag = hmac::sign(&self.key, &message);
+        format!(
+            "{expires_s}.{:032x}",
+            u128::from_be_bytes(std::array::from_fn(|at| tag.as_ref()[at]))
+        )
+    }
+
+    fn verify(&self, cx: &Context<'_>, value: &[u8]) -> Option<Pass> {
+        let expires_s = str::from_utf8(value).ok()?.split('.').next()?.parse().ok();
+        let token = self.token(cx, expires_s.filter(|it| *it > cx.now_ms() / 1_000)?);
+        let (_, nonce) =
+            value.split_at_checked(token.len()).filter(|it| it.0.ct_eq(token.as_bytes()).into())?;
+        let hash = digest::digest(&digest::SHA256, value);
+        let zero_count = u32::from_be_bytes(*hash.as_ref().first_chunk()?).leading_zeros();
+        let has_worked = !nonce.is_empty() && zero_count >= self.settings.difficulty_bits.into();
+        Some(if has_worked { Pass::ProofOfWork } else { Pass::Cookie })
+    }
+
+    fn page(&self, cx: &Context<'_>, bits: u8) -> Response {
+        let validity_s = self.settings.validity_s;
+        let token = self.token(cx, cx.now_ms() / 1_000 + u64::from(validity_s));
+        let secure = if cx.client.scheme == "https" { "; Secure" } else { "" };
+        let attributes = format!("; Path=/; Max-Age={validity_s}; SameSite=Lax{secure}");
+        let is_chinese = cx
+            .client
+            .request
+            .headers
+            .get("accept-language")
+            .is_some_and(|it| it.starts_with(b"zh"));
+        let data =
+            format!("data-token=\"{token}\" data-bits=\"{bits}\" data-attributes=\"{attributes}\"");
+        let response = Response::new(403)
+            .with_header("Content-Type", "text/html; charset=utf-8")
+            .with_header("Cache-Control", "no-store")
+            .with_header("Content-Security-Policy", &self.content_policy)
+            .with_header("X-Challenge", if bits == 0 { "cookie" } else { "proof-of-work" })
+            .with_body(self.pages[usize::from(is_chinese)].replace("{data}", &data));
+        // Otherwise a late response would overwrite the proof that another tab has just stored.
+        if bits == 0 {
+            response.with_header("Set-Cookie", format!("{COOKIE}{token}{attributes}"))
+        } else {
+            response
+        }
+    }
+}
+
+fn cookies(head: &RequestHead) -> impl Iterator<Item = &[u8]> {
+    head.headers.get_all("cookie").flat_map(|it| it.split(|it| *it == b';')).map(<[u8]>::trim_ascii)
+}
+
+/// The cookie would make the cache treat the request as personal.
+fn remove_cookie(head: &mut RequestHead) {
+    let is_own = |pair: &[u8]| pair.starts_with(COOKIE.as_bytes());
+    if cookies(head).any(is_own) {
+        let others = cookies(head).filter(|it| !is_own(it)).collect::<Vec<_>>().join(&b"; "[..]);
+        head.headers.remove("cookie");
+        if !others.is_empty() {
+            head.headers.append("Cookie", others);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The compiled WAF rule sets of a node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use ballast_model::security::WafRuleSetStatus;
+use ballast_model::{Config, Resource, WafRuleSetSpec};
+use ballast_waf::{Diagnostic, RuleSet};
+
+const NOTICE_MAX_COUNT: usize = 50;
+
+type Compiled = Result<Arc<RuleSet>, String>;
+
+/// Rule sets by name, with their revisions.
+#[derive(Debug, Default)]
+pub struct RuleSets(ArcSwap<BTreeMap<String, (u64, Compiled)>>);
+
+/// Compiles a rule set. CRS takes a few hundred milliseconds, so do not call this on a worker.
+///
+/// # Errors
+/// The first invalid directive.
+pub fn compile(spec: &WafRuleSetSpec) -> Result<RuleSet, Diagnostic> {
+    RuleSet::compile(spec.files.iter().map(|(path, text)| (path.as_str(), text.as_str())))
+}
+
+impl RuleSets {
+    /// Compiles the rule sets that have changed. Requests in flight keep the old ones.
+    pub fn update(&self, config: &Config) {
+        let before = self.0.load_full();
+        let entry = |resource: &Arc<Resource<WafRuleSetSpec>>| {
+            let known = before.get(&resource.name).filter(|it| it.0 == resource.revision);
+            let compiled = known.map_or_else(
+                || compile(&resource.spec).map(Arc::new).map_err(|error| error.to_string()),
+                |known| known.1.clone(),
+            );
+            (resource.name.clone(), (resource.revision, compiled))
+        };
+        self.0.store(Arc::new(config.waf_rule_sets.iter().map(entry).collect()));
+    }
+
+    /// The rule set called `name`.
+    ///
+    /// # Errors
+    /// It is missing, or cannot be compiled on this node.
+    pub fn find(&self, name: &str) -> Compiled {
+        let found = self.0.load().get(name).map(|it| it.1.clone());
+        found
+            .unwrap_or(Err("it does not exist".into()))
+            .map_err(|why| format!("rule set {name}: {why}"))
+    }
+
+    /// A summary of each rule set.
+    pub fn statuses(&self) -> Vec<WafRuleSetStatus> {
+        let status = |(name, (_, compiled)): (&String, &(u64, Compiled))| WafRuleSetStatus {
+            name: name.clone(),
+            rule_count: compiled.as_ref().map_or(0, |set| set.rule_ids().len() as u64),
+            signatures: compiled.iter().flat_map(|set| set.signatures()).take(8).cloned().collect(),
+            notices: compiled
+                .iter()
+                .flat_map(|set| set.notices())
+                .take(NOTICE_MAX_COUNT)
+                .map(ToString::to_string)
+                .collect(),
+            error: compiled.clone().err(),
+        };
+        self.0.load().iter().map(status).collect()
+    }
+}

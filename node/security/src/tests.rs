@@ -1,0 +1,122 @@
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ballast_model::security::{WafEvent, WafMatch, WafOutcome, WafProposal};
+use ballast_model::{Protocol, VirtualServerSpec, WafExclusion};
+use ballast_policy::limiter::Admission;
+use ballast_telemetry::FailureReason;
+use serde_json::json;
+
+use crate::store::Server;
+use crate::{Bans, Guard, Refusal, lock, propose};
+
+const NOW_MS: u64 = 1_800_000_000_000;
+
+/// A guard that bans at the first rate limit hit.
+fn guard(bans: &Arc<Bans>) -> (Guard, Arc<Server>) {
+    let server = Arc::new(Server { uid: "u".into(), bans: bans.of("u"), ..Server::default() });
+    let mut spec = VirtualServerSpec::new(Protocol::Http, "0.0.0.0:80".parse().unwrap(), "web");
+    spec.security = serde_json::from_value(json!({"auto_ban": {"rate_limit_hits": 1}})).unwrap();
+    let limiter: ballast_script::Limiter =
+        Arc::new(|_, _| Admission::Refused { retry_after_ns: 1 });
+    (Guard::new(Arc::clone(&server), &spec, Some(&limiter), bans), server)
+}
+
+fn request(client: IpAddr, path: &str) -> Refusal<'_> {
+    Refusal { client, target: path.as_bytes(), fingerprint: "", now_ms: NOW_MS }
+}
+
+/// Each match is a client, a path, a target and a rule.
+fn proposals(matches: &[(u8, &str, &str, u32)], existing: &[WafExclusion]) -> Vec<WafProposal> {
+    let (guard, server) = guard(&Arc::default());
+    for &(client, path, target, rule_id) in matches {
+        let matches = vec![WafMatch { rule_id, target: target.into(), ..WafMatch::default() }];
+        let event = WafEvent { outcome: WafOutcome::Detected, matches, ..WafEvent::default() };
+        guard.matched(event, &request([10, 0, 0, client].into(), path));
+    }
+    propose("web", lock(&server.activity().matches).groups.values().cloned().collect(), existing)
+}
+
+#[test]
+fn proposals_widen_only_with_evidence_and_never_by_a_clients_choice_of_name() {
+    let matches = [
+        (1, "/wiki/A/edit", "ARGS:text", 1),
+        (2, "/wiki/B/edit", "ARGS:text", 2),
+        (2, "/wiki/C/edit", "ARGS:text", 3),
+        (1, "/orders/17", "ARGS:json.array_12.note", 1),
+        (1, "/a", "ARGS:/.*/", 1),
+        (1, "/**", "ARGS:x", 1),
+        (1, "/a/../b", "ARGS:x", 1),
+    ];
+    let all = proposals(&matches, &[]);
+    let found: Vec<_> = all.iter().map(|it| json!([it.client_count, it.exclusion])).collect();
+    let expected = [
+        json!([1, {"rule_ids": [1], "target": r"ARGS:/\A\x2f\.\x2a\x2f\z/", "path": "/a"}]),
+        json!([1, {"rule_ids": [1], "target": r"ARGS:/\Ajson\.array_\d+\.note\z/", "path": "/orders/*"}]),
+        json!([2, {"target": "ARGS:text", "path": "/wiki/*/edit"}]),
+    ];
+    assert_eq!(found, expected);
+    assert_eq!(
+        proposals(&matches, &all.into_iter().map(|it| it.exclusion).collect::<Vec<_>>()),
+        []
+    );
+}
+
+#[test]
+fn a_scanner_cannot_displace_a_match_that_several_clients_have() {
+    let targets: Vec<_> = (0..5_000).map(|it| format!("ARGS:a{it}")).collect();
+    let mut matches = vec![(1, "/", "ARGS:text", 1), (2, "/", "ARGS:text", 1)];
+    matches.extend(targets.iter().map(|it| (3, "/", &it[..], 1)));
+    let all = proposals(&matches, &[]);
+    assert!(all.len() <= 1_000 && all.iter().any(|it| it.client_count == 2));
+}
+
+#[test]
+fn an_automatic_ban_covers_the_ipv6_network_and_expires() {
+    let bans = Arc::default();
+    let (guard, _) = guard(&bans);
+    guard.refused(FailureReason::RateLimited, 429, &request("2001:db8::1".parse().unwrap(), "/"));
+    bans.refresh(NOW_MS);
+    let ban = |client: &str, after_s: u64| {
+        guard.ban(client.parse().unwrap(), || NOW_MS + after_s * 1_000)
+    };
+    assert_eq!(ban("2001:db8::2", 100), Some(("rate_limit_hits", 500)));
+    assert_eq!([ban("2001:db8:0:1::1", 0), ban("2001:db8::1", 600)], [None, None]);
+}
+
+#[test]
+fn a_node_that_missed_an_unban_does_not_bring_the_ban_back() {
+    let (dir, network) = (tempfile::tempdir().unwrap(), "10.0.0.0/24".parse().unwrap());
+    let [first, restarted] = [(); 2].map(|()| Bans::default());
+    first.load(dir.path().join("bans.json"), NOW_MS).unwrap();
+    first.set("u", network, 600, NOW_MS).unwrap();
+    let (stale, _) = first.table().changes(0, 10);
+    first.set("u", network, 0, NOW_MS + 1).unwrap();
+    restarted.load(dir.path().join("bans.json"), NOW_MS + 2).unwrap();
+    stale.into_iter().for_each(|record| restarted.table().merge(record, NOW_MS + 2));
+    restarted.refresh(NOW_MS + 2);
+    assert_eq!(restarted.list(("u", "web"), |_| true, NOW_MS + 2), []);
+}
+
+#[test]
+fn the_top_source_stands_out_among_many_and_is_forgotten_after_an_hour() {
+    let (guard, server) = guard(&Arc::default());
+    for index in 0..10_000_u32 {
+        let client = if index % 10 == 0 { 1 } else { 1_000 + index };
+        guard.refused(
+            FailureReason::PolicyDenied,
+            403,
+            &request(client.to_be_bytes().into(), "/a;id=1?b"),
+        );
+    }
+    let report =
+        |now_ms| crate::merge_reports([server.activity().report("web", now_ms)].into_iter(), 100);
+    let (now, later) = (report(NOW_MS), report(NOW_MS + 3_600_000));
+    assert_eq!((&now.sources[0].value[..], &now.paths[0].value[..]), ("0.0.0.1", "/a"));
+    assert!(now.sources.len() <= 64 && now.layers["access_rule"][59] == 10_000);
+    assert!(
+        later.sources.is_empty()
+            && BTreeSet::from_iter(&later.layers["access_rule"]) == [&0].into()
+    );
+}

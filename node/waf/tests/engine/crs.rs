@@ -1,0 +1,51 @@
+//! The settings that tune CRS.
+
+use std::sync::Arc;
+
+use ballast_waf::samples::Sample;
+use ballast_waf::{Settings, Tuning};
+
+use crate::{crs_with, with_argument};
+
+#[test]
+fn settings_override_the_setup_file_and_the_shadow_level_never_blocks() {
+    let set = crs_with("SecAction id:1,phase:1,nolog,setvar:tx.paranoia_level=4,setvar:tx.blocking_paranoia_level=4").unwrap();
+    let level = |blocking, shadow| Settings {
+        paranoia_level: blocking,
+        shadow_paranoia_level: shadow,
+        ..Settings::default()
+    };
+    let (text, put) =
+        (with_argument("it's (almost) fine!"), Sample { method: "PUT".into(), ..Sample::get("/") });
+    for (settings, sample, is_blocked, is_scored) in [
+        (level(None, None), &text, true, true),
+        (level(Some(1), None), &text, false, false),
+        (level(Some(1), Some(4)), &text, false, true),
+        (Settings { threshold: Some(1_000), ..Settings::default() }, &text, false, true),
+        (Settings { is_detection_only: true, ..Settings::default() }, &text, false, true),
+        (level(None, None), &put, true, true),
+        (
+            Settings { allowed_methods: vec!["PUT".into()], ..Settings::default() },
+            &put,
+            false,
+            false,
+        ),
+    ] {
+        let result = sample.inspect(&Arc::new(Tuning::new(Arc::clone(&set), &settings)));
+        let found = (result.verdict().is_some_and(|it| it.is_enforced), result.scores().shadow > 0);
+        assert_eq!(found, (is_blocked, is_scored), "{settings:?}");
+    }
+}
+
+#[test]
+fn enabling_a_crs_3_feature_that_needs_outside_data_refuses_the_rule_set() {
+    for (setting, reason) in [
+        ("high_risk_country_codes=XX", "@geoLookup"),
+        ("block_spammer_ip=1", "REQUEST-910"),
+        ("dos_counter_threshold=100", "REQUEST-912"),
+        ("do_reput_block=1", "`IP` collection"),
+    ] {
+        let error = crs_with(&format!("SecAction id:1,phase:1,setvar:tx.{setting}")).unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}

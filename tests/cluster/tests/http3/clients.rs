@@ -1,9 +1,9 @@
-//! Independent clients: ngtcp2, aioquic and Chromium.
+//! Independent clients: ngtcp2, aioquic, curl and Chromium.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ballast_test_support::{process, programs};
+use ballast_test_support::{process, programs, unpacked};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -134,5 +134,48 @@ async fn chromium_loads_a_page_and_tcp_clients_get_alt_svc() -> Result<()> {
         ]);
     let page = String::from_utf8(process::run(chromium, 2 * LIMIT).await?.stdout)?;
     ensure!(page.contains(r#"["via","3.0 "#) && page.contains("Chrome"), "{page}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn curl_learns_alt_svc_and_uploads_through_a_retry() -> Result<()> {
+    let mut site = Site::start(1).await?;
+    site.spec["http"]["quic"] = json!({"retry": "always"});
+    site.apply().await?;
+    let (dir, content) = (site.lab.dir(), (0..251).cycle().take(LARGE_BYTES).collect::<Vec<u8>>());
+    std::fs::write(dir.join("upload"), &content)?;
+    std::fs::write(dir.join("ca.pem"), site.ca.pem())?;
+    for (option, version) in [("--http2", "2"), ("--http3-only", "3")] {
+        let mut curl = unpacked::trixie("usr/bin/curl")?;
+        curl.current_dir(dir).args([
+            option,
+            "--noproxy",
+            "*",
+            "--cacert",
+            "ca.pem",
+            "--alt-svc",
+            "alt-svc",
+        ]);
+        curl.args([
+            "-sSo",
+            "echoed",
+            "--data-binary",
+            "@upload",
+            "-w",
+            "%{http_version}",
+            "--resolve",
+        ]);
+        curl.args([
+            format!("{NAME}:{}:{}", site.port, site.address(0).ip()),
+            format!("https://{NAME}:{}/echo", site.port),
+        ]);
+        ensure!(process::run(curl, 2 * LIMIT).await?.stdout == version.as_bytes());
+        ensure!(std::fs::read(dir.join("echoed"))? == content, "{option}");
+        ensure!(
+            std::fs::read_to_string(dir.join("alt-svc"))?
+                .contains(&format!("h3 {NAME} {}", site.port))
+        );
+    }
+    ensure!(site.metric("quic_retries_total").await? > 0);
     Ok(())
 }

@@ -21,7 +21,11 @@ pub(crate) fn run(package: &Path) -> Result<()> {
     let sources = ["/etc/apt/sources.list", "/etc/apt/sources.list.d/debian.sources"];
     process::run_logged(
         Command::new("mmdebstrap")
-            .args(["--variant=essential", "--include=ca-certificates,passwd", &release()?])
+            .args([
+                "--variant=essential",
+                "--include=ca-certificates,libstdc++6,passwd",
+                &release()?,
+            ])
             .arg(&root)
             .args(sources.iter().filter(|file| Path::new(file).is_file())),
         &package.with_file_name("bare-debian.log"),

@@ -19,8 +19,9 @@ use quinn_proto::{
 };
 use tokio::time::Sleep;
 
+use crate::amplification::AmplificationLimit;
 use crate::endpoint::Endpoint;
-use crate::socket::Socket;
+use crate::socket::{Datagram, Socket};
 use crate::tls::Negotiated;
 
 /// The bounds on response data that is unsent or unacknowledged, in bytes. Within them it is twice the congestion window.
@@ -76,6 +77,7 @@ struct State {
     timer_at: Option<Instant>,
     /// What the socket had no room for.
     unsent: Option<(Transmit, Vec<u8>)>,
+    amplification: AmplificationLimit,
 }
 
 /// Who waits to read a stream, to write it, and for its cancellation.
@@ -151,7 +153,7 @@ impl Connection {
         endpoint: &Rc<Endpoint>,
         socket: &Rc<Socket>,
         (handle, quinn): (ConnectionHandle, quinn_proto::Connection),
-        local: SocketAddr,
+        first: &Datagram<'_>,
         is_validated: bool,
     ) -> Rc<Self> {
         endpoint.unvalidated_count.update(|count| count + u32::from(!is_validated));
@@ -159,7 +161,7 @@ impl Connection {
             endpoint: Rc::clone(endpoint),
             socket: Rc::clone(socket),
             handle,
-            local,
+            local: first.local,
             is_unvalidated: Cell::new(!is_validated),
             state: RefCell::new(State {
                 quinn,
@@ -171,6 +173,7 @@ impl Connection {
                 timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
                 timer_at: None,
                 unsent: None,
+                amplification: AmplificationLimit::new(first.bytes.len()),
             }),
         });
         endpoint.register(handle, Rc::downgrade(&connection));
@@ -246,11 +249,18 @@ impl Connection {
                 return true;
             }
             buffer.clear();
-            let segment_count = self.socket.segment_max_count();
-            let Some(transmit) = state.quinn.poll_transmit(now, segment_count, buffer) else {
-                return true;
-            };
-            if !self.socket.send(&transmit, buffer) {
+            let is_limited = self.is_unvalidated.get() || state.amplification.is_holding();
+            let segment_count = if is_limited { 1 } else { self.socket.segment_max_count() };
+            let next = state.quinn.poll_transmit(now, segment_count, buffer);
+            let is_admitted = !is_limited
+                || state.amplification.admit(
+                    next.as_ref(),
+                    buffer,
+                    &state.quinn.stats(),
+                    &self.socket,
+                );
+            let Some(transmit) = next else { return true };
+            if is_admitted && !self.socket.send(&transmit, buffer) {
                 state.unsent = Some((transmit, buffer.clone()));
             }
         }

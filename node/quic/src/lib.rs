@@ -12,6 +12,7 @@
 
 #![forbid(unsafe_code)]
 
+mod amplification;
 mod connection;
 mod endpoint;
 mod forward;

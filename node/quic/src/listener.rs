@@ -145,7 +145,7 @@ impl Listener {
     fn admit(
         &self,
         incoming: Incoming,
-        &Datagram { peer, local, .. }: &Datagram<'_>,
+        first @ &Datagram { peer, local, .. }: &Datagram<'_>,
         server: Option<&Arc<VirtualServer>>,
         buffer: &mut Vec<u8>,
     ) -> Option<Transmit> {
@@ -189,7 +189,7 @@ impl Listener {
         let accepted = endpoint.quinn.borrow_mut().accept(incoming, now, buffer, config);
         let (connection, response) = match accepted {
             Ok(accepted) => {
-                (Ok(Connection::new(endpoint, &self.socket, accepted, local, is_validated)), None)
+                (Ok(Connection::new(endpoint, &self.socket, accepted, first, is_validated)), None)
             }
             Err(error) => match (error.cause, error.response?) {
                 (ConnectionError::TransportError(error), response) => {

@@ -253,3 +253,17 @@ async fn an_upload_can_be_finished_after_an_early_response() -> Result<()> {
     ensure!(upload.stopped().await?.is_none(), "Chromium would not deliver the response");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn certificates_around_and_above_the_amplification_limit_are_delivered() -> Result<()> {
+    let site = Site::start(1).await?;
+    let names: Vec<_> = (0..96).map(|index| format!("a{index:060}.b{index:060}.test")).collect();
+    for count in (8..=names.len()).step_by(8) {
+        let others = names[..count].iter().map(String::as_str);
+        let leaf = site.ca.issue(&others.chain([NAME]).collect::<Vec<_>>())?;
+        let spec = json!({"chain_pem": leaf.chain_pem, "private_key_pem": leaf.key_pem});
+        site.cluster.apply(&json!({"certificates": [{"name": "shop", "spec": spec}]})).await?;
+        ensure!(site.connector()?.connect().await?.get("/").await?.status == 200);
+    }
+    Ok(())
+}

@@ -70,6 +70,11 @@ impl Drop for Heir {
     fn drop(&mut self) {
         // An error means that it has ended.
         drop(self.signal(Signal::KILL));
+        // Its ports are free only once it has exited.
+        let limit = Timespec { tv_sec: 30, tv_nsec: 0 };
+        let _exited = rustix::io::retry_on_intr(|| {
+            poll(&mut [PollFd::new(&self.handle, PollFlags::IN)], Some(&limit))
+        });
     }
 }
 

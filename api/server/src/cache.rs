@@ -109,8 +109,7 @@ async fn purge(call: &Call) -> Answer {
         return Err(Failure::new(409, "cache_not_configured", "No cache", detail));
     }
     // Recorded first, so that a caller cannot avoid the audit trail by disconnecting.
-    let note = call.reason()?.map(|note| format!(" ({note})")).unwrap_or_default();
-    accesses::purged(call, &(subject(name, &request) + &note)).await;
+    accesses::purged(call, &accesses::with_note(call, subject(name, &request))?).await;
     let purge = PeerPurge { virtual_server: name.to_owned(), request };
     let local = purge_here(Arc::clone(&call.app.node), purge.clone()).await;
     let local = local.ok_or_else(|| message!("cache.node_failed", "internal error"));

@@ -31,6 +31,7 @@ pub(crate) fn routes() -> Vec<Route> {
     let test = Route::new(Method::POST, path, editor, async |call| test(&call).await)
         .described("test_script", "Runs a script against a sample request, without any effect")
         .for_limited()
+        .without_effect()
         .reads(TEST_MAX_BYTES)
         .takes(schema("ScriptTest"))
         .answers("200", "What the script did", schema("ScriptTestReport"));

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::app::App;
 use crate::call::Call;
+use crate::failure::Answer;
 use crate::refusals::{OTHERS, network_of};
 
 const SIGN_IN: &str = "sign_in";
@@ -58,6 +59,11 @@ pub(crate) async fn signed_in(call: &Call, user: &str, role: Role) {
 pub(crate) async fn downloaded(call: &Call, action: &str) {
     let role = call.caller.as_ref().map(|caller| caller.role).unwrap_or_default();
     record(call, action, "", call.origin(), role).await;
+}
+
+/// Appends the caller's note to the subject of an entry.
+pub(crate) fn with_note(call: &Call, subject: String) -> Answer<String> {
+    Ok(call.reason()?.map(|note| format!("{subject} ({note})")).unwrap_or(subject))
 }
 
 /// Records that the caller has purged `subject` from the cache.

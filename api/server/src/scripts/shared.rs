@@ -33,6 +33,7 @@ pub(super) fn routes() -> [Route; 2] {
         Route::new(Method::POST, path, operator, async |call| write(&call).await)
             .described("write_shared_table", "Sets or deletes an entry of a script's shared table")
             .for_limited()
+            .with_parameters(crate::routes::NOTE)
             .reads(BODY_MAX_BYTES)
             .takes(schema("SharedWrite"))
             .answers("200", "The nodes that have the entry", schema("SharedWriteReport")),
@@ -77,7 +78,7 @@ async fn write(call: &Call) -> Answer {
         return Err(Failure::invalid(errors));
     }
     // Keys and values are left out, because they can be session IDs.
-    accesses::wrote_shared(call, name).await;
+    accesses::wrote_shared(call, &accesses::with_note(call, name.into())?).await;
     let local = Ok(sync::write_here(&*call.app.node, &request));
     let (mut report, mut is_full) = (SharedWriteReport::default(), false);
     for (node, result) in gather(&call.app.store, (sync::WRITE, &request), TIMEOUT, local).await {

@@ -19,6 +19,7 @@ pub(super) fn route() -> Route {
     Route::new(Method::POST, path, operator, async |call| write(&call).await)
         .described("ban", "Bans a network from a virtual server on all nodes, or lifts its ban")
         .for_limited()
+        .with_parameters(crate::routes::NOTE)
         .reads(4 * 1024)
         .takes(schema("BanRequest"))
         .answers("200", "The result", schema("BanReport"))
@@ -54,7 +55,8 @@ async fn write(call: &Call) -> Answer {
     if !errors.is_empty() {
         return Err(Failure::invalid(errors));
     }
-    accesses::banned(call, &format!("{name}: {network}"), duration_s).await;
+    accesses::banned(call, &accesses::with_note(call, format!("{name}: {network}"))?, duration_s)
+        .await;
     let (results, mut pending_nodes) = peer::BAN.gather(call, &(server.uid.clone(), request)).await;
     let failures = results.iter().filter_map(|(node, result)| Some((node, result.as_ref().err()?)));
     if results.iter().all(|(_, result)| result.is_err()) {

@@ -61,6 +61,8 @@ replays!(
     policy_spec,
     proxy_protocol,
     vrrp,
+    waf_body,
+    waf_rules,
 );
 
 #[test]

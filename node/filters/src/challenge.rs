@@ -24,7 +24,7 @@ const PAGE: &str = include_str!("challenge/page.html");
 const SCRIPT: &str = include_str!("challenge/solve.js");
 
 /// The placeholders of the page, in English and Chinese.
-const TEXTS: [[&str; 3]; 6] = [
+const TEXTS: [[&str; 3]; 7] = [
     ["{lang}", "en", "zh-CN"],
     ["{title}", "Checking your browser", "正在验证您的浏览器"],
     [
@@ -34,13 +34,18 @@ const TEXTS: [[&str; 3]; 6] = [
     ],
     [
         "{failed}",
-        "This site needs cookies. Allow them, then select Continue.",
-        "本站需要 Cookie。请允许后选择“继续”。",
+        "This site needs cookies. Allow them, then try again.",
+        "本站需要 Cookie。请允许后重试。",
     ],
     [
         "{manual}",
         "Select Continue. If this page comes back, wait a minute or enable JavaScript and cookies.",
         "请选择“继续”。如果再次出现此页面，请等待一分钟，或启用 JavaScript 和 Cookie。",
+    ],
+    [
+        "{resubmit}",
+        "Your form was not submitted. Go back and submit it again.",
+        "表单尚未提交。请返回并重新提交。",
     ],
     ["{continue}", "Continue", "继续"],
 ];
@@ -49,7 +54,8 @@ const TEXTS: [[&str; 3]; 6] = [
 pub(crate) struct ChallengeFilter {
     settings: BrowserChallenge,
     key: hmac::Key,
-    pages: [String; 2],
+    /// For links and for forms, by language.
+    pages: [[String; 2]; 2],
     content_policy: String,
 }
 
@@ -69,8 +75,12 @@ impl Filter for ChallengeFilter {
         let key =
             environment.services.security.challenge_key().ok_or("the cluster key is missing")?;
         let page = PAGE.replace("{script}", SCRIPT);
-        let pages = [1, 2].map(|language| {
-            TEXTS.iter().fold(page.clone(), |page, it| page.replace(it[0], it[language]))
+        // The link would repeat a form's request as a GET, without its data.
+        let for_forms = page.replace("{manual}", "{resubmit}").replace("<p><a", "<p hidden><a");
+        let pages = [page, for_forms].map(|page| {
+            [1, 2].map(|language| {
+                TEXTS.iter().fold(page.clone(), |page, it| page.replace(it[0], it[language]))
+            })
         });
         let hash = STANDARD.encode(digest::digest(&digest::SHA256, SCRIPT.as_bytes()));
         let content_policy = format!(
@@ -180,22 +190,29 @@ impl ChallengeFilter {
     fn page(&self, cx: &Context<'_>, bits: u8) -> Response {
         let validity_s = self.settings.validity_s;
         let token = self.token(cx, cx.now_ms() / 1_000 + u64::from(validity_s));
-        let secure = if cx.client.scheme == "https" { "; Secure" } else { "" };
-        let attributes = format!("; Path=/; Max-Age={validity_s}; SameSite=Lax{secure}");
+        // Identity and payment providers send users back with a cross-site POST.
+        let same_site = if cx.client.scheme == "https" { "None; Secure" } else { "Lax" };
+        let attributes = format!("; Path=/; Max-Age={validity_s}; SameSite={same_site}");
         let is_chinese = cx
             .client
             .request
             .headers
             .get("accept-language")
             .is_some_and(|it| it.starts_with(b"zh"));
-        let data =
-            format!("data-token=\"{token}\" data-bits=\"{bits}\" data-attributes=\"{attributes}\"");
+        let is_form = !matches!(cx.client.request.method.as_str(), "GET" | "HEAD");
+        // A reload is same-origin, so it would carry another site's form past the application's CSRF checks.
+        let reloads = !is_form || is_same_origin(cx);
+        let data = format!(
+            "data-reloads=\"{reloads}\" data-token=\"{token}\" data-bits=\"{bits}\" data-attributes=\"{attributes}\""
+        );
         let response = Response::new(403)
             .with_header("Content-Type", "text/html; charset=utf-8")
             .with_header("Cache-Control", "no-store")
             .with_header("Content-Security-Policy", &self.content_policy)
             .with_header("X-Challenge", if bits == 0 { "cookie" } else { "proof-of-work" })
-            .with_body(self.pages[usize::from(is_chinese)].replace("{data}", &data));
+            .with_body(
+                self.pages[usize::from(is_form)][usize::from(is_chinese)].replace("{data}", &data),
+            );
         // Otherwise a late response would overwrite the proof that another tab has just stored.
         if bits == 0 {
             response.with_header("Set-Cookie", format!("{COOKIE}{token}{attributes}"))
@@ -203,6 +220,12 @@ impl ChallengeFilter {
             response
         }
     }
+}
+
+fn is_same_origin(cx: &Context<'_>) -> bool {
+    let request = &cx.client.request;
+    let own = [cx.client.scheme.as_bytes(), b"://", request.authority()].concat();
+    request.headers.get("origin").is_some_and(|origin| origin.eq_ignore_ascii_case(&own))
 }
 
 fn cookies(head: &RequestHead) -> impl Iterator<Item = &[u8]> {

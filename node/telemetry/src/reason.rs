@@ -343,7 +343,7 @@ reasons! {
         "`ballastctl security bans` shows why, and `ballastctl security unban` lifts the ban.";
     /// The client had not passed the browser challenge.
     Challenged, Client, "challenged", "403",
-        "Browsers continue by themselves. Exempt API clients and monitors.";
+        "Browsers continue automatically. Exempt API clients and monitors.";
     /// The WAF blocked the request or its response.
     WafBlocked, Client, "waf_blocked", "403, 400, 413",
         "Run `ballastctl waf show` with the block ID, which is in the response and in the access log.";

@@ -1,6 +1,7 @@
 (async () => {
   const [main, status, progress, link] = ["main", "p", "progress", "a"].map((it) => document.querySelector(it));
-  const { token, bits, attributes, wait, failed } = main.dataset;
+  const { token, bits, attributes, reloads, wait, failed } = main.dataset;
+  const manual = status.textContent;
 
   // crypto.subtle is missing on plain HTTP. This is the first word of SHA-256, for up to 55 bytes.
   const primes = [];
@@ -35,6 +36,7 @@
   }
   try {
     document.cookie = `ballast_challenge=${token}.${nonce}${attributes}`;
+    if (reloads !== "true") return show(manual, false);
     // Never reload in a loop, for example if the client's address keeps changing.
     const tries = JSON.parse(sessionStorage.ballastChallenge || "[]").filter((at) => at > Date.now() - 30000);
     sessionStorage.ballastChallenge = JSON.stringify([...tries, Date.now()]);

@@ -16,6 +16,7 @@ use files::Files;
 use lexer::Directive;
 
 mod actions;
+mod crs;
 mod files;
 mod lexer;
 mod operators;
@@ -85,6 +86,7 @@ pub(crate) fn compile(files: &Files<'_>) -> Result<RuleSet, Diagnostic> {
     let Compiler { mut set, markers, mut operators, .. } = compiler;
     resolve::resolve(&mut set, markers)?;
     operators.compile_variants(&mut set)?;
+    crs::check(&set)?;
     reach::check(&set)?;
     Ok(set)
 }

@@ -114,7 +114,8 @@ impl Pending {
         let fingerprint = self.fingerprint.as_deref().unwrap_or_default();
         let request =
             Refusal { client: self.client, target: &self.path, fingerprint, now_ms: self.at_ms };
-        if self.is_blocked && !self.was_forwarded && self.oversize.is_none() {
+        // CRS reports errors in its own settings with 500, which is not the client's fault.
+        if self.is_blocked && !self.was_forwarded && self.oversize.is_none() && self.status != 500 {
             guard.request_blocked(&request);
         }
         guard.matched(event, &request);

@@ -49,3 +49,21 @@ fn enabling_a_crs_3_feature_that_needs_outside_data_refuses_the_rule_set() {
         assert!(error.to_string().contains(reason), "{error}");
     }
 }
+
+#[test]
+fn a_missing_or_outdated_setup_file_is_refused() {
+    let mut files = ballast_test_support::crs::files().unwrap();
+    files.retain(|path, _| !path.contains("crs-setup"));
+    for (setup, expected) in [
+        ("", "add crs-setup.conf"),
+        (
+            "SecAction id:900990,phase:1,setvar:tx.crs_setup_version=229",
+            "setup.conf:1: this setup file is not for CRS",
+        ),
+    ] {
+        let files = files.iter().map(|(path, text)| (&path[..], &text[..]));
+        let error =
+            ballast_waf::RuleSet::compile(files.chain([("crs-setup.conf", setup)])).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+}

@@ -6,6 +6,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use ballast_model::security::{WafEvent, WafMatch, WafOutcome};
 use ballast_model::spec::security::is_host;
 use ballast_model::{Cidr, WafExclusion};
+use ballast_waf::Match;
 use serde::{Deserialize, Serialize};
 
 const EVENT_MAX_COUNT: usize = 5_000;
@@ -133,7 +134,8 @@ pub(crate) fn groups_of(event: &WafEvent, path: &str, client: Cidr) -> Vec<Match
     let segments: Vec<_> =
         path.split('/').map(|it| if is_identifier(it) { "*" } else { it }).collect();
     let host = Some(event.host.clone()).filter(|host| is_host(host));
-    for found in event.matches.iter().filter(|found| found.rule_id > 0) {
+    let can_exclude = |it: &&WafMatch| it.rule_id > 0 && !it.target.ends_with(Match::HIDDEN_NAME);
+    for found in event.matches.iter().filter(can_exclude) {
         let place = Place {
             host: host.clone(),
             target: target_of(&found.target),
@@ -153,11 +155,13 @@ pub(crate) fn groups_of(event: &WafEvent, path: &str, client: Cidr) -> Vec<Match
     groups.into_values().collect()
 }
 
-/// Whether a path segment is a number, a hash or a UUID.
+/// Whether a path segment is a number, a hash or a UUID, or has parameters such as `;jsessionid=`.
 fn is_identifier(segment: &str) -> bool {
     let is_hash =
         segment.len() >= 16 && segment.bytes().all(|it| it.is_ascii_hexdigit() || it == b'-');
-    is_hash || (!segment.is_empty() && segment.bytes().all(|it| it.is_ascii_digit()))
+    is_hash
+        || segment.contains(';')
+        || (!segment.is_empty() && segment.bytes().all(|it| it.is_ascii_digit()))
 }
 
 /// The target that excludes a matched variable, for any array index. Clients choose the name, so it must never be read
@@ -166,6 +170,8 @@ fn target_of(matched: &str) -> Option<String> {
     let Some((variable, name)) = matched.split_once(':').filter(|it| it.0 != "XML") else {
         return Some(matched.to_owned()).filter(|it| !it.is_empty());
     };
+    // HTTP/1.1 and HTTP/2 clients spell the same header differently.
+    let name = if variable.contains("_HEADERS") { name.to_ascii_lowercase() } else { name.into() };
     let (mut pattern, mut is_plain) = (String::new(), true);
     for byte in name.bytes() {
         let is_index = byte.is_ascii_digit()
@@ -179,5 +185,9 @@ fn target_of(matched: &str) -> Option<String> {
             _ => pattern += &format!("\\x{byte:02x}"),
         }
     }
-    Some(if is_plain { matched.to_owned() } else { format!("{variable}:/\\A{pattern}\\z/") })
+    Some(if is_plain {
+        format!("{variable}:{name}")
+    } else {
+        format!("{variable}:/\\A{pattern}\\z/")
+    })
 }

@@ -2,7 +2,8 @@
 //!
 //! - Paths that differ in one segment are merged once three of them have matches for the same parameter.
 //! - A parameter that trips three different rules is free text, and is excluded from all rules. Otherwise each new
-//!   text would trip another one.
+//!   text would trip another one. A single attack trips several rules too, so it takes more than one client, or
+//!   repeated requests that the application accepted.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -14,6 +15,7 @@ use crate::matches::{GROUP_RULE_MAX_COUNT, MatchGroup, Place};
 
 const SIBLING_MIN_COUNT: usize = 3;
 const FREE_TEXT_RULE_COUNT: usize = 3;
+const FREE_TEXT_SUCCESS_COUNT: u64 = 3;
 /// Deeper segments are never merged.
 const SEGMENT_MAX_COUNT: usize = 8;
 
@@ -63,7 +65,10 @@ fn merge(groups: Vec<MatchGroup>) -> Vec<MatchGroup> {
 /// The place with a wildcard at `depth`. A cookie or header is sent with every request, so it widens to all paths.
 fn widen(place: &Place, depth: usize) -> Option<Place> {
     let target = place.target.as_deref().unwrap_or_default();
-    if target.starts_with("REQUEST_COOKIES") || target.starts_with("REQUEST_HEADERS:") {
+    // Allowing any `Content-Type` everywhere would let every body bypass the parsers.
+    let is_ambient =
+        target.strip_prefix("REQUEST_HEADERS:").is_some_and(|it| !it.starts_with("content-"));
+    if is_ambient || target.starts_with("REQUEST_COOKIES") {
         return Some(Place { path: "/**".into(), ..place.clone() });
     }
     let mut segments: Vec<_> = place.path.split('/').collect();
@@ -76,8 +81,10 @@ fn proposal(virtual_server: &str, group: MatchGroup) -> WafProposal {
     let target = place.target.as_deref().unwrap_or_default();
     let is_value = ["ARGS:", "REQUEST_COOKIES:"].iter().any(|it| target.starts_with(it));
     let blocking_count = rules.values().filter(|rule| !rule.0.is_shadow).count();
-    let is_free_text =
-        is_value && (blocking_count >= FREE_TEXT_RULE_COUNT || rules.len() > GROUP_RULE_MAX_COUNT);
+    let is_common = tally.clients.len() > 1 || success_count >= FREE_TEXT_SUCCESS_COUNT;
+    let is_free_text = is_value
+        && is_common
+        && (blocking_count >= FREE_TEXT_RULE_COUNT || rules.len() > GROUP_RULE_MAX_COUNT);
     let rule_ids: Vec<_> = rules.keys().copied().filter(|_| !is_free_text).collect();
     let hash =
         BuildHasherDefault::<DefaultHasher>::new().hash_one((virtual_server, &place, &rule_ids));

@@ -64,6 +64,19 @@ fn proposals_widen_only_with_evidence_and_never_by_a_clients_choice_of_name() {
 }
 
 #[test]
+fn proposals_have_no_secrets_and_stay_narrow_for_content_types_and_single_attacks() {
+    let mut matches =
+        vec![(1, "/", "ARGS_NAMES:(hidden)", 1), (1, "/a", "REQUEST_HEADERS:content-type", 1)];
+    matches.extend([1, 2, 3].map(|rule| (1, "/posts/12;jsessionid=secret", "ARGS:x", rule)));
+    matches
+        .extend(["/a", "/b/c", "/d/e/f"].map(|path| (1, path, "REQUEST_HEADERS:Content-Type", 1)));
+    let all = proposals(&matches, &[]);
+    let paths: Vec<_> = all.iter().filter_map(|it| it.exclusion.path.as_deref()).collect();
+    assert_eq!(paths, ["/posts/*", "/a", "/b/c", "/d/e/f"]);
+    assert_eq!(all[0].exclusion.rule_ids, [1, 2, 3]);
+}
+
+#[test]
 fn a_scanner_cannot_displace_a_match_that_several_clients_have() {
     let targets: Vec<_> = (0..5_000).map(|it| format!("ARGS:a{it}")).collect();
     let mut matches = vec![(1, "/", "ARGS:text", 1), (2, "/", "ARGS:text", 1)];

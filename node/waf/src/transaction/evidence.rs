@@ -60,6 +60,9 @@ pub struct Match {
 }
 
 impl Match {
+    /// Ends a target whose name may contain a credential.
+    pub const HIDDEN_NAME: &str = ":(hidden)";
+
     /// Whether this is one of the CRS rules that only evaluate or report the scores of other rules.
     pub fn is_summary(&self) -> bool {
         matches!(self.rule / 1000, 949 | 959 | 980) || self.rule == 901_450
@@ -81,8 +84,11 @@ impl Evaluator<'_> {
         let room = MATCHES_SOFT_MAX_COUNT.saturating_sub(self.state.matches.len()).max(1);
         let causes = self.causes(first_count);
         for subject in causes.iter().take(room) {
-            let (target, excerpt) =
-                (printable(&self.full_name(subject)), self.excerpt(rule, subject));
+            let (target, excerpt) = if self.contains_credential(&self.text(subject.name)) {
+                (format!("{}{}", subject.variable.name, Match::HIDDEN_NAME), None)
+            } else {
+                (printable(&self.full_name(subject)), self.excerpt(rule, subject))
+            };
             self.state.matches.push(Match { target, excerpt, ..general.clone() });
         }
         self.state.matches.extend(causes.is_empty().then_some(general));
@@ -166,6 +172,14 @@ impl Evaluator<'_> {
             [ellipsis(start > 0), &printable(&value[start..end]), ellipsis(end < value.len())]
                 .concat(),
         )
+    }
+
+    /// A JSON or XML body that is labeled as a form becomes one long parameter name.
+    fn contains_credential(&self, name: &[u8]) -> bool {
+        let is_markup = |it: &u8| b"\"'<>{= \n".contains(it);
+        name.iter().any(is_markup)
+            && (name.split(is_markup).any(|word| self.is_credential(word))
+                || self.assigns_credential(name))
     }
 
     fn is_credential(&self, name: &[u8]) -> bool {

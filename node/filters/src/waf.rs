@@ -181,8 +181,13 @@ impl WafFilter {
             id: event.id,
             now_s: cx.now_ms() / 1_000,
         };
-        let transaction =
-            Transaction::new(Arc::clone(&self.tuning), &request, client.request.headers.iter());
+        // The host is optional in `explain`, but CRS blocks requests without one.
+        let assumed = (host.is_empty() && cx.is_dry_run()).then(|| {
+            cx.explain(|| "no host was given, so example.com is assumed".into());
+            (&b"Host"[..], &b"example.com"[..])
+        });
+        let headers = client.request.headers.iter().chain(assumed);
+        let transaction = Transaction::new(Arc::clone(&self.tuning), &request, headers);
         let transaction = state.transaction.insert(Box::new(transaction));
         if let Some(guard) = cx.guard {
             guard.exclusions(&host, client.request.path()).for_each(|it| transaction.exclude(it));

@@ -207,12 +207,12 @@ fn render(report: &ExplainReport, colours: bool) -> String {
     let none = || "none".to_owned();
     let _infallible = write!(
         text,
-        "verdict   {}\nresponse  {}\npool      {}\nmember    {} ({})",
+        "verdict   {}\nresponse  {}\npool      {}\nmember    {}{}",
         safe(&report.verdict),
         safe(&answer(report)),
         safe(&report.pool.clone().unwrap_or_else(none)),
         safe(&report.member.clone().unwrap_or_else(none)),
-        safe(&report.why),
+        if report.why.is_empty() { String::new() } else { format!(" ({})", safe(&report.why)) },
     );
     text
 }

@@ -1,5 +1,7 @@
 //! `waf`: rule set uploads, events, and the exclusions that lead from detection to blocking.
 
+use std::collections::BTreeSet;
+
 use ballast_model::security::{WafEvent, WafMatch, WafProposal};
 use ballast_model::{Cidr, VirtualServerSpec, WafExclusion};
 use clap::Subcommand;
@@ -88,6 +90,9 @@ impl Waf {
             Self::Proposals { virtual_server } => {
                 let list = api.waf_proposals(virtual_server.as_deref()).await?;
                 warn_of_nodes("no data from", &list.unreachable_nodes);
+                warn_of_large_bodies(
+                    &api.waf_events(virtual_server.as_deref(), None).await?.events,
+                );
                 match &list.proposals[..] {
                     _ if output.is_json() => output.json(&list),
                     [] => output.print("no proposals"),
@@ -127,13 +132,32 @@ async fn accept(
     print_outcome(context.output, &written, !proposals.is_empty(), &sentence)
 }
 
+/// No exclusion lifts a size limit, so these requests have no proposals.
+fn warn_of_large_bodies(events: &[WafEvent]) {
+    let line = |event: &WafEvent| {
+        let found = event.matches.iter().find(|it| it.rule_id == 0)?;
+        Some(format!(
+            "  {}: {} {}: {}",
+            event.virtual_server, event.method, event.path, found.message
+        ))
+    };
+    let lines: BTreeSet<_> = events.iter().filter_map(line).collect();
+    if !lines.is_empty() {
+        note(
+            "block mode refuses these recent requests with 413; raise the limit, or set on_large_body for their paths:",
+        );
+        lines.iter().for_each(|line| note(&safe(line)));
+    }
+}
+
+fn rule_name(found: &WafMatch) -> String {
+    if found.rule_id == 0 { "body size".into() } else { found.rule_id.to_string() }
+}
+
 fn events(events: Vec<WafEvent>) -> Table {
     let mut table = Table::new(&["ID", "TIME", "OUTCOME", "CLIENT", "REQUEST", "RULES"]);
     for event in events {
-        let name = |it: &WafMatch| {
-            if it.rule_id == 0 { "body size".into() } else { it.rule_id.to_string() }
-        };
-        let mut rules: Vec<_> = event.matches.iter().map(name).collect();
+        let mut rules: Vec<_> = event.matches.iter().map(rule_name).collect();
         rules.dedup();
         let request = format!("{} {}{}", event.method, event.host, event.path);
         let cells = [
@@ -181,7 +205,7 @@ fn render_match(found: &WafMatch, remark: &str) -> String {
     let excerpt = found.excerpt.as_deref().unwrap_or("(value hidden: it may contain credentials)");
     let text = format!(
         "\n  {} {}{}\n    {}",
-        found.rule_id,
+        rule_name(found),
         safe(&found.message),
         safe(&remarks),
         safe(excerpt)

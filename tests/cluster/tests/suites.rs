@@ -28,6 +28,7 @@ mod recovery;
 mod released_clients;
 mod rule_hits;
 mod scripts;
+mod security;
 mod sharing;
 mod shortage;
 mod sign_in;

@@ -167,11 +167,13 @@ pub(super) fn base64(text: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Decodes Base64. The result is empty if the text is something else.
-pub(super) fn base64_strict(text: &[u8], out: &mut Vec<u8>) {
-    let text = text.trim_ascii_end();
+/// Decodes Base64. Other text stays unchanged, so that later transformations still apply to it.
+pub(super) fn base64_strict(input: &[u8], out: &mut Vec<u8>) {
+    let text = input.trim_ascii_end();
     let text = text.strip_suffix(b"==").or(text.strip_suffix(b"=")).unwrap_or(text);
     if text.iter().all(|it| sextet(it).is_some() || matches!(it, b'\r' | b'\n')) {
         base64(text, out);
+    } else {
+        out.extend(input);
     }
 }

@@ -62,6 +62,7 @@ fn operators_tell_matches_from_near_misses() {
 #[test]
 fn transformations_give_their_documented_results() {
     for (names, input, output) in [
+        ("base64Decode", "a(b)", "a(b)"),
         ("base64DecodeExt", "Y.W J-j", "abc"),
         ("base64Encode", "ab", "YWI="),
         ("hexDecode,t:uppercase", "6162", "AB"),
@@ -131,7 +132,7 @@ fn exponential_backtracking_ends_and_counts_as_a_match() {
 
 #[test]
 fn credentials_never_appear_in_matches() {
-    let targets = "ARGS|REQUEST_URI|REQUEST_HEADERS|REQUEST_COOKIES|REQUEST_BODY|XML:/*";
+    let targets = "ARGS|ARGS_NAMES|REQUEST_URI|REQUEST_HEADERS|REQUEST_COOKIES|REQUEST_BODY|XML:/*";
     let tuning = tuned(&format!(
         "SecRule {targets} hunter2 id:1,capture,sanitiseArg:iban,msg:%{{TX.0}}%{{MATCHED_VAR}}"
     ));
@@ -144,6 +145,8 @@ fn credentials_never_appear_in_matches() {
             r#"{"a":{"pw":"hunter2"},"b":"{\"secret\": \"hunter2\"}"}"#,
         ),
         Sample::post("text/xml", "<password>hunter2</password>"),
+        Sample::post("application/x-www-form-urlencoded", r#"{"pw":"hunter2=hunter2"}"#),
+        Sample::post("application/x-www-form-urlencoded", "<iban>hunter2</iban>"),
     ] {
         let matches = format!("{:?}", sample.inspect(&tuning).matches());
         assert!(matches.contains("rule: 1") && !matches.contains("hunter2"), "{matches}");

@@ -103,10 +103,10 @@ enum Task {
     Check,
     /// The writing twin of `check`.
     Fix,
-    /// Measure: l4, l7, propagation, idle, failover, saturation, scale, write, console or profile.
+    /// Measure: l4, l7, waf, propagation, idle, failover, saturation, scale, write, console or profile.
     Bench {
         /// Which benchmark.
-        #[arg(value_parser = ["l4", "l7", "propagation", "idle", "failover", "saturation", "scale", "write", "console", "profile"])]
+        #[arg(value_parser = ["l4", "l7", "waf", "propagation", "idle", "failover", "saturation", "scale", "write", "console", "profile"])]
         name: String,
         /// How many alternated rounds (or measurements, where there is no peer).
         #[arg(long)]

@@ -36,6 +36,7 @@ mod scenario;
 mod script;
 mod strace;
 mod subject;
+pub(crate) mod waf;
 mod wrk;
 
 use certificate::Certificate;

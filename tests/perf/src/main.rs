@@ -56,6 +56,8 @@ enum Bench {
     L7(l7::L7Options),
     /// Packets that the kernel forwards, beside nftables and HAProxy.
     L4(l4::L4Options),
+    /// The WAF with CRS, beside nginx with libmodsecurity.
+    Waf(Options),
     /// From a write to its effect on three nodes.
     Propagation(Options),
     /// What a node costs that has nothing to do.
@@ -124,6 +126,7 @@ async fn measure(bench: Bench) -> Result<bool> {
         Bench::Propagation(options) => {
             (options.clone(), propagation::run(options.rounds.unwrap_or(300)).await?)
         }
+        Bench::Waf(options) => (options.clone(), l7::waf::run(options.rounds.unwrap_or(6)).await?),
         Bench::Idle(options) => (options.clone(), idle::run(options.rounds.unwrap_or(1)).await?),
         Bench::Failover(options) => {
             let rounds = options.common.rounds.unwrap_or(50);

@@ -1,7 +1,6 @@
 //! Finds a peer's program: in the packages that `BALLAST_PEERS_DIR` holds, or else on `PATH`.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -21,17 +20,10 @@ pub(super) fn command(host: &Host, wrapper: &[&str], name: &str) -> Result<Comma
     let programs = ["usr/sbin", "usr/bin"].map(|directory| root.join(directory).join(name));
     let program = programs.iter().find(|program| program.is_file());
     let program = program.with_context(|| format!("{name} is not in {}", root.display()))?;
-    let libraries = root.join(format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH));
-    let mut command = host.command_with(wrapper, loader(&libraries)?);
+    let (loader, libraries) = ballast_test_support::unpacked::loader(&root)?;
+    let mut command = host.command_with(wrapper, loader);
     command.arg("--library-path").arg(libraries).arg(program);
     Ok(command)
-}
-
-fn loader(libraries: &Path) -> Result<PathBuf> {
-    let mut files =
-        fs::read_dir(libraries).with_context(|| libraries.display().to_string())?.flatten();
-    let loader = files.find(|file| file.file_name().to_string_lossy().starts_with("ld-linux"));
-    Ok(loader.with_context(|| format!("no dynamic loader in {}", libraries.display()))?.path())
 }
 
 /// What `name` prints for `argument`, on either stream.

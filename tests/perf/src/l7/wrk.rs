@@ -54,6 +54,12 @@ pub(super) async fn large(lab: &Lab, url: &str, seconds: u32) -> Result<Outcome>
     send(lab, url, LARGE_CONNECTION_COUNT, &[patience], seconds).await
 }
 
+/// Sends the requests of the lab's `requests.lua` for 2 s. With only two connections, few are unfinished at the end.
+pub(super) async fn scripted(lab: &Lab, address: std::net::SocketAddr) -> Result<Outcome> {
+    let script = format!("--script={}", lab.dir().join("requests.lua").display());
+    send(lab, &format!("http://{address}/"), 2, &[script], 2).await
+}
+
 async fn send(
     lab: &Lab,
     url: &str,

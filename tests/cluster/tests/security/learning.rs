@@ -47,7 +47,11 @@ async fn session(site: &Site, cookie: &str, name: &str, listings: &[String]) -> 
             let sample = sample
                 .with_header("Referer", "http://app.test/wikiedit")
                 .with_header("Cookie", cookie);
-            statuses.push(site.send(0, 20 + index as u8 % 5, &sample).await.status);
+            let reply = site.send(0, 20 + index as u8 % 5, &sample).await;
+            if reply.status != 200 {
+                println!("{}: {}", sample.target, reply.text);
+            }
+            statuses.push(reply.status);
         }
     }
     statuses
@@ -68,6 +72,8 @@ async fn accepted_proposals_let_a_second_session_pass_and_attacks_stay_blocked()
     };
     process::run(fossil("init wiki.fossil"), LIMIT).await.context("install the package fossil")?;
     process::run(fossil("user password admin secret -R wiki.fossil"), LIMIT).await?;
+    // Its background job starts with the first request, and competes with the first edit for the database.
+    process::run(fossil("settings backoffice-disable 1 -R wiki.fossil"), LIMIT).await?;
     let serve = fossil(&format!("server wiki.fossil --nojail --localhost --port {port}"));
     let _server = Process::start("fossil", serve, &dir.join("fossil.log"))?;
     site.set_member(([127, 0, 0, 1], port).into()).await?;

@@ -24,7 +24,7 @@ pub(crate) const HOST_PACKAGES: &[&str] = &["--workspace"];
 /// Tests that wait most of the time and need only the programs: they run while the others are compiled.
 const FAILOVER: &str = "binary_id(ballast-tests-failover::suites)";
 const LONG: &str =
-    "(binary(suites) and test(/^(ansible_roles|churn|kill|linearizable|slow|soak|upgrade.*)::/))";
+    "(binary(suites) and test(/^(ansible_roles|kill|linearizable|slow|soak|upgrade.*)::/))";
 
 struct Suite {
     name: &'static str,

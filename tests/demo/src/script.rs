@@ -69,8 +69,10 @@ async fn every_protocol(topology: &Topology, set: &Set, stage: &Stage) -> Result
             stage.expect(lossless && spread, &format!("{name}: {report}"));
         }
         let ca_pem = std::fs::read_to_string(&set.ca)?;
-        let client =
-            Connector::new((ip, 8443).into(), HOST_NAME, &ca_pem, false)?.connect().await?;
+        let client = Connector::new((ip, 8443).into(), HOST_NAME, &ca_pem, false)?
+            .on(&topology.client)
+            .connect()
+            .await?;
         let response = client.get("/").await?;
         let (name, origin) =
             (topology.cluster.nodes[node].name(), String::from_utf8_lossy(&response.body));

@@ -1,0 +1,1 @@
+"""A Kubernetes control plane, simulated pods and a Ballast node in a private network namespace."""

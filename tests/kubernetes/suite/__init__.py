@@ -1,0 +1,1 @@
+"""Loads the cases and runs them in a lab."""

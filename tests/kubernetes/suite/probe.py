@@ -1,6 +1,6 @@
 """Builds a request from a case's data, and compares one response with the expectation."""
 
-from urllib.parse import urlsplit
+from urllib.parse import urljoin, urlsplit
 
 from lab.api import Json
 from lab.clients import Request, Response, Tls, send
@@ -81,8 +81,10 @@ class Probe:
 
     def _check_redirect(self, response: Response) -> None:
         location = response.headers.get("location", "")
-        url = urlsplit(location)
-        wanted = {"scheme": "https" if self.request.tls else "http", "path": urlsplit(self.request.path).path}
+        expect(location, "a Location header", response.headers)
+        scheme = "https" if self.request.tls else "http"
+        url = urlsplit(urljoin(f"{scheme}://{self.request.authority()}{self.request.path}", location))
+        wanted = {"scheme": scheme, "path": urlsplit(self.request.path).path}
         wanted |= self.spec["redirect"]
         actual = {"scheme": url.scheme, "host": url.hostname, "port": url.port, "path": url.path}
         expect(all(actual[key] == value for key, value in wanted.items()), f"a redirect to {wanted}", location)

@@ -137,7 +137,30 @@ fn is_sql_injection(value: &[u8]) -> Result<bool, BudgetExceeded> {
     if is_word || value.iter().all(u8::is_ascii_digit) {
         return Ok(false);
     }
-    catch_unwind(|| SqliState::new(value, SqliFlags::FLAG_NONE).detect()).or(Err(BudgetExceeded))
+    let detect = |value: &[u8]| SqliState::new(value, SqliFlags::FLAG_NONE).detect();
+    catch_unwind(|| detect(value) || without_empty_exponents(value).is_some_and(|it| detect(&it)))
+        .or(Err(BudgetExceeded))
+}
+
+/// MySQL skips a number such as `1.e`, which hides an injection from our libinjection but not from libmodsecurity 3.0.16.
+fn without_empty_exponents(value: &[u8]) -> Option<Vec<u8>> {
+    let mut blanked = None;
+    for at in memchr::memchr2_iter(b'e', b'E', value) {
+        let start = value[..at]
+            .iter()
+            .rposition(|it| !matches!(it, b'0'..=b'9' | b'.'))
+            .map_or(0, |it| it + 1);
+        let end = at + 1 + usize::from(matches!(value.get(at + 1), Some(b'+' | b'-')));
+        if value[start..at].iter().any(u8::is_ascii_digit)
+            && !value.get(end).is_some_and(u8::is_ascii_digit)
+            && value[..start]
+                .last()
+                .is_none_or(|it| it.is_ascii() && !it.is_ascii_alphabetic() && *it != b'_')
+        {
+            blanked.get_or_insert_with(|| value.to_vec())[start..end].fill(b' ');
+        }
+    }
+    blanked
 }
 
 fn is_xss(value: &[u8]) -> Result<bool, BudgetExceeded> {

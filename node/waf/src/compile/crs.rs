@@ -1,4 +1,4 @@
-//! Refuses a Core Rule Set whose `crs-setup.conf` is missing or belongs to another major version.
+//! Refuses a Core Rule Set that cannot block, or whose `crs-setup.conf` is missing or belongs to another major version.
 //!
 //! Without the file, every request gets 500. With the wrong one, settings such as the paranoia level are ignored.
 
@@ -8,6 +8,8 @@ use crate::rule_set::RuleSet;
 
 /// The rule that checks `tx.crs_setup_version` at run time.
 const SETUP_CHECK_RULE: u32 = 901_001;
+/// The rule that compares the anomaly score with the threshold.
+const BLOCKING_RULE: u32 = 949_110;
 
 pub(super) fn check(set: &RuleSet) -> Result<(), Diagnostic> {
     let Some(check) = set.rules.iter().find(|it| it.id == SETUP_CHECK_RULE) else { return Ok(()) };
@@ -17,6 +19,11 @@ pub(super) fn check(set: &RuleSet) -> Result<(), Diagnostic> {
         let message = "CRS would refuse every request without its setup file; add crs-setup.conf or its .example";
         return Err(Diagnostic::at(check, message));
     };
+    if set.rule_ids().all(|id| id != BLOCKING_RULE) {
+        let message = "CRS would never block without rule 949110; add REQUEST-949-BLOCKING-EVALUATION.conf, and use \
+                       mode detect to only record matches";
+        return Err(Diagnostic::at(check, message));
+    }
     let major =
         set.signatures.iter().find_map(|it| it.strip_prefix("OWASP_CRS/")?.split('.').next());
     match major.filter(|major| !version.starts_with(major)) {

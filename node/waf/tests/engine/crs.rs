@@ -67,3 +67,29 @@ fn a_missing_or_outdated_setup_file_is_refused() {
         assert!(error.to_string().contains(expected), "{error}");
     }
 }
+
+#[test]
+fn a_release_without_its_blocking_rule_is_refused() {
+    let files = ballast_test_support::crs::files().unwrap();
+    // CRS 3 also needs a marker from that file.
+    let marker = "SecMarker BEGIN-REQUEST-BLOCKING-EVAL";
+    let files = files
+        .iter()
+        .map(|(path, text)| (&path[..], if path.contains("REQUEST-949") { marker } else { text }));
+    let error = ballast_waf::RuleSet::compile(files).unwrap_err();
+    assert!(error.to_string().contains("would never block"), "{error}");
+}
+
+#[test]
+fn an_empty_exponent_does_not_hide_sql_injection() {
+    let set =
+        ballast_waf::RuleSet::compile([("a.conf", "SecRule ARGS @detectSQLi id:1,deny")]).unwrap();
+    let tuning = Arc::new(Tuning::new(Arc::new(set), &Settings::default()));
+    for (text, is_blocked) in [
+        ("1 union 1.e(select a from b)", true),
+        ("1e or 1=1", true),
+        ("le 2e arrondissement", false),
+    ] {
+        assert_eq!(with_argument(text).inspect(&tuning).verdict().is_some(), is_blocked, "{text}");
+    }
+}

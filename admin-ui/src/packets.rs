@@ -96,6 +96,14 @@ pub(crate) fn meaning(code: &str) -> String {
         DropReason::BadCookie => "SYN cookie 无效或已过期。",
         DropReason::Asking => "成员尚未接受该连接。客户端会重发此数据包。",
         DropReason::NoRoom => "节点的流表已满。",
+        DropReason::Banned => "客户端已被封禁。",
+        DropReason::ServerName => {
+            "连接被重置：其名称在 server_names.deny 中，或不在 server_names.allow 中。"
+        }
+        DropReason::NoServerName => "连接被重置：未提供服务器名称。参见 server_names.on_missing。",
+        DropReason::Unscanned => {
+            "在识别出服务器名称之前，数据乱序到达、随 SYN 到达或被分片。客户端会重传。"
+        }
     };
     either(reason.meaning(), chinese).replace('`', "")
 }
@@ -136,6 +144,7 @@ impl AskedPacket {
                     source_port: port.unwrap_or(SOURCE_PORT),
                     address: destination.map(|(address, _)| address),
                     port: destination.and_then(|(_, port)| port),
+                    server_name: None,
                 })
             }
             (source, destination) => Err(PacketFaults {

@@ -155,6 +155,10 @@ fn tasks(path: &str) -> &'static str {
             "Add a domain\nSet up HTTPS with Let's Encrypt (ACME)",
             "添加域名\n使用 Let's Encrypt（ACME）启用 HTTPS",
         ),
+        "/security" => either(
+            "Look up a WAF block ID\nBan or unban a client\nWAF exclusions and browser challenge",
+            "查找 WAF 拦截 ID\n封禁或解除封禁客户端\nWAF 排除项和浏览器验证",
+        ),
         "/sites" => either("List domains\nDelete a site", "查看域名\n删除站点"),
         "/nodes" => either(
             "Join, replace or remove a node\nRestore quorum",

@@ -1,6 +1,7 @@
 //! What precedes a connection's content: the PROXY protocol, and a client's first message in TLS.
 
 use ballast_l4::client_hello::{self, Parsed as Hello};
+use ballast_l4_packet::server_name::Scanner;
 use ballast_model::ProxyProtocolVersion;
 use ballast_workers::proxy_protocol::{Announced, HEADER_MAX_BYTES, Parsed, header, parse};
 
@@ -40,6 +41,10 @@ pub fn proxy_protocol(data: &[u8]) {
 pub fn client_hello(data: &[u8]) {
     assert!(ballast_tls::ja4::of_records(data).is_none_or(|it| it.len() == 36));
     let Some((cut, input)) = cut_at(data) else { return };
+    let mut scanners = [Scanner::default(); 2];
+    scanners[0].read(&input[..cut]);
+    scanners.iter_mut().for_each(|scanner| scanner.read(input));
+    assert_eq!(scanners[0], scanners[1], "segmentation changed the server name");
     let whole = client_hello::parse(input);
     match client_hello::parse(&input[..cut]) {
         Ok(Hello::Partial) => {}

@@ -96,7 +96,7 @@ impl Traffic {
     ) -> Result<Self> {
         // By the node's number nodes don't probe in step.
         let (keys, seed) = (identity.keys(), identity.node_id());
-        let (kernel, flows) = kernel::start(&config.kernel, identity, inheritance.is_held);
+        let is_successor = inheritance.is_held;
         let limit_key = rate_limit_key(keys);
         let rate_limits = Arc::new(RateLimits::new(&limit_key, config.rate_limit_key_max_count));
         let (records, handlers) =
@@ -128,6 +128,8 @@ impl Traffic {
             inheritance,
         )
         .context("cannot start the data plane threads")?;
+        let defenses = security::KernelDefenses(Arc::clone(&filters.security), plane.applied());
+        let (kernel, flows) = kernel::start(&config.kernel, identity, is_successor, defenses);
         let environment = Environment::new(unseal(keys.clone()), config.monitors.programs());
         let prober = Prober::start(ProberOptions::new(seed), environment, &Handle::current());
         kernel::follow_members(kernel.clone(), prober.events());

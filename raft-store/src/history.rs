@@ -4,7 +4,7 @@
 //! entry ─► state changes ─► record: who, when, note, documents as they were before (compressed)
 //!                             │ SHA-256 over the record before it and its own content
 //!                             ▼
-//!               changes: r1 ◄─ r2 ◄─ r3 ◄─ head        refusals, accesses: the same, each bounded apart
+//!               changes: r1 ◄─ r2 ◄─ r3 ◄─ head        refusals, accesses, controllers: the same, each bounded apart
 //! ```
 //!
 //! Invariant: it is made from the log alone, so that every node has the same, and no command's outcome depends on
@@ -34,6 +34,8 @@ pub(crate) mod scribe;
 
 /// What [`CommandBody::named`] calls refused tries.
 const REFUSED: &str = "refused";
+/// The label of resources that a controller owns.
+const CONTROLLER_LABEL: &str = "ballast.lb/controller";
 /// What an [`Event`] weighs however few resources there are.
 const EVENT_WEIGHT: usize = 200;
 
@@ -47,6 +49,9 @@ pub struct History {
     refusals: Chain,
     /// Sign-ins and downloads.
     accesses: Chain,
+    /// Controllers' changes to their own resources. They are audited, but a rollback would not last.
+    #[serde(skip_serializing_if = "Chain::is_empty")]
+    controllers: Chain,
 }
 
 /// Records of which each holds the hash of the one before.
@@ -72,6 +77,7 @@ pub(crate) struct Event {
     accessed: Vec<Access>,
     /// Whether there is a way back from it.
     is_declared: bool,
+    is_by_controller: bool,
     /// Whether every node keeps the history after it.
     is_kept: bool,
     before: Config,
@@ -100,7 +106,19 @@ impl Event {
         };
         // There is no way back from a secret that was only sealed anew: it is the same, and the key before is not used.
         let is_declared = !matches!(body, CommandBody::Reseal { .. }) && !body.is_operation();
+        // Older nodes would put it into another chain, and compute other hashes.
+        let is_by_controller = matches!(body, CommandBody::Edit { .. })
+            && after.keeps_accesses()
+            && command.origin.actor.starts_with("token/")
+            && change.changed.iter().all(|it| {
+                let mut versions = [&before, &after.config]
+                    .into_iter()
+                    .filter_map(|config| config.resource(it.kind, &it.name));
+                it.kind.is_declarable()
+                    && versions.all(|it| it.labels().contains_key(CONTROLLER_LABEL))
+            });
         Self {
+            is_by_controller,
             note: command.note.clone(),
             named: body.named().filter(|_| !is_idle),
             refused,
@@ -124,6 +142,7 @@ impl Event {
             refused: Vec::new(),
             accessed: Vec::new(),
             is_declared: true,
+            is_by_controller: false,
             is_kept: after.keeps_history(),
             before,
             after: after.config.clone(),
@@ -158,14 +177,23 @@ impl History {
         self.accesses.records.iter()
     }
 
+    /// The controllers' changes that are kept, the newest last.
+    pub fn controller_changes(&self) -> impl DoubleEndedIterator<Item = &Arc<Record>> {
+        self.controllers.records.iter()
+    }
+
     /// All records of the audit trail, one chain after the other.
     pub fn trail(&self) -> impl Iterator<Item = &Arc<Record>> {
-        self.records().chain(self.refusals()).chain(self.accesses())
+        self.records()
+            .chain(self.refusals())
+            .chain(self.accesses())
+            .chain(self.controller_changes())
     }
 
     /// The index of the newest record that was removed from any chain; 0 if none was.
     pub fn dropped_index(&self) -> u64 {
-        self.changes.dropped_index.max(self.refusals.dropped_index).max(self.accesses.dropped_index)
+        let chains = [&self.changes, &self.refusals, &self.accesses, &self.controllers];
+        chains.iter().map(|chain| chain.dropped_index).fold(0, u64::max)
     }
 
     /// The change that entry `index` made.
@@ -209,6 +237,7 @@ impl History {
     pub fn verify(&self) -> Result<(), AuditFault> {
         self.changes.verify()?;
         self.refusals.verify()?;
+        self.controllers.verify()?;
         self.accesses.verify()
     }
 
@@ -255,6 +284,16 @@ impl History {
             }
             return;
         }
+        if event.is_by_controller {
+            let chain = &mut history.controllers;
+            chain.push(record.with_changes(&change.changed, None, scribe));
+            while chain.records.len() > HISTORY_MAX_COUNT
+                || (chain.bytes > HISTORY_MAX_BYTES / 8 && chain.records.len() > 1)
+            {
+                chain.pop();
+            }
+            return;
+        }
         let configs = is_declared.then_some((before, after));
         history.changes.push(record.with_changes(&change.changed, configs, scribe));
         history.keep_to(HISTORY_MAX_COUNT, HISTORY_MAX_BYTES);
@@ -277,6 +316,10 @@ impl History {
 }
 
 impl Chain {
+    fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
     fn push(&mut self, record: Record) {
         let record = record.chained(self.head);
         self.head = record.sha256;

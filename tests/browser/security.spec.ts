@@ -54,7 +54,7 @@ test("a block is looked up and excluded, and its client is banned and unbanned",
   const id = (await send("<b>bold</b>")).headers()["x-block-id"];
   await page.goto(`${appliance.url}/security`);
   const search = page.getByLabel("Find a block ID or client address");
-  await search.fill(id);
+  await search.fill(`Block ID: ${id}`);
   await expect(page.getByRole("region", { name: "WAF events" }).locator("code")).toHaveText("<b>bold</b>");
   await search.clear();
 
@@ -72,6 +72,13 @@ test("a block is looked up and excluded, and its client is banned and unbanned",
   await expect.poll(() => status("<b>")).toBe(200);
   await page.getByRole("button", { name: "Undo" }).click();
   await expect.poll(() => status("<b>")).toBe(403);
+
+  await page.getByRole("button", { name: /^Apply: / }).click();
+  await page.getByText("WAF exclusions: 1").click();
+  await expect.poll(() => status("<b>")).toBe(200);
+  await shot(page, "security-exclusions");
+  await page.getByRole("button", { name: /^Remove: Exclude ARGS:text/ }).click();
+  await expect.poll(() => status("<b>")).toBe(403);
 });
 
 test("a browser solves the proof of work, and one without JavaScript passes with the cookie", async ({ page, browser }) => {
@@ -82,6 +89,11 @@ test("a browser solves the proof of work, and one without JavaScript passes with
   await shot(page, "challenge");
   await page.goto(hard, { waitUntil: "commit" });
   await expect(page.locator("body")).toContainText("shop");
+
+  // Its later requests must not depend on the allowance of the cookie alone.
+  await page.goto(await serve("gallery", { challenge: { cookie_requests_per_minute: 2 } }), { waitUntil: "commit" });
+  await expect(page.locator("body")).toContainText("shop");
+  expect(await page.evaluate(() => Promise.all([1, 2, 3].map(async (it) => (await fetch(`/${it}.png`)).status)))).toEqual([200, 200, 200]);
 
   const plain = await browser.newPage({ javaScriptEnabled: false });
   await plain.goto(await serve("easy", { challenge: {} }));

@@ -112,6 +112,8 @@ virtual_servers:
   - {name: nat, spec: {mode: nat, protocol: tcp, addresses: [192.0.2.1], ports: [80], pool: far}}
   - {name: cookies, spec: {mode: nat, protocol: tcp, addresses: [192.0.2.1], ports: [81], pool: far,
       packets: {syn_cookies: always}}}
+  - {name: named, spec: {mode: nat, protocol: tcp, addresses: [192.0.2.1], ports: [83], pool: far,
+      packets: {server_names: {deny: [old.test]}}}}
   - {name: tagged, spec: {mode: nat, protocol: tcp, addresses: [203.0.113.1], ports: [82], pool: far}}
   - {name: ip4, spec: {$tunnel, ports: [80], pool: near4}}
   - {name: ip6, spec: {$tunnel, ports: [81], pool: near6}}
@@ -127,6 +129,12 @@ exchanges() {
   head -c 200000 /dev/urandom >sent
   "${curl[@]}" --upload-file sent "http://$1/file" || return
   [[ $("${curl[@]}" --output got --write-out '%header{seen}' "http://$1/file") =~ [.:]${2:-31}$ ]] && cmp sent got
+}
+
+# curl exits with $1.
+fails_with() {
+  on client curl --silent --max-time 4 "${@:2}"
+  (($? == $1))
 }
 
 captures() {
@@ -183,6 +191,11 @@ start_members
 inside inside1
 start_node
 patience=300 expect_nat "two cards" "inside1:native outside:native"
+expect "an allowed server name" exchanges 192.0.2.1:83
+expect "a denied server name is reset" fails_with 56 --header "Host: old.test" http://192.0.2.1:83
+ballastctl security ban named 192.0.2.31 >/dev/null
+expect "a banned client times out" fails_with 28 http://192.0.2.1:83
+ballastctl delete virtual-server named >/dev/null
 
 # Some distributions have this strict default.
 on near sysctl -qw net.ipv4.conf.all.rp_filter=1 net.ipv4.conf.default.rp_filter=1

@@ -36,7 +36,7 @@ pub(super) fn rule_files(place: Place) -> AnyView {
             all.insert(known.unwrap_or(name), text);
         }
         state.write(at, Some(all.into()));
-        if picked.is_release {
+        if picked.is_release || picked.archive.is_some() {
             state.write(archive, picked.archive.map(Value::from));
         }
     };
@@ -65,8 +65,8 @@ pub(super) fn rule_files(place: Place) -> AnyView {
         )
     };
     let hint = either(
-        "Add a CRS release as a .tar.gz archive or a folder, and your own .conf and .data files. A new release replaces the old one and keeps your own files.",
-        "以 .tar.gz 压缩包或文件夹的形式添加 CRS 发行版，也可添加自己的 .conf 和 .data 文件。新发行版会替换旧版本，并保留您自己的文件。",
+        "Add a CRS release from coreruleset.org as a .tar.gz archive or a folder, and your own .conf and .data files. A new release replaces the old one and keeps your own files.",
+        "以 .tar.gz 压缩包或文件夹的形式添加 CRS 发行版（来自 coreruleset.org），也可添加自己的 .conf 和 .data 文件。新发行版会替换旧版本，并保留您自己的文件。",
     );
     view! {
         <div class="stack rule-files">
@@ -129,14 +129,13 @@ async fn read(files: Vec<File>) -> Result<Picked, String> {
         if content.starts_with(b"\x1f\x8b") {
             picked.archive =
                 window().btoa(&content.into_iter().map(char::from).collect::<String>()).ok();
-            picked.is_release = true;
         } else if let Some(text) = WafRuleSetSpec::decode(&content) {
             picked.is_release |= inner.is_some_and(|path| path.contains("REQUEST-901-"));
             picked.files.insert(name, text.into());
         } else {
             return Err(say!(
-                "{name} is neither UTF-8 text nor a .tar.gz archive",
-                "{name} 既不是 UTF-8 文本，也不是 .tar.gz 压缩包"
+                "{name} is neither UTF-8 text nor a .tar.gz archive. Extract other archives, and add the folder.",
+                "{name} 既不是 UTF-8 文本，也不是 .tar.gz 压缩包。其他压缩包请先解压，再添加文件夹。"
             ));
         }
     }

@@ -1,5 +1,6 @@
 //! One resource of any kind: what it declares, whom it names, who names it, and its text for other tools.
 
+mod controlled;
 mod entries;
 mod script;
 mod shared_table;
@@ -223,11 +224,16 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
     let title = name.clone();
     let name = StoredValue::new(name);
     let may_change = move || editor.may_change(kind, &name.read_value());
+    let labels = Memo::new(move |_| {
+        live.index
+            .with(|index| index.find(kind, &name.read_value()).map(|item| item.labels.clone()))
+    });
     view! {
         <header class="page-head">
             <div>
                 <h1>{title}</h1>
                 <p class="quiet">{move || description.get()}</p>
+                {move || controlled::mark(&labels.get()?)}
             </div>
             <Show when=may_write>
                 <div class="button-row">

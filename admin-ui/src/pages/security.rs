@@ -1,9 +1,10 @@
 //! The Security page: what is being blocked, bans, WAF events and proposed exclusions.
 
 use ballast_client::{Client, ClientError};
-use ballast_model::{Kind, Problem};
+use ballast_model::{Kind, Problem, Role};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
+use leptos_router::hooks::use_query_map;
 
 use super::name_page;
 use crate::components::{Button, Failure, Loading, SelectField, TextField, Toasts};
@@ -15,6 +16,7 @@ mod bans;
 mod events;
 mod overview;
 mod proposals;
+mod servers;
 
 /// How often the counters are read again.
 const REFRESH_MS: u64 = 5_000;
@@ -57,7 +59,8 @@ impl Page {
             self.version.track();
             turn.update_value(|turn| *turn += 1);
             let query = [self.server.get(), self.search.get_untracked()];
-            let query = query.map(|it| Some(it.trim().to_owned()).filter(|it| !it.is_empty()));
+            // People paste the whole sentence that ends in the ID.
+            let query = query.map(|it| it.split_whitespace().next_back().map(str::to_owned));
             let (own_turn, reading) = (turn.get_value(), read(self.session.client(), query));
             spawn_local(async move {
                 match reading.await {
@@ -84,7 +87,17 @@ impl Page {
 pub(crate) fn Security() -> impl IntoView {
     let (title, live) = (either("Security", "安全"), Live::here());
     name_page(title);
-    let [server, search] = [(); 2].map(|()| RwSignal::new(String::new()));
+    if !untrack(|| Session::here().may(Role::Operator)) {
+        let text = either(
+            "This page shows client addresses, so it needs the operator role.",
+            "此页面显示客户端地址，因此需要操作员角色。",
+        );
+        return view! { <header class="page-head"><h1>{title}</h1></header> {quiet(text)} }
+            .into_any();
+    }
+    let query = use_query_map().get_untracked();
+    let [server, search] =
+        ["virtual_server", "search"].map(|it| RwSignal::new(query.get(it).unwrap_or_default()));
     let (session, toasts, version) = (Session::here(), Toasts::here(), RwSignal::new(0));
     let page = Page { session, live, toasts, server, search, version };
     let names = Memo::new(move |_| live.index.with(|index| index.names(Kind::VirtualServer)));
@@ -104,7 +117,8 @@ pub(crate) fn Security() -> impl IntoView {
         },
         overview::layers,
     );
-    let is_searching = move || search.with(|it| !it.trim().is_empty());
+    let is_searching = Memo::new(move |_| search.with(|it| !it.trim().is_empty()));
+    let events = move || card(either("WAF events", "WAF 事件"), events::section(page));
     view! {
         <header class="page-head"><h1>{title}</h1></header>
         <div class="security-form">
@@ -112,16 +126,18 @@ pub(crate) fn Security() -> impl IntoView {
             <TextField label=either("Find a block ID or client address", "查找拦截 ID 或客户端地址") value=search />
             <Button text=either("Refresh", "刷新") press=move || page.refresh() />
         </div>
-        <div class="security-section" hidden=is_searching>
+        <div class="security-section" hidden=move || is_searching.get()>
             {card(either("Blocked in the last hour", "最近一小时的拦截"), layers)}
             {page.load(report, overview::tops)}
         </div>
         {card(either("Bans", "封禁"), bans::section(page, names))}
-        <div class="security-section" hidden=is_searching>
-            {card(either("Proposed WAF exclusions", "建议的 WAF 排除项"), proposals::section(page))}
+        <div class="security-section" hidden=move || is_searching.get()>
+            {card(either("Protected virtual servers", "受保护的虚拟服务器"), servers::section(page))}
         </div>
-        {card(either("WAF events", "WAF 事件"), events::section(page))}
-    }
+        {move || is_searching.get().then(events)}
+        {card(either("Proposed WAF exclusions", "建议的 WAF 排除项"), proposals::section(page))}
+        {move || (!is_searching.get()).then(events)}
+    }.into_any()
 }
 
 fn card(title: &'static str, content: AnyView) -> AnyView {

@@ -343,7 +343,8 @@ options:
           challenge:
             description:
               - >-
-                Browser challenge: requires a cookie, and a proof of work from busy clients.
+                Browser challenge: requires a cookie, and a proof of work from busy clients. API clients, feed readers
+                and search engines get 403 unless you exempt them.
               - Requires clients to keep a cookie, and busy clients to solve a proof of work.
             type: dict
             suboptions:
@@ -381,7 +382,7 @@ options:
                 type: int
               validity_s:
                 description:
-                  - How long a passed challenge is valid, in seconds (60 to 30 days).
+                  - How long a passed challenge is valid, in seconds (1 minute to 30 days).
                   - The default is C(86400).
                 type: int
               when:
@@ -979,7 +980,10 @@ options:
                 elements: str
               body_max_bytes:
                 description:
-                  - How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting uploaded files.
+                  - >-
+                    How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting the files in a
+                    multipart form.
+                  - The default is C(131072).
                 type: int
               masked_parameters:
                 description:
@@ -991,6 +995,7 @@ options:
               mode:
                 description:
                   - Whether matching requests are only recorded, or blocked.
+                  - The default is C(detect).
                 type: str
                 choices:
                   - "off"
@@ -999,6 +1004,7 @@ options:
               on_large_body:
                 description:
                   - What happens in C(block) mode to a body above either limit.
+                  - The default is C(reject).
                 type: str
                 choices:
                   - reject
@@ -1014,6 +1020,7 @@ options:
                   - >-
                     How much of a text, HTML, XML or JSON response is buffered and inspected, in bytes (up to 4 MiB).
                     With 0, only its status and headers are inspected.
+                  - The default is C(0).
                 type: int
               rule_set:
                 description:
@@ -1035,6 +1042,7 @@ options:
               upload_max_bytes:
                 description:
                   - How much of a multipart body is buffered, in bytes (1,024 to 32 MiB), including uploaded files.
+                  - The default is C(8388608).
                 type: int
       keep_alive:
         description:

@@ -569,7 +569,8 @@ options:
           challenge:
             description:
               - >-
-                Browser challenge: requires a cookie, and a proof of work from busy clients.
+                Browser challenge: requires a cookie, and a proof of work from busy clients. API clients, feed readers
+                and search engines get 403 unless you exempt them.
               - Requires clients to keep a cookie, and busy clients to solve a proof of work.
             type: dict
             suboptions:
@@ -607,7 +608,7 @@ options:
                 type: int
               validity_s:
                 description:
-                  - How long a passed challenge is valid, in seconds (60 to 30 days).
+                  - How long a passed challenge is valid, in seconds (1 minute to 30 days).
                   - The default is C(86400).
                 type: int
               when:
@@ -1205,7 +1206,10 @@ options:
                 elements: str
               body_max_bytes:
                 description:
-                  - How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting uploaded files.
+                  - >-
+                    How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting the files in a
+                    multipart form.
+                  - The default is C(131072).
                 type: int
               masked_parameters:
                 description:
@@ -1217,6 +1221,7 @@ options:
               mode:
                 description:
                   - Whether matching requests are only recorded, or blocked.
+                  - The default is C(detect).
                 type: str
                 choices:
                   - "off"
@@ -1225,6 +1230,7 @@ options:
               on_large_body:
                 description:
                   - What happens in C(block) mode to a body above either limit.
+                  - The default is C(reject).
                 type: str
                 choices:
                   - reject
@@ -1240,6 +1246,7 @@ options:
                   - >-
                     How much of a text, HTML, XML or JSON response is buffered and inspected, in bytes (up to 4 MiB).
                     With 0, only its status and headers are inspected.
+                  - The default is C(0).
                 type: int
               rule_set:
                 description:
@@ -1261,6 +1268,7 @@ options:
               upload_max_bytes:
                 description:
                   - How much of a multipart body is buffered, in bytes (1,024 to 32 MiB), including uploaded files.
+                  - The default is C(8388608).
                 type: int
       force_https:
         description:
@@ -1667,6 +1675,34 @@ options:
               - Name of the region.
             type: str
             required: true
+      server_names:
+        description:
+          - Allow and deny lists of TLS server names and HTTP hosts, for protocol C(tcp).
+          - >-
+            Filters TCP connections by the server name (SNI) in their TLS handshake, or the C(Host) of their first
+            HTTP/1 request. Refused connections are reset.
+        type: dict
+        suboptions:
+          allow:
+            description:
+              - >-
+                The only names that are accepted (up to 1,024). C(*.example.com) matches all subdomains, but not
+                C(example.com). If empty, all names outside C(deny) are accepted.
+            type: list
+            elements: str
+          deny:
+            description:
+              - Names that are refused, even if C(allow) matches them (up to 1,024).
+            type: list
+            elements: str
+          on_missing:
+            description:
+              - What happens to a connection that shows no name, such as TLS to an IP address, or another protocol.
+              - The default is C(deny).
+            type: str
+            choices:
+              - deny
+              - allow
       source_addresses:
         description:
           - >-
@@ -1842,7 +1878,7 @@ options:
         suboptions:
           duration_s:
             description:
-              - How long a ban lasts, in seconds (1 to 30 days).
+              - How long a ban lasts, in seconds (up to 30 days).
               - The default is C(600).
             type: int
           login_failure_statuses:
@@ -1884,6 +1920,13 @@ options:
           - Networks that are never banned or challenged (up to 1,024). Trusted proxies are never banned either.
         type: list
         elements: str
+      export_top_lists:
+        description:
+          - >-
+            Whether the Prometheus metrics include the ten most blocked sources, paths and JA4 fingerprints. Everyone
+            who can read the metrics then sees them.
+          - The default is C(false).
+        type: bool
       waf_exclusions:
         description:
           - >-

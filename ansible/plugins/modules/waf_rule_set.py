@@ -22,8 +22,8 @@ options:
   archive:
     description:
       - >-
-        A C(.tar.gz) release archive, in Base64. Write-only: its rule and data files are added to C(files), unless
-        C(files) already has that path.
+        A C(.tar.gz) release archive, in Base64. Write-only: its rule and data files are added to C(files). They
+        replace stored files with the same paths, and a CRS release replaces the previous one.
     type: str
   files:
     description:

@@ -62,7 +62,7 @@ impl Client {
     /// The network is exempt, no node could store the ban, or the call fails.
     pub async fn ban(&self, server: &str, ban: &BanRequest) -> Result<BanReport, ClientError> {
         let path = [Kind::VirtualServer.plural(), server, "bans"];
-        self.send(&Request::api(Method::POST, path).json(ban)?).await?.json()
+        self.send(&Request::api(Method::POST, path).json(ban)?.with_note()).await?.json()
     }
 }
 

@@ -436,6 +436,12 @@ pub const ADDED: &[Added] = &[
         pointer: "/spec/security",
         is_used: |_| true,
     },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::VirtualServer,
+        pointer: "/spec/packets/server_names",
+        is_used: |_| true,
+    },
     // more ADDED
 ];
 

@@ -120,10 +120,11 @@ pub use spec::user::{Role, SecondFactor, UserSpec};
 pub use spec::virtual_server::{
     AcceptProxyProtocol, AccessLogSettings, Buffering, ClientAuth, ClientAuthMode, ClientHalfClose,
     ConnectionAction, ConnectionRule, ErrorPage, ForceHttps, ForwardedFor, Hsts, Http2Limits,
-    HttpSettings, ListenerSpan, Mode, NamedTls, NonTlsRoute, OtherSources, PacketSettings,
-    Persistence, PortRange, Priority, Protocol, QuicRetry, QuicSettings, RegionPool,
-    RequestIdSettings, ServerTls, SniRoute, SourceLimits, SynCookies, TcpSettings, TlsPassthrough,
-    TracingSettings, Transport, Tunnel, UdpSettings, UnknownName, UnmatchedName, VirtualServerSpec,
+    HttpSettings, ListenerSpan, MissingServerName, Mode, NamedTls, NonTlsRoute, OtherSources,
+    PacketSettings, Persistence, PortRange, Priority, Protocol, QuicRetry, QuicSettings,
+    RegionPool, RequestIdSettings, ServerNames, ServerTls, SniRoute, SourceLimits, SynCookies,
+    TcpSettings, TlsPassthrough, TracingSettings, Transport, Tunnel, UdpSettings, UnknownName,
+    UnmatchedName, VirtualServerSpec,
 };
 pub use spec::waf_rule_set::WafRuleSetSpec;
 pub use state::{

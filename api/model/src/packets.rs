@@ -46,6 +46,9 @@ pub struct PacketQuestion {
     /// The destination port. Defaults to the virtual server's first port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
+    /// The TLS server name or HTTP host, for `packets.server_names`. If omitted, the connection shows none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
 }
 
 /// How the responding node would handle a packet, and why. The evaluation does not affect counters or create state.
@@ -103,6 +106,14 @@ pub struct PacketVerdict {
     /// For `no_member`: whether the virtual server, or every available member of the pool, is at its `connection_limit`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_connection_limit: bool,
+}
+
+impl PacketVerdict {
+    /// The packet is dropped.
+    pub fn dropped(virtual_server: String, reason: DropReason) -> Self {
+        let (virtual_server, drop) = (Some(virtual_server), Some(reason.as_str().to_owned()));
+        Self { fate: PacketFate::Dropped, virtual_server, drop, ..Self::default() }
+    }
 }
 
 /// The outcome for a packet.
@@ -188,6 +199,14 @@ drop_reasons! {
         "The member has not accepted the connection yet. The client retransmits the packet.";
     NoRoom, "no_room",
         "The node's flow table is full.";
+    Banned, "banned",
+        "The client is banned.";
+    ServerName, "server_name",
+        "The connection is reset because its name is in `server_names.deny`, or not in `server_names.allow`.";
+    NoServerName, "no_server_name",
+        "The connection is reset because it shows no server name. See `server_names.on_missing`.";
+    Unscanned, "unscanned",
+        "Data arrived out of order, in a SYN or in fragments before the server name was known. The client retransmits it.";
 }
 
 impl DropReason {

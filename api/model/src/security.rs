@@ -176,12 +176,24 @@ pub struct WafMatch {
     pub is_shadow: bool,
 }
 
+impl WafMatch {
+    /// The entry for a body that exceeds the filter's setting `name`.
+    pub fn oversize(name: &str, max_bytes: usize) -> Self {
+        let message = format!("The body exceeds the WAF's {name} ({max_bytes})");
+        Self { message, excerpt: Some(String::new()), ..Self::default() }
+    }
+}
+
 /// Proposed WAF exclusions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct WafProposalList {
     /// The proposals with the most distinct clients, up to 200.
     pub proposals: Vec<WafProposal>,
+    /// Recent requests whose bodies exceed the filter's limits, one per path (up to 20). `block` mode refuses them, and no
+    /// exclusion helps.
+    #[serde(default)]
+    pub large_bodies: Vec<WafEvent>,
     /// Nodes whose matches are missing.
     pub unreachable_nodes: Vec<String>,
 }

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use axum::http::{Method, StatusCode, header};
 use axum::response::IntoResponse;
+use ballast_l4_packet::server_name::{NameRules, NameVerdict, Scanner};
 use ballast_model::packets::{
-    FiveTuple, PacketQuestion, PacketReport, PacketSample, PacketVerdict,
+    DropReason, FiveTuple, PacketQuestion, PacketReport, PacketSample, PacketVerdict,
 };
 use ballast_model::{
     Diagnostic, FieldErrors, Kind, Message, Resource, Role, Snapshot, VirtualServerSpec, message,
@@ -138,14 +139,35 @@ async fn explain(call: &Call) -> Answer {
     };
     let (node, index, mut verdict): (_, _, PacketVerdict) =
         answer.map_err(|why| Failure::new(409, "not_able", "Cannot explain the packet", why))?;
+    if let Some(reason) =
+        refused_name(&known, &question).filter(|_| verdict.drop.is_none() && !verdict.is_known_flow)
+    {
+        verdict = PacketVerdict::dropped(question.virtual_server.clone(), reason);
+    }
     crate::scope::limit_packet(call.scope(), config, &mut verdict);
     let failing = status::packets::failing_handshakes(config, &nodes).into_iter();
     let mut diagnostics: Vec<_> = failing.map(Diagnostic::from).collect();
     diagnostics
         .retain(|it| it.resource.as_ref().is_some_and(|it| it.name == question.virtual_server));
     crate::scope::limit_diagnostics(call.scope(), config, &mut diagnostics);
-    let why = verdict.to_string();
+    let is_unnamed = verdict.drop.as_deref() == Some(DropReason::NoServerName.as_str());
+    let why = format!(
+        "{verdict}{}",
+        if is_unnamed { " To test a name, pass it as server_name (--host)." } else { "" }
+    );
     failure::json(StatusCode::OK, &PacketReport { node, index, packet, verdict, why, diagnostics })
+}
+
+/// Why `packets.server_names` would reset the connection.
+fn refused_name(known: &Snapshot, question: &PacketQuestion) -> Option<DropReason> {
+    let server = known.state.config.virtual_servers.get(&question.virtual_server)?;
+    let names = server.spec.packet_settings().server_names.as_ref()?;
+    let rules = NameRules::new(&names.allow, &names.deny, names.allows_missing());
+    match rules.check(&Scanner::of_name(question.server_name.as_deref().unwrap_or_default())) {
+        NameVerdict::Allowed => None,
+        NameVerdict::Denied => Some(DropReason::ServerName),
+        NameVerdict::Missing => Some(DropReason::NoServerName),
+    }
 }
 
 /// The packet that is asked about, complete.

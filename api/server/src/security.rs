@@ -3,10 +3,11 @@
 //! Invariant: they contain client addresses and request data, so callers get only the virtual servers that they own.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::http::{Method, StatusCode};
 use ballast_model::diagnostic::ServingProblem;
+use ballast_model::packets::DropReason;
 use ballast_model::security::{WafEvent, WafEventList, WafProposalList};
 use ballast_model::status::NodeReport;
 use ballast_model::{Diagnostic, Kind, Role};
@@ -22,12 +23,14 @@ use crate::scripts::off_runtime;
 mod bans;
 mod peer;
 pub(crate) mod rule_sets;
+pub(crate) mod warnings;
 
 pub(crate) use peer::peer_router;
 
 const TOP_COUNT: usize = 10;
 const EVENT_MAX_COUNT: usize = 100;
 const PROPOSAL_MAX_COUNT: usize = 200;
+const LARGE_BODY_MAX_COUNT: usize = 20;
 /// From this many blocks, and this share of the requests, the status reports them.
 const BLOCKED_MIN_COUNT: u64 = 20;
 const BLOCKED_MIN_PERCENT: u64 = 20;
@@ -94,16 +97,19 @@ async fn report(call: &Call) -> Answer {
     let snapshot = call.app.snapshot();
     let config = &snapshot.state.config;
     let is_wanted = |name: &str| {
-        let server = config.virtual_servers.get(name);
-        server.is_some_and(|it| {
-            it.spec.mode.forwards_packets() && query.servers.contains_key(&it.uid)
-        })
+        config.virtual_servers.get(name).is_some_and(|it| query.servers.contains_key(&it.uid))
     };
-    if query.servers.values().any(|name| is_wanted(name)) {
-        let nodes = crate::status::reports(&call.app, config).await;
-        let servers =
-            nodes.into_iter().filter_map(|it| it.status?.kernel).flat_map(|it| it.virtual_servers);
-        for (reason, count) in servers.filter(|it| is_wanted(&it.name)).flat_map(|it| it.drops) {
+    let nodes = crate::status::reports(&call.app, config).await;
+    for kernel in nodes.into_iter().filter_map(|it| it.status?.kernel) {
+        let forwarded = kernel
+            .virtual_servers
+            .into_iter()
+            .filter(|it| is_wanted(&it.name))
+            .flat_map(|it| it.drops);
+        let proxied = kernel.ban_drops.into_iter().filter(|it| is_wanted(&it.0));
+        for (reason, count) in
+            forwarded.chain(proxied.map(|it| (DropReason::Banned.as_str().to_owned(), it.1)))
+        {
             *report.kernel_drops.entry(reason).or_default() += count;
         }
     }
@@ -113,18 +119,27 @@ async fn report(call: &Call) -> Answer {
 async fn events(call: &Call) -> Answer {
     let query = query(call, call.parameter("virtual_server"))?;
     let (lists, unreachable_nodes) = peer::EVENTS.gather(call, &query).await;
+    let events = newest_first(lists);
+    failure::json(StatusCode::OK, &WafEventList { events, unreachable_nodes })
+}
+
+fn newest_first(lists: Vec<(String, Vec<WafEvent>)>) -> Vec<WafEvent> {
     let mut events = Vec::new();
     for (node, list) in lists {
         events.extend(list.into_iter().map(|event| WafEvent { node: node.clone(), ..event }));
     }
     events.sort_by_key(|event| Reverse(event.at_ms));
     events.truncate(EVENT_MAX_COUNT);
-    failure::json(StatusCode::OK, &WafEventList { events, unreachable_nodes })
+    events
 }
 
 async fn proposals(call: &Call) -> Answer {
     let query = query(call, call.parameter("virtual_server"))?;
-    let (lists, unreachable_nodes) = peer::GROUPS.gather(call, &query).await;
+    let ((lists, unreachable_nodes), (large, _)) =
+        tokio::join!(peer::GROUPS.gather(call, &query), peer::LARGE_BODIES.gather(call, &query));
+    let (mut large_bodies, mut paths) = (newest_first(large), BTreeSet::new());
+    large_bodies.retain(|it| paths.insert((it.virtual_server.clone(), it.path.clone())));
+    large_bodies.truncate(LARGE_BODY_MAX_COUNT);
     let (snapshot, mut by_server) = (call.snapshot(), BTreeMap::<String, Vec<_>>::new());
     for (name, group) in lists.into_iter().flat_map(|it| it.1) {
         by_server.entry(name).or_default().push(group);
@@ -137,13 +152,14 @@ async fn proposals(call: &Call) -> Answer {
         off_runtime(|| by_server.into_iter().filter_map(propose).flatten().collect()).await;
     proposals.sort_by_key(|it| Reverse((it.client_count, it.success_count, it.request_count)));
     proposals.truncate(PROPOSAL_MAX_COUNT);
-    failure::json(StatusCode::OK, &WafProposalList { proposals, unreachable_nodes })
+    failure::json(StatusCode::OK, &WafProposalList { proposals, large_bodies, unreachable_nodes })
 }
 
 /// Reports the virtual servers whose defenses refuse many clients.
 pub(crate) fn problems(nodes: &[NodeReport]) -> Vec<Diagnostic> {
-    let mut sums = BTreeMap::<&str, (u64, u64, bool)>::new();
-    for status in nodes.iter().flat_map(|node| &node.status) {
+    let (mut sums, mut problems) = (BTreeMap::<&str, (u64, u64)>::new(), Vec::new());
+    for node in nodes {
+        let Some(status) = &node.status else { continue };
         for defense in &status.defenses {
             // Without a WAF, only refused requests are counted there.
             let server = status.virtual_servers.iter().find(|it| it.name == defense.virtual_server);
@@ -151,19 +167,18 @@ pub(crate) fn problems(nodes: &[NodeReport]) -> Vec<Diagnostic> {
             sum.0 +=
                 defense.recent_request_count.max(server.map_or(0, |it| it.recent_response_count));
             sum.1 += defense.recent_blocked_count;
-            sum.2 |= defense.is_challenging;
+            if defense.is_challenging {
+                let (virtual_server, node) = (defense.virtual_server.clone(), node.name.clone());
+                problems.push(ServingProblem::ChallengeActive { virtual_server, node }.into());
+            }
         }
     }
-    let mut problems = Vec::new();
-    for (name, (request_count, blocked_count, is_challenging)) in sums {
+    for (name, (request_count, blocked_count)) in sums {
         let percent = (100 * blocked_count / request_count.max(1)).min(100);
         if blocked_count >= BLOCKED_MIN_COUNT && percent >= BLOCKED_MIN_PERCENT {
             problems.push(
                 ServingProblem::ManyRequestsBlocked { virtual_server: name.into(), percent }.into(),
             );
-        }
-        if is_challenging {
-            problems.push(ServingProblem::ChallengeActive { virtual_server: name.into() }.into());
         }
     }
     problems

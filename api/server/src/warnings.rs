@@ -35,6 +35,7 @@ pub(crate) fn warnings(node: &dyn NodeView, config: &Config, plan: &Plan) -> Vec
     let (servers, policies) = (changed(plan, Kind::VirtualServer), changed(plan, Kind::Policy));
     warnings.extend(plan::unreachable_across_policies(config, &servers, &policies));
     warnings.extend(tls::of_servers(config, &servers));
+    warnings.extend(crate::security::warnings::of_servers(node, config, &servers));
     warnings.extend(crate::file_roots::warnings(node, config, |kind, name| match kind {
         Kind::Policy => policies.contains(name),
         _ => servers.contains(name),
@@ -90,6 +91,7 @@ pub(crate) fn of_write(
         }
         plan.warn(plan::unreachable_across_policies(after, &one, &none));
         plan.warn(tls::of_servers(after, &one));
+        plan.warn(crate::security::warnings::of_servers(node, after, &one));
     }
     if matches!(kind, Kind::VirtualServer | Kind::Policy) {
         let is_written = |other_kind: Kind, other: &str| other_kind == kind && other == name;

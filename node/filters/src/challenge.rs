@@ -202,8 +202,10 @@ impl ChallengeFilter {
         let is_form = !matches!(cx.client.request.method.as_str(), "GET" | "HEAD");
         // A reload is same-origin, so it would carry another site's form past the application's CSRF checks.
         let reloads = !is_form || is_same_origin(cx);
+        // A browser does the work now, because it cannot when an image or a script exceeds the allowance later.
+        let work_bits = self.settings.difficulty_bits;
         let data = format!(
-            "data-reloads=\"{reloads}\" data-token=\"{token}\" data-bits=\"{bits}\" data-attributes=\"{attributes}\""
+            "data-reloads=\"{reloads}\" data-token=\"{token}\" data-bits=\"{work_bits}\" data-attributes=\"{attributes}\""
         );
         let response = Response::new(403)
             .with_header("Content-Type", "text/html; charset=utf-8")

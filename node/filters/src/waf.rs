@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use ballast_http::{Body, Request, RequestHead, Response, ResponseHead};
+use ballast_model::security::WafMatch;
 use ballast_model::spec::filters::waf::{OnLargeBody, Waf, WafMode};
 use ballast_policy::normalize;
 use ballast_telemetry::FailureReason;
@@ -282,7 +283,7 @@ impl State {
         is_enforced: bool,
     ) -> Result<(), Rejection> {
         let Some(event) = &mut self.event else { return Ok(()) };
-        event.oversize = Some(format!("The body exceeds the WAF's {name} ({max_bytes})"));
+        event.oversize = Some(WafMatch::oversize(name, max_bytes));
         if !is_enforced {
             return Ok(());
         }

@@ -35,6 +35,7 @@ use crate::ways::NextHop;
 
 pub(crate) mod connections;
 mod devices;
+mod gating;
 pub(crate) mod handshakes;
 mod limits;
 mod loading;
@@ -43,6 +44,7 @@ mod report;
 pub(crate) mod sysctls;
 
 use devices::Recovery;
+use gating::Gating;
 use handshakes::Handshakes;
 use loading::SetAside;
 pub(crate) use loading::{Refusal, sweep};
@@ -79,6 +81,7 @@ pub(crate) struct Forwarding {
     sysctls: Sysctls,
     needed_sysctls: Needs,
     handshakes: Handshakes,
+    gating: Gating,
     /// The uids of the pools whose tables do not reflect the latest ejections yet.
     ejections_changed: HashSet<String>,
     /// The index of the configuration that interfaces were chosen by.
@@ -145,6 +148,7 @@ impl Forwarding {
             self.image.follow(&scene)
         };
         self.leave_to_workers(local);
+        self.update_gate(order);
         problems.extend(self.write(&changes));
         let stale = self.image.take_stale_lists();
         if !stale.is_empty()
@@ -165,6 +169,7 @@ impl Forwarding {
         // Pools change often, and lead nowhere else: ways are looked at by themselves.
         if std::mem::replace(&mut self.attached_index, order.snapshot.index) != order.snapshot.index
         {
+            self.sweep_scans();
             self.attach(order);
         }
     }
@@ -214,6 +219,7 @@ impl Forwarding {
             self.due.ageing =
                 begun + if step.is_last { rest.max(self.round_pause()) } else { rest };
         }
+        self.maintain_gate(order);
         self.upkeep.go_on(&self.maps, &self.image, order.store);
         if now >= self.due.blocks {
             self.due.blocks = now + BLOCK_INTERVAL;
@@ -279,6 +285,7 @@ impl Forwarding {
                 self.notes.push(note);
             }
         }
+        self.gating.version = None;
         self.due.attach = Instant::now();
         has_other_ways
     }

@@ -22,6 +22,7 @@ mod events;
 mod explain;
 mod forwarding;
 mod frames;
+mod gate;
 mod idle_clients;
 mod image;
 mod inbox;
@@ -56,6 +57,7 @@ use tokio::sync::{mpsc, oneshot, watch as channel};
 
 pub use attach::turn::{AttachTurn, Coordinator};
 use engine::{Engine, Vitals, WaysOut};
+pub use gate::{ActiveBans, Defenses};
 use inbox::{Inbox, Question};
 pub use maps::flows::Flows;
 pub use options::{Driver, Interfaces, KernelOptions};

@@ -24,11 +24,13 @@ use crate::image::pools::Found;
 
 mod by_member;
 pub(crate) mod flows;
+pub(crate) mod gate;
 mod loads;
 pub(crate) mod raw;
 
 pub(crate) use by_member::ByMember;
 use flows::Flows;
+use gate::GateMaps;
 use loads::Loads;
 use raw::{BATCH_COUNT, RawMap};
 
@@ -63,6 +65,7 @@ pub(crate) const MAP_NAMES: &[&str] = &[
     program::CLIENTS,
     program::LOADS,
     program::FRAMES,
+    program::SCANS,
 ];
 
 /// The maps.
@@ -84,6 +87,7 @@ pub(crate) struct Maps {
     pub(crate) clients: RawMap<ClientKey, Client>,
     pub(crate) loads: Loads,
     pub(crate) flows: Flows,
+    pub(crate) gate: GateMaps,
     counts: RawMap<u32, Counts>,
     member_counts: RawMap<u32, MemberCounts>,
     drops: RawMap<u32, Drops>,
@@ -104,6 +108,7 @@ impl Maps {
     /// Takes the maps of a program that was loaded.
     pub(crate) fn open(parts: &mut Ebpf) -> io::Result<Self> {
         let flows = Flows::of(parts)?;
+        let cpu_count = aya::util::nr_cpus().map_err(|(_, error)| error)?;
         let mut take = |name: &str| {
             let missing = || io::Error::other(format!("the XDP program has no map {name}"));
             parts.take_map(name).ok_or_else(missing)
@@ -130,7 +135,8 @@ impl Maps {
             drops: RawMap::new(take(program::DROPS)?)?,
             explained: RawMap::new(take(program::EXPLAINED)?)?,
             names: None,
-            cpu_count: aya::util::nr_cpus().map_err(|(_, error)| error)?,
+            gate: GateMaps::open(take, cpu_count)?,
+            cpu_count,
         })
     }
 

@@ -1,6 +1,9 @@
 //! What the plane is started with.
 
 use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::Defenses;
 
 /// What the plane is started with.
 #[derive(Clone, Debug)]
@@ -22,6 +25,8 @@ pub struct KernelOptions {
     pub flow_max_count: u32,
     /// Another process serves until this one has applied its first configuration.
     pub is_successor: bool,
+    /// Where bans come from.
+    pub defenses: Option<Arc<dyn Defenses>>,
 }
 
 /// Where the program is attached.

@@ -16,7 +16,8 @@ use aya::maps::{MapData, ProgramArray, RingBuf};
 use aya::programs::{ProgramError, ProgramFd, Xdp};
 use aya::{Ebpf, EbpfLoader, TestRun, TestRunOptions};
 use ballast_l4_packet::layout::program::{
-    CLIENTS, COOKIE_TAILS, ENTRY, EVENTS, EXPLAIN, FRAMES, RECEIVE, TAIL_PROGRAMS, TAILS, tail,
+    CLIENTS, COOKIE_TAILS, ENTRY, EVENTS, EXPLAIN, FRAMES, GATE_PROGRAMS, RECEIVE, TAIL_PROGRAMS,
+    TAILS, tail,
 };
 
 use crate::frames::FrameSender;
@@ -131,6 +132,15 @@ impl Program {
                 tracing::warn!(%error, "cannot remove the tail calls of a previous XDP program");
             }
         }
+    }
+
+    /// Turns the gate on or off. The first call loads its programs.
+    pub(crate) fn set_gate(&self, is_on: bool) -> Result<(), String> {
+        let (parts, tails) = &mut *self.parts.lock()?;
+        if !is_on {
+            return tails.clear_index(&tail::GATE).map_err(|error| why(&error));
+        }
+        GATE_PROGRAMS.iter().try_for_each(|(place, name)| enter(parts, tails, *place, name))
     }
 
     /// What interfaces are given.

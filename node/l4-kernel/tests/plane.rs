@@ -117,6 +117,7 @@ impl Site {
 
 fn options(devices: &[&str], pin_dir: Option<PathBuf>, is_successor: bool) -> KernelOptions {
     KernelOptions {
+        defenses: None,
         interfaces: Interfaces::Named(devices.iter().map(|name| (*name).to_owned()).collect()),
         driver: Driver::Auto,
         attach_at_start: false,

@@ -8,6 +8,8 @@ mod chance;
 mod cookies;
 #[path = "program/errors.rs"]
 mod errors;
+#[path = "program/gate.rs"]
+mod gate;
 #[path = "program/headers.rs"]
 mod headers;
 #[path = "program/loaded.rs"]

@@ -155,6 +155,11 @@ fn connect<W: World>(
     flow: &Flow,
     returned: &Returned,
 ) -> Result<Verdict, Verdict> {
+    if served.service.flags & service_flags::SERVER_NAMES != 0
+        && !scene.world.start_scan(&packet.key, returned.sequence.wrapping_add(1))
+    {
+        return Err(Drop::NoRoom.into());
+    }
     let member = scene.world.member(flow.member).ok_or(Drop::NoMember)?;
     let hop = way::to_member(scene.world, flow.member, member, false, scene.now_ns)?;
     let syn = Segment {

@@ -3,6 +3,7 @@
 //! Invariant: what no virtual server has is passed on as it came. A flow that is known keeps its member while that serves.
 
 use crate::begin::begin;
+use crate::bytes::word;
 use crate::checksum::Sum;
 use crate::cut::is_cut;
 use crate::frame::Frame;
@@ -204,6 +205,15 @@ fn from_client<W: World>(
         begin(frame, scene, packet, served, &mut draft)?;
         &draft.flow
     };
+    if service.flags & service_flags::SERVER_NAMES != 0
+        && packet.is_syn()
+        && flow.state == flow_state::OPENING
+    {
+        let header = frame.bytes::<8>(packet.transport_at).ok_or(Drop::Malformed)?;
+        if !world.start_scan(&key, u32::from_be(word::<4, _>(header)).wrapping_add(1)) {
+            return Err(Drop::NoRoom.into());
+        }
+    }
     to_member(frame, scene, packet, served, flow, Sum::default())
 }
 

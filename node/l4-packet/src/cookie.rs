@@ -35,6 +35,8 @@ const UNSAID_MSS: (u16, u16) = (536, 1_220);
 const HASH_BITS: u32 = 27;
 /// The same of a wrong acknowledgement.
 const SHORT_HASH_BITS: u32 = 14;
+/// Odd, and within `HASH_BITS`. Without it, a later ACK would pass as a cookie if both sides had sent equally many bytes.
+const SEQUENCE_FACTOR: u32 = 0x04f1_bbcf;
 /// What the hash of wrong acknowledgements is for: no cookie has this place in a table of MSS.
 const ACKNOWLEDGEMENT: u8 = 0xff;
 
@@ -78,7 +80,8 @@ pub fn make(
     step: u32,
 ) -> u32 {
     let place = mss_place(flow.destination.is_ipv4(), mss);
-    let hash = (hash(key, flow, step, place) as u32).wrapping_add(client_sequence);
+    let hash = (hash(key, flow, step, place) as u32)
+        .wrapping_add(client_sequence.wrapping_mul(SEQUENCE_FACTOR));
     (step & 3) << 30 | u32::from(place) << HASH_BITS | hash & mask(HASH_BITS)
 }
 
@@ -100,9 +103,10 @@ pub fn check(
     let place = (cookie >> HASH_BITS & 7) as u8;
     let hash = hash(key, flow, made, place) as u32;
     let before = sequence.wrapping_sub(1);
-    let ahead = cookie.wrapping_sub(hash).wrapping_sub(before) & mask(HASH_BITS);
-    (ahead <= 1).then(|| Answer {
-        client_sequence: before.wrapping_add(ahead),
+    let ahead = cookie.wrapping_sub(hash).wrapping_sub(before.wrapping_mul(SEQUENCE_FACTOR))
+        & mask(HASH_BITS);
+    (ahead == 0 || ahead == SEQUENCE_FACTOR).then(|| Answer {
+        client_sequence: before.wrapping_add(ahead & 1),
         mss: mss_table(flow.destination.is_ipv4())[usize::from(place & 7)],
     })
 }

@@ -6,6 +6,7 @@
 //! previous release ignores during an upgrade.
 
 mod address;
+pub mod gate;
 mod hop;
 mod mac;
 #[cfg(feature = "node")]
@@ -150,6 +151,8 @@ pub mod service_flags {
     pub const LAST_HOP: u32 = 1 << 9;
     /// A new flow goes to the member that its QUIC connection ID names.
     pub const QUIC_LB: u32 = 1 << 10;
+    /// New connections get an entry in `SCANS`.
+    pub const SERVER_NAMES: u32 = 1 << 11;
 
     /// With any of these, the lookup table alone does not select the member.
     pub const SELECTS: u32 = PERSISTS | LEAST_CONNECTIONS | QUIC_LB;

@@ -320,6 +320,11 @@ impl World for Model {
         true
     }
 
+    /// The model has no gate.
+    fn start_scan(&self, _: &FlowKey, _: u32) -> bool {
+        false
+    }
+
     fn tell_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow) {
         self.told.borrow_mut().push((protocol, *key, *flow));
     }

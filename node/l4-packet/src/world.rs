@@ -110,6 +110,8 @@ pub trait World {
     fn draft(&self) -> Option<Self::Lent<'_, Draft>>;
     /// Remembers a flow; false where `is_new` asks that there is none yet and there is one, or no room.
     fn remember(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool;
+    /// Has the gate scan a connection from this sequence number on; false if it cannot.
+    fn start_scan(&self, key: &FlowKey, first_sequence: u32) -> bool;
     /// Tells the node of a flow, in the client's direction.
     fn tell_flow(&self, protocol: u8, key: &FlowKey, flow: &Flow);
 

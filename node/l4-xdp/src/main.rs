@@ -9,6 +9,7 @@
 mod flows;
 mod frame;
 mod frames;
+mod gate;
 mod maps;
 mod memo;
 mod world;
@@ -18,6 +19,7 @@ use aya_ebpf::bindings::xdp_md;
 use aya_ebpf::helpers::bpf_redirect;
 use aya_ebpf::programs::XdpContext;
 use ballast_l4_packet::frame::Frame;
+use ballast_l4_packet::gate::{Next, gate, scan};
 use ballast_l4_packet::layout::{Drop, program::tail, verdict};
 use ballast_l4_packet::shortcut::shortcut;
 use ballast_l4_packet::verdict::{Fate, Verdict};
@@ -42,10 +44,44 @@ macro_rules! programs {
     };
 }
 
-/// The entry: the short way. What that leaves takes the long one.
+/// The entry. While the gate is off, the kernel patches its tail call out.
 #[unsafe(no_mangle)]
 #[unsafe(link_section = "xdp")]
 extern "C" fn ballast(context: *mut xdp_md) -> u32 {
+    go_on::<{ tail::GATE }>(context);
+    forward(context)
+}
+
+#[unsafe(no_mangle)]
+#[unsafe(link_section = "xdp")]
+extern "C" fn ballast_forward(context: *mut xdp_md) -> u32 {
+    forward(context)
+}
+
+#[unsafe(no_mangle)]
+#[unsafe(link_section = "xdp")]
+extern "C" fn ballast_gate(context: *mut xdp_md) -> u32 {
+    leave_gate(context, gate(&mut KernelFrame::new(context), &Kernel::<true, false>::new(context)))
+}
+
+#[unsafe(no_mangle)]
+#[unsafe(link_section = "xdp")]
+extern "C" fn ballast_scan(context: *mut xdp_md) -> u32 {
+    leave_gate(context, scan(&mut KernelFrame::new(context), &Kernel::<true, false>::new(context)))
+}
+
+#[inline(always)]
+fn leave_gate(context: *mut xdp_md, next: Next) -> u32 {
+    match next {
+        Next::Forward => go_on::<{ tail::FORWARD }>(context),
+        Next::Scan => go_on::<{ tail::SCAN }>(context),
+        Next::Drop => XDP_DROP,
+    }
+}
+
+/// The fast path. What that leaves takes the slow path.
+#[inline(always)]
+fn forward(context: *mut xdp_md) -> u32 {
     let world = Kernel::<true, false>::new(context);
     let verdict = shortcut(&mut KernelFrame::new(context), &world);
     // SAFETY: it is a variable of this function. The compiler would fetch it from the stack after each look-up.

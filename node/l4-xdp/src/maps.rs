@@ -6,6 +6,9 @@ use aya_ebpf::bindings::{BPF_F_MMAPABLE, BPF_F_NO_PREALLOC, bpf_fib_lookup};
 use aya_ebpf::btf_maps::{Array, HashMap, LpmTrie, LruHashMap, PerCpuArray, ProgramArray, RingBuf};
 use aya_ebpf::macros::btf_map;
 use ballast_l4_packet::flow::Draft;
+use ballast_l4_packet::layout::gate::{
+    AddressBits, ENTRY_MAX_COUNT, GateCounts, NameKey, SCAN_MAX_COUNT, Scan,
+};
 use ballast_l4_packet::layout::{
     Address, BLOCK_MAX_COUNT, Block, CHUNK_MAX_COUNT, Client, ClientKey, Counts, Drops, Explained,
     Flow, FlowKey, FragmentKey, FragmentPorts, KnownHop, LINK_MAX_COUNT, LISTENER_MAX_COUNT, Link,
@@ -113,6 +116,19 @@ pub static EVENTS: RingBuf<(), EVENT_BYTES> = RingBuf::new();
 pub static EXPLAINED: PerCpuArray<Explained, 1> = PerCpuArray::new();
 #[btf_map]
 pub static TAILS: ProgramArray<{ tail::COUNT as usize }> = ProgramArray::new();
+#[btf_map]
+pub static GATED: Array<AddressBits, 1> = Array::new();
+#[btf_map]
+pub static TARGETS: LpmTrie<RangeData, u32, { RANGE_MAX_COUNT as usize }> = LpmTrie::new();
+#[btf_map]
+pub static BANS: LpmTrie<NetworkData, u32, { ENTRY_MAX_COUNT as usize }> = LpmTrie::new();
+#[btf_map]
+pub static NAMES: HashMap<NameKey, u32, { ENTRY_MAX_COUNT as usize }, ON_DEMAND> = HashMap::new();
+#[btf_map]
+pub static SCANS: HashMap<FlowKey, Scan, { SCAN_MAX_COUNT as usize }, ON_DEMAND> = HashMap::new();
+#[btf_map]
+pub static GATE_COUNTS: PerCpuArray<GateCounts, { SERVICE_MAX_COUNT as usize }> =
+    PerCpuArray::new();
 
 /// For the program alone.
 #[btf_map]
@@ -135,3 +151,6 @@ pub static DRAFT: PerCpuArray<Draft, 1> = PerCpuArray::new();
 pub static COPIES: PerCpuArray<Copies, 2> = PerCpuArray::new();
 #[btf_map]
 pub static NOTE: PerCpuArray<Note, 1> = PerCpuArray::new();
+/// The stack has no room for it.
+#[btf_map]
+pub static NEW_SCAN: PerCpuArray<Scan, 1> = PerCpuArray::new();

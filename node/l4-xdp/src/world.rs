@@ -71,7 +71,7 @@ fn element<T, const N: usize, const F: usize>(array: &Array<T, N, F>, at: u32) -
 
 /// This CPU's element of an array.
 #[inline(always)]
-fn own<'a, T, const N: usize, const F: usize>(
+pub fn own<'a, T, const N: usize, const F: usize>(
     array: &PerCpuArray<T, N, F>,
     at: u32,
 ) -> Option<&'a mut T> {
@@ -315,6 +315,11 @@ impl<const LIVE: bool, const SUMS: bool> World for Kernel<LIVE, SUMS> {
     #[inline(always)]
     fn remember(&self, protocol: u8, key: &FlowKey, flow: &Flow, is_new: bool) -> bool {
         !LIVE || flows::enter(protocol, key, flow, is_new)
+    }
+
+    #[inline(always)]
+    fn start_scan(&self, key: &FlowKey, first_sequence: u32) -> bool {
+        !LIVE || crate::gate::start_scan(self, key, first_sequence)
     }
 
     #[inline(always)]

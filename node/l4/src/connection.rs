@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use ballast_balance::{InFlight, Member, Pool};
+use ballast_l4_packet::server_name::{NameRules, NameVerdict, Scanner};
 use ballast_model::Protocol;
 use ballast_telemetry::{AccessRecord, CounterShard, FailureReason, Phase, Phases};
 use ballast_tls::{Security, fault};
@@ -156,7 +157,11 @@ impl Session {
     /// Finds the pool; for a TLS passthrough by what the client's first message shows.
     async fn route(&self, client: &mut Side, record: &mut Record) -> Result<Routed, FailureReason> {
         let Some(passthrough) = &self.server.passthrough else {
-            return Ok(Routed { slot: Arc::clone(&self.server.pool), hello: Vec::new() });
+            let hello = match &self.server.server_names {
+                Some(rules) => Box::pin(self.check_name(client, rules, record)).await?,
+                None => Vec::new(),
+            };
+            return Ok(Routed { slot: Arc::clone(&self.server.pool), hello });
         };
         self.guard.set_timeout_ms(passthrough.hello_timeout_ms);
         let mut bytes = Vec::new();
@@ -178,6 +183,30 @@ impl Session {
         record.server_name = hello.server_name;
         let slot = slot.ok_or(FailureReason::UnknownServerName)?;
         Ok(Routed { slot, hello: bytes })
+    }
+
+    /// Applies `packets.server_names` in place of the XDP program, and returns what was read.
+    async fn check_name(
+        &self,
+        client: &mut Side,
+        rules: &NameRules,
+        record: &mut Record,
+    ) -> Result<Vec<u8>, FailureReason> {
+        self.guard.set_timeout_ms(self.server.tcp.handshake_timeout_ms);
+        let (mut scanner, mut bytes) = (Scanner::default(), Vec::new());
+        let read =
+            self.guard.until_ended(Box::pin(preread::scan(client, &mut scanner, &mut bytes))).await;
+        record.received_bytes += bytes.len() as u64;
+        self.counters.received_bytes(bytes.len() as u64);
+        match (read, rules.check(&scanner)) {
+            (Err(Interrupted::Cut), _) => Err(FailureReason::Shutdown),
+            (_, NameVerdict::Allowed) => Ok(bytes),
+            (Ok(()), _) if !scanner.is_done() => Err(FailureReason::ClientClosed),
+            _ => {
+                record.detail = "refused by packets.server_names".into();
+                Err(FailureReason::UnknownServerName)
+            }
+        }
     }
 
     /// Who the client is, for a member that is to be told.

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use ballast_l4_packet::server_name::Scanner;
 use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::passthrough::PrefixMatch;
 use ballast_virtual_servers::{Passthrough, PoolSlot};
@@ -46,6 +47,13 @@ pub(crate) async fn read(
                 PrefixMatch::None => return Err(FailureReason::ClientHello),
             }
         }
+    }
+}
+
+/// Reads until the scanner is done or the client closes. Cancel-safe.
+pub(crate) async fn scan(client: &mut Side, scanner: &mut Scanner, bytes: &mut Vec<u8>) {
+    while !scanner.is_done() && client.read_buf(bytes).await.is_ok_and(|count| count > 0) {
+        scanner.read(bytes);
     }
 }
 

@@ -16,9 +16,9 @@ const MINUTE_COUNT: u64 = 60;
 /// The top lists start again after this many minutes, and a report adds up the last hour's.
 const PERIOD_MINUTES: u64 = 10;
 const CANDIDATE_MAX_COUNT: usize = 64;
-const COUNTER_COUNT: usize = Counter::Inspected as usize + 1;
+const COUNTER_COUNT: usize = Counter::RefusedName as usize + 1;
 
-/// A layer that refuses traffic, or the requests that the WAF has inspected.
+/// A layer that refuses traffic, or a number that the status compares those with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "`SecurityReport::layers` describes them")]
 pub enum Counter {
@@ -31,11 +31,15 @@ pub enum Counter {
     WafDetected,
     Authentication,
     Inspected,
+    /// Connection attempts that XDP found no ban for.
+    Admitted,
+    /// Those that it reset for their server name.
+    RefusedName,
 }
 
 impl Counter {
     /// The names of the layers, by position.
-    pub const LAYERS: [&str; COUNTER_COUNT - 1] = [
+    pub const LAYERS: [&str; Self::Inspected as usize] = [
         "ban",
         "connection_limit",
         "access_rule",
@@ -106,7 +110,11 @@ pub(crate) struct Activity {
 
 impl Activity {
     pub(crate) fn count(&self, counter: Counter) {
-        self.totals[counter as usize].fetch_add(1, Relaxed);
+        self.add(counter, 1);
+    }
+
+    pub(crate) fn add(&self, counter: Counter, count: u64) {
+        self.totals[counter as usize].fetch_add(count, Relaxed);
         if !self.is_recent.load(Relaxed) {
             self.is_recent.store(true, Relaxed);
         }
@@ -152,8 +160,9 @@ impl Activity {
         let sum = |counter: Counter| recent.clone().map(|it| it.1[counter as usize]).sum::<u64>();
         DefenseStatus {
             virtual_server: name.to_owned(),
-            recent_request_count: sum(Counter::Inspected) + sum(Counter::Ban),
-            recent_blocked_count: sum(Counter::Waf) + sum(Counter::Ban),
+            recent_request_count: sum(Counter::Inspected).max(sum(Counter::Admitted))
+                + sum(Counter::Ban),
+            recent_blocked_count: sum(Counter::Waf) + sum(Counter::Ban) + sum(Counter::RefusedName),
             is_challenging: self.overloaded_until_ms.load(Relaxed) > now_ms,
         }
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::io::{self, Write};
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::{fs, process};
 
@@ -18,9 +18,12 @@ use ballast_script::{Record, SharedTable};
 use serde_json::Value;
 
 use crate::lock;
+use crate::store::Server;
 
 /// How many records are read before workers get a turn at the table's lock.
 const BATCH_COUNT: usize = 256;
+/// The most automatic bans that one refresh logs.
+const LOGGED_MAX_COUNT: usize = 10;
 pub(crate) const CAUSES: [&str; 4] = ["waf_blocks", "rate_limit_hits", "login_failures", "manual"];
 
 #[derive(Clone, Copy, Debug)]
@@ -72,15 +75,19 @@ pub struct Bans {
     /// The position in the table that the indexes reflect, and the indexes by UID.
     indexes: Mutex<(u64, HashMap<String, Arc<ServerBans>>)>,
     count: AtomicUsize,
+    version: AtomicU64,
+    /// New automatic bans. Workers must not wait for the log.
+    unlogged: Mutex<Vec<(String, Cidr, &'static str, u32)>>,
     /// The file, and the position that it reflects.
     file: Mutex<Option<(PathBuf, u64)>>,
 }
 
 impl Default for Bans {
     fn default() -> Self {
-        let (table, indexes, count, file): (Arc<SharedTable>, _, _, _) = Default::default();
+        let (table, indexes, count, version, file): (Arc<SharedTable>, _, _, _, _) =
+            Default::default();
         table.set_capacity(BAN_MAX_COUNT);
-        Self { table, indexes, count, file }
+        Self { table, indexes, count, version, unlogged: Mutex::default(), file }
     }
 }
 
@@ -157,16 +164,24 @@ impl Bans {
     /// Adds an automatic ban, unless that would leave too little room for manual ones.
     pub(crate) fn add(
         &self,
-        (uid, own): (&str, &ServerBans),
+        Server { uid, name, bans: own, .. }: &Server,
         network: Cidr,
-        cause: &str,
+        cause: &'static str,
         duration_s: u32,
         now_ms: u64,
     ) {
         let limits = [(&self.count, BAN_MAX_COUNT), (&own.count, SERVER_BAN_MAX_COUNT)];
-        if limits.iter().all(|(count, max)| count.load(Relaxed) < max / 10 * 9) {
-            let _full =
-                self.table.set(&format!("{uid} {network}"), cause.into(), Some(duration_s), now_ms);
+        if limits.iter().all(|(count, max)| count.load(Relaxed) < max / 10 * 9)
+            && self
+                .table
+                .set(&format!("{uid} {network}"), cause.into(), Some(duration_s), now_ms)
+                .is_ok()
+        {
+            let (mut unlogged, line) =
+                (lock(&self.unlogged), (name.clone(), network, cause, duration_s));
+            if unlogged.len() < LOGGED_MAX_COUNT && !unlogged.contains(&line) {
+                unlogged.push(line);
+            }
         }
     }
 
@@ -188,6 +203,29 @@ impl Bans {
         index.terms.iter().filter(|it| it.1.until_ms > now_ms && keep(*it.0)).map(ban).collect()
     }
 
+    /// Changes whenever [`all`](Self::all) does.
+    pub fn version(&self) -> u64 {
+        self.version.load(Relaxed)
+    }
+
+    /// By UID, the banned networks and when their bans end.
+    pub fn all(&self) -> HashMap<String, Vec<(Cidr, u64)>> {
+        let terms = |bans: &ServerBans| {
+            bans.index
+                .load()
+                .terms
+                .iter()
+                .map(|(network, term)| (*network, term.until_ms))
+                .collect()
+        };
+        let indexes = &lock(&self.indexes).1;
+        indexes
+            .iter()
+            .filter(|it| it.1.count.load(Relaxed) > 0)
+            .map(|(uid, bans)| (uid.clone(), terms(bans)))
+            .collect()
+    }
+
     /// Whether the table has ever had an entry.
     pub fn is_used(&self) -> bool {
         self.table.position() > 0
@@ -195,6 +233,10 @@ impl Bans {
 
     /// Brings the indexes up to date with the table and the time.
     pub fn refresh(&self, now_ms: u64) {
+        let unlogged = std::mem::take(&mut *lock(&self.unlogged));
+        for (virtual_server, client, cause, duration_s) in unlogged {
+            tracing::info!(virtual_server, %client, cause, duration_s, "client banned");
+        }
         let (position, indexes) = &mut *lock(&self.indexes);
         if self.table.position() == *position && self.count.load(Relaxed) == 0 {
             return;
@@ -220,7 +262,10 @@ impl Bans {
         let active = indexes.values().filter(|it| it.count.load(Relaxed) > 0);
         let expired = active.clone().filter(|it| it.index.load().first_expiry_ms <= now_ms);
         expired.for_each(|bans| bans.update(Vec::new(), now_ms));
-        self.count.store(active.map(|it| it.count.load(Relaxed)).sum(), Relaxed);
+        let count = active.map(|it| it.count.load(Relaxed)).sum();
+        if self.count.swap(count, Relaxed) != count || !records.0.is_empty() {
+            self.version.fetch_add(1, Relaxed);
+        }
     }
 
     pub(crate) fn of(&self, uid: &str) -> Arc<ServerBans> {

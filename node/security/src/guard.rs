@@ -233,7 +233,7 @@ impl Guard {
         let key = format!("ban {uid} {cause} {network}");
         if limiter(key.as_bytes(), Rate::new(limit, settings.window_s, limit)) != Admission::Passed
         {
-            bans.add((uid, &self.server.bans), network, cause, settings.duration_s, now_ms);
+            bans.add(&self.server, network, cause, settings.duration_s, now_ms);
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! - Paths that differ in one segment are merged once three of them have matches for the same parameter.
 //! - A parameter that trips three different rules is free text, and is excluded from all rules. Otherwise each new
-//!   text would trip another one. A single attack trips several rules too, so it takes more than one client, or
+//!   text would trip another one. A single attack trips several rules too, so it takes more than one client, and
 //!   repeated requests that the application accepted.
 
 use std::collections::{BTreeMap, btree_map::Entry};
@@ -81,7 +81,7 @@ fn proposal(virtual_server: &str, group: MatchGroup) -> WafProposal {
     let target = place.target.as_deref().unwrap_or_default();
     let is_value = ["ARGS:", "REQUEST_COOKIES:"].iter().any(|it| target.starts_with(it));
     let blocking_count = rules.values().filter(|rule| !rule.0.is_shadow).count();
-    let is_common = tally.clients.len() > 1 || success_count >= FREE_TEXT_SUCCESS_COUNT;
+    let is_common = tally.clients.len() > 1 && success_count >= FREE_TEXT_SUCCESS_COUNT;
     let is_free_text = is_value
         && is_common
         && (blocking_count >= FREE_TEXT_RULE_COUNT || rules.len() > GROUP_RULE_MAX_COUNT);

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use aws_lc_rs::hmac;
@@ -20,6 +20,7 @@ use crate::{Guard, MatchGroup, RuleSets, lock};
 const TOP_COUNT: usize = 50;
 const EVENT_COUNT: usize = 100;
 const GROUP_COUNT: usize = 1_000;
+const METRIC_TOP_COUNT: usize = 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Server {
@@ -28,6 +29,7 @@ pub(crate) struct Server {
     pub(crate) bans: Arc<ServerBans>,
     /// Allocated when something is first counted.
     pub(crate) activity: OnceLock<Box<Activity>>,
+    pub(crate) exports_top_lists: AtomicBool,
 }
 
 impl Server {
@@ -64,10 +66,11 @@ impl SecurityStore {
             uid: uid.clone(),
             name: name.clone(),
             bans: self.bans.of(uid),
-            activity: OnceLock::new(),
+            ..Server::default()
         };
         let server =
             Arc::clone(lock(&self.servers).entry(uid.clone()).or_insert_with(|| new().into()));
+        server.exports_top_lists.store(spec.security.export_top_lists, Relaxed);
         Guard::new(server, spec, self.cluster.get().map(|it| &it.0), &self.bans)
     }
 
@@ -75,6 +78,18 @@ impl SecurityStore {
     pub fn retain(&self, keep: impl Fn(&str) -> bool) {
         lock(&self.servers).retain(|uid, _| keep(uid));
         self.bans.forget_unused();
+    }
+
+    /// Adds the connection attempts that XDP has seen.
+    pub fn count_in_kernel(&self, uid: &str, [admitted, banned, refused]: [u64; 3]) {
+        let Some(server) = lock(&self.servers).get(uid).cloned() else { return };
+        let counts = [
+            (Counter::Admitted, admitted),
+            (Counter::Ban, banned),
+            (Counter::AccessRule, refused),
+            (Counter::RefusedName, refused),
+        ];
+        counts.into_iter().for_each(|(counter, count)| server.activity().add(counter, count));
     }
 
     /// Updates the counts per minute, and expires old data. Call it every few seconds.
@@ -130,7 +145,7 @@ impl SecurityStore {
     }
 
     /// Writes the Prometheus metrics.
-    pub fn write_metrics(&self, metrics: &mut Metrics) {
+    pub fn write_metrics(&self, metrics: &mut Metrics, now_ms: u64) {
         let active = self.active(None);
         let mut blocked = metrics.family(families::SECURITY_BLOCKED_TOTAL);
         for server in &active {
@@ -149,6 +164,20 @@ impl SecurityStore {
                 &[("virtual_server", &server.name)],
                 server.bans.count.load(Relaxed) as u64,
             );
+        }
+        let mut top = metrics.family(families::SECURITY_TOP_BLOCKED);
+        for server in active.iter().filter(|it| it.exports_top_lists.load(Relaxed)) {
+            let report = std::iter::once(server.activity().report(&server.name, now_ms));
+            let SecurityReport { sources, paths, fingerprints, .. } =
+                merge_reports(report, METRIC_TOP_COUNT);
+            for (by, entries) in [("source", sources), ("path", paths), ("ja4", fingerprints)] {
+                for entry in entries {
+                    top.sample(
+                        &[("virtual_server", &server.name), ("by", by), ("value", &entry.value)],
+                        entry.count,
+                    );
+                }
+            }
         }
     }
 

@@ -32,7 +32,8 @@ fn proposals(matches: &[(u8, &str, &str, u32)], existing: &[WafExclusion]) -> Ve
     let (guard, server) = guard(&Arc::default());
     for &(client, path, target, rule_id) in matches {
         let matches = vec![WafMatch { rule_id, target: target.into(), ..WafMatch::default() }];
-        let event = WafEvent { outcome: WafOutcome::Detected, matches, ..WafEvent::default() };
+        let outcome = if path == "/blocked" { WafOutcome::Blocked } else { WafOutcome::Detected };
+        let event = WafEvent { outcome, status: 200, matches, ..WafEvent::default() };
         guard.matched(event, &request([10, 0, 0, client].into(), path));
     }
     propose("web", lock(&server.activity().matches).groups.values().cloned().collect(), existing)
@@ -74,6 +75,8 @@ fn proposals_have_no_secrets_and_stay_narrow_for_content_types_and_single_attack
     let paths: Vec<_> = all.iter().filter_map(|it| it.exclusion.path.as_deref()).collect();
     assert_eq!(paths, ["/posts/*", "/a", "/b/c", "/d/e/f"]);
     assert_eq!(all[0].exclusion.rule_ids, [1, 2, 3]);
+    let botnet = [1, 2, 3].map(|client| (client, "/blocked", "ARGS:x", client.into()));
+    assert_eq!(proposals(&botnet, &[])[0].exclusion.rule_ids, [1, 2, 3]);
 }
 
 #[test]

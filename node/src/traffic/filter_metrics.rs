@@ -7,7 +7,7 @@ pub(super) fn write(metrics: &mut Metrics, services: &Services) {
     write_cache(metrics, services);
     services.compression.write_metrics(metrics);
     write_scripts(metrics, services);
-    services.security.write_metrics(metrics);
+    services.security.write_metrics(metrics, ballast_clock::now_ms());
     // more filters
 }
 

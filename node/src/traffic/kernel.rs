@@ -25,6 +25,7 @@ pub(super) fn start(
     config: &KernelConfig,
     identity: &Identity,
     is_successor: bool,
+    defenses: super::security::KernelDefenses,
 ) -> (KernelPlane, FlowExchange) {
     // Several nodes may share a machine.
     let own_dir = format!("{}-{}", identity.cluster_uid(), identity.node_id());
@@ -37,6 +38,7 @@ pub(super) fn start(
         node_id: identity.node_id(),
         flow_max_count: config.flow_max_count,
         is_successor,
+        defenses: Some(Arc::new(defenses)),
     };
     let plane = KernelPlane::start(options, &Handle::current());
     let flows = FlowExchange::new(Arc::new(plane.flows()));

@@ -1,6 +1,7 @@
 //! Metrics of what the kernel forwards. They are there without such virtual servers, too, so that alerts can name them.
 
 use ballast_l4_kernel::flows::{FlowExchange, FlowPeerCounts};
+use ballast_model::packets::DropReason;
 use ballast_model::status::{
     KernelMember, KernelStatus, KernelVirtualServer, ServedBy, SysctlState,
 };
@@ -32,13 +33,13 @@ pub(super) fn write(
             sysctls.sample(&labels, u8::from(sysctl.state == state));
         }
     }
-    let shown = status.virtual_servers.len().min(SERIES_MAX_COUNT);
-    write_servers(metrics, &status.virtual_servers[..shown]);
+    write_servers(metrics, status);
     write_members(metrics, &status.virtual_servers);
     write_flows(metrics, flows, peers);
 }
 
-fn write_servers(metrics: &mut Metrics, servers: &[KernelVirtualServer]) {
+fn write_servers(metrics: &mut Metrics, status: &KernelStatus) {
+    let servers = &status.virtual_servers[..status.virtual_servers.len().min(SERIES_MAX_COUNT)];
     let mut served = metrics.family(families::PACKET_SERVED);
     for server in servers {
         for by in [ServedBy::Kernel, ServedBy::Workers, ServedBy::Nobody] {
@@ -67,6 +68,9 @@ fn write_servers(metrics: &mut Metrics, servers: &[KernelVirtualServer]) {
         }
     }
     let mut dropped = metrics.family(families::PACKET_DROPPED_TOTAL);
+    for (name, count) in status.ban_drops.iter().take(SERIES_MAX_COUNT) {
+        dropped.sample(&[("virtual_server", name), ("reason", DropReason::Banned.as_str())], count);
+    }
     for server in servers {
         for (reason, count) in server.drops.iter().filter(|(_, count)| **count > 0) {
             dropped.sample(&[("virtual_server", &server.name), ("reason", reason)], count);

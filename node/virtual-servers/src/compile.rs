@@ -15,6 +15,7 @@ use std::sync::{Arc, Weak};
 use ballast_balance::{Observed, PersistenceKey, Pool, PoolMap, PoolRegistry};
 use ballast_clock::now_ms;
 use ballast_filters::Services;
+use ballast_l4_packet::server_name::NameRules;
 use ballast_model::config::Table;
 use ballast_model::{
     CertificateSpec, Config, Kind, Persistence, Protocol, Resource, Spec, State, TicketKey,
@@ -504,7 +505,8 @@ impl Compiler {
         let certificates = certificates.filter_map(|name| config.certificates.get(name));
         let routes = server.spec.tls_passthrough.iter().flat_map(Passthrough::pool_names);
         let route_pools = routes.filter_map(|name| self.pool_slots.get(name));
-        let regions = server.spec.connection_rules.iter().flat_map(|rule| &rule.regions);
+        let rules = server.spec.worker_rules();
+        let regions = rules.iter().flat_map(|rule| &rule.regions);
         let filter_pools = filters::pools(config, &server.spec.http.filters, &self.pool_slots);
         Sources {
             revision: server.revision,
@@ -528,6 +530,7 @@ impl Compiler {
         tls: Option<&TlsSettings>,
     ) -> VirtualServer {
         let spec = &server.spec;
+        let names = spec.packet_settings().server_names.as_ref();
         VirtualServer {
             name: server.name.as_str().into(),
             via: ViaName::new(&server.uid),
@@ -555,9 +558,10 @@ impl Compiler {
                 .filter(|_| tls.is_some())
                 .map(|hsts| hsts.value().into_bytes().into()),
             connection_limit: spec.connection_limit.unwrap_or(u32::MAX),
-            connection_rules: ConnectionRules::new(&spec.connection_rules, |name| {
+            connection_rules: ConnectionRules::new(&spec.worker_rules(), |name| {
                 self.policies.region(name)
             }),
+            server_names: names.map(|it| NameRules::new(&it.allow, &it.deny, it.allows_missing())),
             connection_scripts: ConnectionScripts::default(),
             guard: Arc::new(self.filter_services.security.guard(server)),
             source_limits: spec.source_limits.is_set().then(|| spec.source_limits.clone()),

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use ballast_balance::Pool;
+use ballast_l4_packet::server_name::NameRules;
 use ballast_model::{
     AcceptProxyProtocol, ClientAuth, ForwardedFor, HttpSettings, Persistence, Priority, Protocol,
     ServerTls, SourceLimits, TcpSettings, UdpSettings,
@@ -71,6 +72,8 @@ pub struct VirtualServer {
     pub connection_limit: u32,
     /// Its allow and deny rules, if it has any.
     pub connection_rules: Option<ConnectionRules>,
+    /// `packets.server_names`, for when workers serve mode `nat`.
+    pub server_names: Option<NameRules>,
     /// The scripts that run for each new connection.
     pub connection_scripts: ConnectionScripts,
     /// Its bans, WAF exclusions and attack statistics.

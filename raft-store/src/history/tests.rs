@@ -46,9 +46,13 @@ impl Log {
     }
 
     fn apply(&mut self, body: CommandBody) -> u64 {
+        self.apply_as("ann", body)
+    }
+
+    fn apply_as(&mut self, actor: &str, body: CommandBody) -> u64 {
         self.index += 1;
         let command = Command {
-            origin: Origin { actor: "ann".to_owned(), ..Origin::default() },
+            origin: Origin { actor: actor.to_owned(), ..Origin::default() },
             at_ms: self.index,
             idempotency: None,
             note: Some("because".to_owned()),
@@ -336,4 +340,28 @@ fn it_begins_when_every_node_can_keep_it() {
     assert_eq!((log.history.records().count(), log.history.oldest()), (1, Some(begun)));
     assert!(log.history.edits_back_to(&log.now(), missed, None).is_err());
     assert_eq!(log.history.edits_back_to(&log.now(), begun, None).unwrap().len(), 1);
+}
+
+#[test]
+fn pod_churn_is_audited_without_displacing_other_changes() {
+    let owned = |name: &str, port: usize| {
+        let spec = json!({"members": [{"address": "10.0.0.9", "port": port}]});
+        let document =
+            json!({"name": name, "labels": {CONTROLLER_LABEL: "kubernetes"}, "spec": spec});
+        CommandBody::Edit {
+            edits: vec![Edit::put(AnyDraft::from_value(Kind::Pool, document).unwrap(), name)],
+        }
+    };
+    let mut log = Log::begun();
+    let created = log.edit(vec![pool("web", &[80])]);
+    // Adding the label is an ordinary change, and so is a person's edit.
+    let kept = [created, log.apply_as("token/k8s", owned("web", 81)), log.apply(owned("web", 82))];
+    for port in 1..HISTORY_MAX_COUNT + 10 {
+        log.apply_as("token/k8s", owned("pods", port));
+    }
+    assert!(kept.iter().all(|index| log.history.record(*index).is_some()));
+    assert_eq!(log.history.controller_changes().count(), HISTORY_MAX_COUNT);
+    log.history.verify().unwrap();
+    log.roll_back(created);
+    assert!(log.state.config.pools.get("pods").is_some());
 }

@@ -154,8 +154,14 @@ async fn ask(
     source_port: u16,
 ) -> Result<PacketReport> {
     let virtual_server = virtual_server.to_owned();
-    let question =
-        PacketQuestion { virtual_server, source, source_port, address: None, port: None };
+    let question = PacketQuestion {
+        virtual_server,
+        source,
+        source_port,
+        address: None,
+        port: None,
+        server_name: None,
+    };
     Ok(world.world.cluster.client().explain_packet(&question).await?)
 }
 

@@ -85,6 +85,7 @@ async fn wait_for_verdict(world: &PacketWorld, at_limit: bool) -> Result<PacketV
         source_port: 1_025,
         address: None,
         port: None,
+        server_name: None,
     };
     let mut verdict = None;
     let waited = wait_for("explain to follow the limit", LIMIT, async || {

@@ -235,8 +235,14 @@ async fn wait_for_table(world: &PacketWorld, wanted: (u64, u64)) -> Result<()> {
 /// What `explain` says about a new connection of a client.
 async fn has_entry(world: &PacketWorld, node: usize, client: Ipv4Addr) -> Result<bool> {
     let (virtual_server, source) = ("nat".to_owned(), client.into());
-    let question =
-        PacketQuestion { virtual_server, source, source_port: 1_025, address: None, port: None };
+    let question = PacketQuestion {
+        virtual_server,
+        source,
+        source_port: 1_025,
+        address: None,
+        port: None,
+        server_name: None,
+    };
     let report = world.world.cluster.client_of(node).explain_packet(&question).await?;
     ensure!(report.verdict.is_persistent == report.why.contains("persistence"), "{report:?}");
     Ok(report.verdict.is_persistent)

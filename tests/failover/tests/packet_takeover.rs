@@ -241,8 +241,14 @@ async fn wait_silently(world: &PacketWorld, port: u16) -> Result<Process> {
     // It may be younger than a sync interval, and then nothing of it waits to be told yet. The question must not
     // change where its answers go.
     let (virtual_server, source) = ("nat".to_owned(), client.ip().into());
-    let question =
-        PacketQuestion { virtual_server, source, source_port: port, address: None, port: None };
+    let question = PacketQuestion {
+        virtual_server,
+        source,
+        source_port: port,
+        address: None,
+        port: None,
+        server_name: None,
+    };
     wait_for("the other node to know of it", LIMIT, async || {
         let report = world.world.cluster.client_of(1).explain_packet(&question).await;
         report.is_ok_and(|report| report.verdict.is_known_flow)

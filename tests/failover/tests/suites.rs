@@ -16,6 +16,7 @@ mod newcomer;
 mod packet_changes;
 mod packet_clients;
 mod packet_cookies;
+mod packet_gate;
 mod packet_guard;
 mod packet_member_down;
 mod packet_modes;

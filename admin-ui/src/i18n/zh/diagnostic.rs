@@ -254,10 +254,12 @@ fn serving(problem: &ServingProblem) -> String {
             )
         }
         ServingProblem::ManyRequestsBlocked { virtual_server, percent } => format!(
-            "虚拟服务器 {virtual_server}：WAF 和封禁正在拒绝 {percent}% 的请求；请在安全报告中检查是否存在误报"
+            "虚拟服务器 {virtual_server}：WAF、封禁或服务器名称列表正在拒绝 {percent}% 的请求；请在安全报告中检查是否存在误报"
         ),
-        ServingProblem::ChallengeActive { virtual_server } => {
-            format!("虚拟服务器 {virtual_server} 过载，客户端必须通过浏览器验证")
+        ServingProblem::ChallengeActive { virtual_server, node } => {
+            format!(
+                "虚拟服务器 {virtual_server} 在节点 {node} 上过载，该节点的客户端必须通过浏览器验证"
+            )
         }
         ServingProblem::ScriptFailing { script, node, fails_open, error } => {
             let effect = if *fails_open { "跳过了该脚本" } else { "被拒绝" };

@@ -8,7 +8,7 @@ use leptos::ev::SubmitEvent;
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use super::{Page, Query, quiet};
+use super::{Page, Query, REFRESH_MS, quiet};
 use crate::components::{Button, SelectField, Table, TextField, focus_first_fault};
 use crate::i18n::{either, say};
 use crate::live::clock;
@@ -17,9 +17,16 @@ use crate::session::explain_write;
 const ROW_MAX_COUNT: usize = 20;
 
 pub(super) fn section(page: Page, servers: Memo<Vec<String>>) -> AnyView {
+    // An empty list has no buttons that could move, so it refreshes by itself.
+    let is_empty = RwSignal::new(true);
+    let tick = Memo::new(move |_| is_empty.get().then(|| page.live.now_ms.get() / REFRESH_MS));
     let read = move |client: ballast_client::Client, [server, search]: Query| {
         page.search.track();
-        async move { client.bans(server.as_deref(), search.as_deref()).await }
+        tick.get();
+        async move {
+            let list = client.bans(server.as_deref(), search.as_deref()).await;
+            list.inspect(|it| _ = is_empty.try_set(it.bans.is_empty()))
+        }
     };
     view! { {page.load(read, table)} {form(page, servers)} }.into_any()
 }
@@ -40,9 +47,11 @@ pub(super) fn write(
         };
         match (client.ban(&server, &BanRequest::new(network, duration_s)).await, undo_s) {
             (Err(error), _) if error.status() == Some(401) => page.session.expired(),
-            (Err(error), _) => page
-                .toasts
-                .bad(either("Could not change the ban", "无法更改封禁"), &explain_write(&error)),
+            (Err(error), _) => {
+                let mut problem = explain_write(&error);
+                problem.errors.iter_mut().for_each(|it| it.pointer = network.to_string());
+                page.toasts.bad(either("Could not change the ban", "无法更改封禁"), &problem);
+            }
             (Ok(report), Some(undo_s)) if report.was_banned == (duration_s == 0) => {
                 let undo = move || write(page, server.clone(), network, undo_s, None);
                 page.toasts.undoable(title, &report.pending_nodes, Arc::new(undo));
@@ -50,6 +59,23 @@ pub(super) fn write(
             (Ok(report), _) => page.toasts.taken(title, &report.pending_nodes),
         }
         page.refresh();
+    });
+}
+
+/// Bans a network for an hour, unless that would shorten its ban.
+pub(super) fn ban_briefly(page: Page, server: String, network: Cidr) {
+    let (client, end_ms) = (page.session.client(), page.live.now_ms.get_untracked() + 3_600_000);
+    spawn_local(async move {
+        let known =
+            client.bans(Some(&server), Some(&network.to_string())).await.unwrap_or_default();
+        match known.bans.iter().find(|it| it.until_ms > end_ms && it.network.parse() == Ok(network))
+        {
+            Some(_) => page.toasts.taken(
+                say!("{network} already has a longer ban", "{network} 已被封禁更长时间"),
+                &[],
+            ),
+            None => write(page, server, network, 3_600, Some(0)),
+        }
     });
 }
 
@@ -114,8 +140,8 @@ fn form(page: Page, servers: Memo<Vec<String>>) -> AnyView {
         let server = Some(page.server.get_untracked()).filter(|it| !it.is_empty()).or(only);
         error.set(match (address.get_untracked().trim().parse(), server) {
             (Err(_), _) => Some(say!(
-                "Enter an address or a range such as 203.0.113.0/24",
-                "请输入地址或网段，例如 203.0.113.0/24"
+                "Enter an address, or a network by its first address, such as 203.0.113.0/24",
+                "请输入地址，或以起始地址表示的网段，例如 203.0.113.0/24"
             )),
             (_, None) => Some(say!(
                 "Select a virtual server at the top of the page",

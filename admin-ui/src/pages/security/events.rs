@@ -20,8 +20,8 @@ pub(super) fn section(page: Page) -> AnyView {
 
 fn list(_page: Page, WafEventList { events, unreachable_nodes }: WafEventList) -> AnyView {
     let none = either(
-        "No events. Nodes keep only recent events; older block IDs are in the access log.",
-        "没有事件。节点只保留最近的事件，更早的拦截 ID 请在访问日志中查找。",
+        "No events. A block ID has 16 characters. Nodes keep only recent events; older block IDs are in the access log.",
+        "没有事件。拦截 ID 为 16 个字符。节点只保留最近的事件，更早的拦截 ID 请在访问日志中查找。",
     );
     let (none, is_open) = (events.is_empty().then(|| quiet(none)), events.len() == 1);
     let rows = events.into_iter().take(ROW_MAX_COUNT).map(|it| row(it, is_open)).collect_view();

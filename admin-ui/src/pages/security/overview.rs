@@ -67,7 +67,7 @@ fn ranking(entries: Vec<TopEntry>, page: Option<Page>) -> AnyView {
         let button = page.zip(value.parse().ok()).map(|(page, network)| {
             let (label, server) =
                 (say!("Ban 1 h: {value}", "封禁 1 小时：{value}"), virtual_server.clone());
-            let press = move || bans::write(page, server.clone(), network, 3_600, Some(0));
+            let press = move || bans::ban_briefly(page, server.clone(), network);
             view! { <Button look=Look::Quiet text=either("Ban 1 h", "封禁 1 小时") label press /> }
         });
         view! {

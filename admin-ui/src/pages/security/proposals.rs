@@ -1,18 +1,16 @@
 //! Proposed WAF exclusions. Applying one is an ordinary change of the virtual server, with an undo.
 
-use ballast_model::security::{WafEvidence, WafProposal, WafProposalList};
-use ballast_model::{Kind, Problem, SecuritySettings, WafExclusion};
+use std::sync::Arc;
+
+use ballast_model::security::{WafEvent, WafEvidence, WafProposal, WafProposalList};
+use ballast_model::{SecuritySettings, WafExclusion};
 use leptos::prelude::*;
-use leptos::task::spawn_local;
-use serde_json::json;
 
 use super::events::matched;
+use super::servers::change_button;
 use super::{Page, Query, missing, quiet};
-use crate::components::{Badge, Button, Tone};
-use crate::editor::Editor;
+use crate::components::{Badge, Tone};
 use crate::i18n::{either, say};
-use crate::session::{explain, unusable};
-use crate::writing::Writer;
 
 const ROW_MAX_COUNT: usize = 30;
 
@@ -25,11 +23,14 @@ pub(super) fn section(page: Page) -> AnyView {
     page.load(read, list)
 }
 
-fn list(page: Page, WafProposalList { proposals, unreachable_nodes }: WafProposalList) -> AnyView {
+fn list(
+    page: Page,
+    WafProposalList { proposals, large_bodies, unreachable_nodes }: WafProposalList,
+) -> AnyView {
     let hint = match proposals.is_empty() {
         true => either(
-            "No proposals. They appear when a virtual server's WAF filter detects or blocks requests.",
-            "暂无建议。虚拟服务器的 WAF 过滤器检测到或拦截请求后，建议会显示在这里。",
+            "No proposals. They appear when a virtual server's WAF filter detects or blocks requests. Restarting a node clears its matches and counts.",
+            "暂无建议。虚拟服务器的 WAF 过滤器检测到或拦截请求后，建议会显示在这里。重启节点会清除其命中记录和计数。",
         ),
         false => either(
             "Real attacks appear here too. Apply an exclusion only if its evidence shows legitimate input, typically from many clients.",
@@ -44,7 +45,19 @@ fn list(page: Page, WafProposalList { proposals, unreachable_nodes }: WafProposa
         ))
     });
     let rows = proposals.into_iter().take(ROW_MAX_COUNT).map(|it| row(page, it)).collect_view();
-    view! { {missing(&unreachable_nodes)} {quiet(hint)} <div class="security-list">{rows}</div> {more} }.into_any()
+    view! { {missing(&unreachable_nodes)} {quiet(hint)} <div class="security-list">{rows}</div> {more} {too_large(&large_bodies)} }.into_any()
+}
+
+fn too_large(events: &[WafEvent]) -> Option<AnyView> {
+    let paths = events
+        .iter()
+        .map(|it| format!("{} {}{}", it.method, it.host, it.path))
+        .reduce(|a, b| format!("{a}, {b}"))?;
+    let text = say!(
+        "These recent requests exceeded the body limits of the WAF filter. Unless you raise the limits, block mode refuses them with 413: {paths}",
+        "以下近期请求超过了 WAF 过滤器的请求体上限。如不提高上限，拦截模式会以 413 拒绝它们：{paths}"
+    );
+    Some(view! { <p><Badge tone=Tone::Warning text=either("Body too large", "请求体过大") /> " " {text}</p> }.into_any())
 }
 
 fn row(page: Page, proposal: WafProposal) -> AnyView {
@@ -57,31 +70,23 @@ fn row(page: Page, proposal: WafProposal) -> AnyView {
         evidence,
         ..
     } = proposal;
-    let (writer, editor, busy, title) =
-        (Writer::here(), Editor::here(), RwSignal::new(false), describe(&exclusion));
+    let title = describe(&exclusion);
     let counts = say!(
         "{virtual_server} · requests: {request_count} · accepted by the application: {success_count}",
-        "{virtual_server} · 请求：{request_count} · 应用已接受：{success_count}"
+        "{virtual_server} · 请求：{request_count} · 后端成功响应：{success_count}"
     );
     let tone = if client_count > 1 { Tone::Accent } else { Tone::Warning };
     let (text, label) = (
         say!("Clients: {client_count}", "客户端：{client_count}"),
         say!("Apply: {title}", "应用：{title}"),
     );
-    let name = virtual_server.clone();
-    let disabled = Signal::derive(move || !editor.may_change(Kind::VirtualServer, &name));
-    let press = move || {
-        busy.set(true);
-        let (name, exclusion) = (virtual_server.clone(), exclusion.clone());
-        spawn_local(async move {
-            if let Err(problem) = apply(page, writer, &name, exclusion).await {
-                page.toasts
-                    .bad(either("Could not apply the exclusion", "无法应用排除项"), &problem);
-            }
-            busy.try_set(false);
-            page.refresh();
-        });
-    };
+    let is_wide = exclusion.rule_ids.is_empty() || exclusion.target.is_none();
+    let wide = is_wide
+        .then(|| view! { <Badge tone=Tone::Warning text=either("Broad", "范围较宽") /> " " });
+    let sample = evidence.iter().find_map(|it| it.example.excerpt.clone());
+    let add = move |it: &mut SecuritySettings| _ = it.add_exclusion(exclusion.clone());
+    let button =
+        change_button(page, virtual_server, (either("Apply", "应用"), label), Arc::new(add));
     let rule = |WafEvidence { example, request_count, client_count }: WafEvidence| {
         matched(
             example,
@@ -94,16 +99,18 @@ fn row(page: Page, proposal: WafProposal) -> AnyView {
     view! {
         <div class="security-proposal">
             <details>
-                <summary><Badge tone text /> " " {title} <span class="quiet small">{counts}</span></summary>
+                <summary>
+                    <Badge tone text /> " " {wide} {title} <span class="quiet small">{counts}</span> <code>{sample}</code>
+                </summary>
                 <ul>{evidence.into_iter().map(rule).collect_view()}</ul>
             </details>
-            <Button text=either("Apply", "应用") label busy disabled press />
+            {button}
         </div>
     }
     .into_any()
 }
 
-fn describe(exclusion: &WafExclusion) -> String {
+pub(super) fn describe(exclusion: &WafExclusion) -> String {
     let ids = exclusion.rule_ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", ");
     let place =
         [exclusion.host.as_deref().unwrap_or(""), exclusion.path.as_deref().unwrap_or("/**")]
@@ -117,24 +124,4 @@ fn describe(exclusion: &WafExclusion) -> String {
             say!("Exclude {target} from {ids} at {place}", "在 {place} 让规则 {ids} 跳过 {target}")
         }
     }
-}
-
-async fn apply(
-    page: Page,
-    writer: Writer,
-    name: &str,
-    exclusion: WafExclusion,
-) -> Result<(), Problem> {
-    let mut server = page
-        .session
-        .client()
-        .get_value(Kind::VirtualServer, name)
-        .await
-        .map_err(|it| explain(&it))?;
-    let stored =
-        serde_json::from_value::<Option<SecuritySettings>>(server["spec"]["security"].take());
-    let mut security = stored.map_err(|error| unusable(&error))?.unwrap_or_default();
-    security.add_exclusion(exclusion);
-    server["spec"]["security"] = json!(security);
-    writer.put(Kind::VirtualServer, &server, server["revision"].as_u64()).await.map(drop)
 }

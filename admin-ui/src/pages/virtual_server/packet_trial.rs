@@ -19,6 +19,8 @@ words! {
         destination_hint: "Leave empty to use the virtual server's first address and port.", "留空则使用虚拟服务器的第一个地址和端口。";
         hint: "Shows which member would receive the packet. Nothing is sent.", "显示数据包将转发到哪个成员，不会实际发送。";
         not_told: "Could not run the test", "未能执行测试";
+        server_name: "Server name", "服务器名称";
+        server_name_hint: "The SNI or Host, if the virtual server filters by name.", "SNI 或 Host，仅用于按名称过滤的虚拟服务器。";
         source: "Client address", "客户端地址";
         test: "Test", "测试";
         title: "Test a packet", "测试数据包";
@@ -29,6 +31,7 @@ words! {
 pub(super) fn draw(site: Site) -> AnyView {
     let words = Words::chosen();
     let (source, destination) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
+    let server_name = RwSignal::new(String::new());
     let faults = RwSignal::new(PacketFaults::default());
     let busy = RwSignal::new(false);
     let answer = RwSignal::new(None::<Result<PacketReport, Problem>>);
@@ -38,7 +41,9 @@ pub(super) fn draw(site: Site) -> AnyView {
         let asked = AskedPacket { source, destination };
         let question = site.name.with_value(|name| asked.question(name));
         faults.set(question.as_ref().err().cloned().unwrap_or_default());
-        let Ok(question) = question else { return focus_first_fault() };
+        let Ok(mut question) = question else { return focus_first_fault() };
+        question.server_name =
+            Some(server_name.get_untracked().trim().to_owned()).filter(|it| !it.is_empty());
         busy.set(true);
         let client = site.session.client();
         spawn_local(async move {
@@ -74,6 +79,7 @@ pub(super) fn draw(site: Site) -> AnyView {
                     hint=words.destination_hint
                     error=Signal::derive(move || faults.get().destination)
                 />
+                <TextField label=words.server_name value=server_name hint=words.server_name_hint />
                 <div class="button-row start">
                     <Button look=Look::Primary text=words.test submit=true busy />
                 </div>

@@ -442,6 +442,14 @@ OPTIONS = {
                 "elements": "dict",
                 "options": {"pool": {"type": "str", "required": True}, "region": {"type": "str", "required": True}},
             },
+            "server_names": {
+                "type": "dict",
+                "options": {
+                    "allow": {"type": "list", "elements": "str"},
+                    "deny": {"type": "list", "elements": "str"},
+                    "on_missing": {"type": "str", "choices": ["deny", "allow"]},
+                },
+            },
             "source_addresses": {"type": "list", "elements": "str"},
             "syn_cookies": {"type": "str", "choices": ["auto", "always", "never"]},
             "tunnel": {"type": "str", "choices": ["ip", "gue"]},
@@ -484,6 +492,7 @@ OPTIONS = {
                 },
             },
             "exempt_sources": {"type": "list", "elements": "str"},
+            "export_top_lists": {"type": "bool"},
             "waf_exclusions": {
                 "type": "list",
                 "elements": "dict",

@@ -90,9 +90,7 @@ impl Waf {
             Self::Proposals { virtual_server } => {
                 let list = api.waf_proposals(virtual_server.as_deref()).await?;
                 warn_of_nodes("no data from", &list.unreachable_nodes);
-                warn_of_large_bodies(
-                    &api.waf_events(virtual_server.as_deref(), None).await?.events,
-                );
+                warn_of_large_bodies(&list.large_bodies);
                 match &list.proposals[..] {
                     _ if output.is_json() => output.json(&list),
                     [] => output.print("no proposals"),

@@ -208,7 +208,7 @@ fn serving() -> impl Iterator<Item = ServingProblem> {
             error: error(),
         },
         ServingProblem::ManyRequestsBlocked { virtual_server: "www".to_owned(), percent: 40 },
-        ServingProblem::ChallengeActive { virtual_server: "www".to_owned() },
+        ServingProblem::ChallengeActive { virtual_server: "www".to_owned(), node: node() },
         ServingProblem::ScriptFailing {
             script: "flash-sale".to_owned(),
             node: node(),

@@ -47,8 +47,8 @@ diagnoses! {
             address: String,
             error: String,
         }
-        /// The WAF and bans have refused at least 20 of a virtual server's requests, and at least a fifth of them, within
-        /// two minutes. This is either an attack or a false positive.
+        /// The WAF, bans or server name lists have refused at least 20 of a virtual server's requests or connections, and
+        /// at least a fifth of them, within two minutes. This is either an attack or a false positive.
         ManyRequestsBlocked(Warning, "many_requests_blocked") {
             virtual_server: String,
             percent: u64,
@@ -57,6 +57,7 @@ diagnoses! {
         /// they are exempt.
         ChallengeActive(Warning, "challenge_active") {
             virtual_server: String,
+            node: String,
         }
         /// A script has failed within the last minute. With `fail_closed` those clients were refused; with `fail_open`
         /// they were served without the script.
@@ -212,7 +213,7 @@ impl Diagnosis for ServingProblem {
                 Subject::new(*kind, name).on(node)
             }
             Self::ManyRequestsBlocked { virtual_server, .. }
-            | Self::ChallengeActive { virtual_server } => {
+            | Self::ChallengeActive { virtual_server, .. } => {
                 Subject::new(Kind::VirtualServer, virtual_server)
             }
             Self::ScriptFailing { script, node, .. } => Subject::new(Kind::Script, script).on(node),
@@ -263,12 +264,12 @@ impl fmt::Display for ServingProblem {
             ),
             Self::ManyRequestsBlocked { virtual_server, percent } => write!(
                 f,
-                "virtual server {virtual_server}: the WAF and bans are refusing {percent}% of requests; check the \
-                 security report for false positives"
+                "virtual server {virtual_server}: the WAF, bans or server name lists are refusing {percent}% of \
+                 requests; check the security report for false positives"
             ),
-            Self::ChallengeActive { virtual_server } => write!(
+            Self::ChallengeActive { virtual_server, node } => write!(
                 f,
-                "virtual server {virtual_server} is overloaded, so clients must pass the browser challenge"
+                "virtual server {virtual_server} is overloaded on node {node}, whose clients must pass the browser challenge"
             ),
             Self::ScriptFailing { script, node, fails_open, error } => {
                 let effect = if *fails_open { "served without it" } else { "refused" };

@@ -29,7 +29,7 @@ impl Warning {
     }
 
     /// A warning whose message starts with the resource, as in `pool web: …`.
-    pub(super) fn about(code: &str, kind: Kind, name: &str, warning: impl Into<Message>) -> Self {
+    pub fn about(code: &str, kind: Kind, name: &str, warning: impl Into<Message>) -> Self {
         let (resource, warning) = (Message::resource(kind, name), warning.into());
         Self::new(
             code,

@@ -92,7 +92,8 @@ filters! {
     Cors, cors: Cors;
     /// Compresses responses with gzip, Brotli or Zstandard.
     Compression, compression: Compression;
-    /// Browser challenge: requires a cookie, and a proof of work from busy clients.
+    /// Browser challenge: requires a cookie, and a proof of work from busy clients. API clients, feed readers and search
+    /// engines get 403 unless you exempt them.
     Challenge, challenge: BrowserChallenge;
     /// Replaces the bodies of error responses with custom pages.
     ErrorPages, error_pages: ErrorPages;

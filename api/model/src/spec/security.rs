@@ -26,6 +26,10 @@ pub struct SecuritySettings {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub exempt_sources: Vec<Cidr>,
+    /// Whether the Prometheus metrics include the ten most blocked sources, paths and JA4 fingerprints. Everyone who can
+    /// read the metrics then sees them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub export_top_lists: bool,
 }
 
 /// Stops WAF rules from inspecting a parameter or a request. It needs `rule_ids`, `target` or both.
@@ -70,7 +74,7 @@ pub struct AutoBan {
     pub login_failure_statuses: Vec<u16>,
     /// The window for the limits, in seconds (1 to 86,400).
     pub window_s: u32,
-    /// How long a ban lasts, in seconds (1 to 30 days).
+    /// How long a ban lasts, in seconds (up to 30 days).
     pub duration_s: u32,
 }
 
@@ -113,7 +117,7 @@ impl VirtualServerSpec {
     }
 
     pub(crate) fn validate_security(&self, errors: &mut FieldErrors) {
-        let SecuritySettings { waf_exclusions, auto_ban, exempt_sources } = &self.security;
+        let SecuritySettings { waf_exclusions, auto_ban, exempt_sources, .. } = &self.security;
         errors.count("exempt_sources", exempt_sources.len(), 0, 1_024);
         errors.count("waf_exclusions", waf_exclusions.len(), 0, WAF_EXCLUSION_MAX_COUNT);
         for (index, exclusion) in waf_exclusions.iter().enumerate().take(WAF_EXCLUSION_MAX_COUNT) {

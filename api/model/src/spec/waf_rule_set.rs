@@ -18,8 +18,8 @@ use crate::validate::FieldErrors;
 pub struct WafRuleSetSpec {
     /// The contents of the rule files (`.conf`) and their data files, by relative path (up to 512 files and 4 MiB).
     pub files: BTreeMap<String, String>,
-    /// A `.tar.gz` release archive, in Base64. Write-only: its rule and data files are added to `files`, unless `files`
-    /// already has that path.
+    /// A `.tar.gz` release archive, in Base64. Write-only: its rule and data files are added to `files`. They replace
+    /// stored files with the same paths, and a CRS release replaces the previous one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<String>,
 }
@@ -69,6 +69,15 @@ impl Spec for WafRuleSetSpec {
         errors.require(has_rules, "files", "required", || {
             message!("waf.no_rule_file", "must contain a rule file, whose name ends in .conf")
         });
+        // Windows editors add this ending.
+        if let Some(path) = self.files.keys().find(|it| it.ends_with(".conf.txt")) {
+            let message = message!(
+                "waf.misnamed_file",
+                "would not load {path}; its name must end in .conf",
+                path
+            );
+            errors.push("files", "invalid_value", message);
+        }
         let is_valid = |path: &String| {
             path.len() <= 255
                 && !path.contains(|it: char| it.is_control() || it == '\\')

@@ -45,6 +45,9 @@ pub struct KernelStatus {
     /// Present while the node has a pending change that can reset its NICs. Nodes apply such changes one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attach_phase: Option<AttachPhase>,
+    /// Packets from banned clients that XDP has dropped for virtual servers in mode `proxy`, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ban_drops: BTreeMap<String, u64>,
 }
 
 /// A forwarding sysctl that virtual servers depend on.

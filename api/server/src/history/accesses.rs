@@ -116,7 +116,8 @@ async fn record(call: &Call, action: &str, subject: &str, origin: Origin, role: 
     subject.clone_into(&mut access.subject);
     let Origin { actor, source, request_id } = &access.origin;
     let role = role.as_str();
-    tracing::info!(target: "audit", action, actor, role, source, request_id, "access granted");
+    let subject = Some(subject).filter(|it| !it.is_empty());
+    tracing::info!(target: "audit", action, actor, role, source, request_id, subject, "access granted");
     app.accesses.add(access);
     if app.store.status().has_quorum && app.accesses.spend(Instant::now()) {
         let committing = call.app.writes.spawn(async move {

@@ -6,6 +6,7 @@ use ballast_model::spec::filters::cache::CachePurge;
 use ballast_model::spec::filters::cors::Cors;
 use ballast_model::spec::filters::error_pages::CustomErrorPage;
 use ballast_model::spec::filters::substitution::BodyReplacement;
+use ballast_model::spec::filters::waf::Waf;
 use ballast_model::spec::monitor::database::SqlProbe;
 use ballast_model::spec::monitor::encryption::ProbeEncryption;
 use ballast_model::spec::policy::{RateLimit, Redirect, RequireJwt, Respond};
@@ -54,6 +55,7 @@ pub(super) fn tell_defaults(schemas: &mut Map<String, Value>) {
     learn::<ApiKeyAuth>(schemas, "ApiKeyAuth", &json!({ "credential_set": text }));
     learn::<BasicAuth>(schemas, "BasicAuth", &json!({ "credential_set": text }));
     learn::<Cors>(schemas, "Cors", &json!({ "allow_origins": [] }));
+    learn::<Waf>(schemas, "Waf", &json!({ "rule_set": text }));
     learn::<ForwardAuth>(schemas, "ForwardAuth", &json!({ "pool": text }));
     learn::<UserRateLimit>(schemas, "UserRateLimit", &json!({ "requests": 1 }));
     learn::<CachePurge>(schemas, "CachePurge", &json!({ "sources": [] }));

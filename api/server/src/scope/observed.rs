@@ -68,6 +68,7 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     status.certificates.retain(|it| sees(Kind::Certificate, &it.name));
     if let Some(kernel) = &mut status.kernel {
         kernel.virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
+        kernel.ban_drops.retain(|name, _| sees(Kind::VirtualServer, name));
         kernel.tables.retain(|it| sees(Kind::Pool, &it.pool));
         kernel.flow_peers.clear();
     }

@@ -26,7 +26,13 @@ pub(super) fn route() -> Route {
 }
 
 pub(super) async fn list(call: &Call) -> Answer {
-    let query = super::query(call, call.parameter("virtual_server"))?;
+    let mut query = super::query(call, call.parameter("virtual_server"))?;
+    // A block ID stands for its client.
+    if query.search.as_ref().is_some_and(|it| it.parse::<Cidr>().is_err()) {
+        let event =
+            peer::EVENTS.gather(call, &query).await.0.into_iter().flat_map(|it| it.1).next();
+        query.search = event.map(|it| it.client).or(query.search);
+    }
     failure::json(StatusCode::OK, &read(call, query).await)
 }
 
@@ -87,12 +93,6 @@ fn objection(request: &BanRequest, server: &VirtualServerSpec, banned: &[Cidr]) 
             "security.ban_within",
             "is part of the banned network {network}; lift that ban",
             network
-        ));
-    }
-    if server.mode.forwards_packets() {
-        return Some(message!(
-            "security.ban_kernel_mode",
-            "cannot be banned in a kernel mode; add it to a region in packets.deny_regions"
         ));
     }
     if wanted.prefix_length() < if wanted.address().is_ipv4() { 8 } else { 16 } {

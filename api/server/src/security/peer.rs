@@ -57,6 +57,11 @@ pub(super) static EVENTS: Procedure<Query, Vec<WafEvent>> =
         })
     });
 
+pub(super) static LARGE_BODIES: Procedure<Query, Vec<WafEvent>> =
+    Procedure("security/large-bodies", |store, query| {
+        store.events(&query.uids(), |event| event.matches.iter().any(|it| it.rule_id == 0))
+    });
+
 pub(super) static BANS: Procedure<Query, BanList> = Procedure("security/bans", |store, query| {
     let network = query.network();
     let keep = |banned: Cidr| {
@@ -83,6 +88,7 @@ pub(crate) fn peer_router() -> Router<Arc<dyn NodeView>> {
         .router()
         .merge(GROUPS.router())
         .merge(EVENTS.router())
+        .merge(LARGE_BODIES.router())
         .merge(BANS.router())
         .merge(BAN.router())
 }

@@ -26,11 +26,11 @@ pub(crate) async fn prepare(
 ) {
     let resource = ResourceRef { kind: Kind::WafRuleSet, name: draft.name.clone() };
     if let Some(archive) = draft.spec.archive.clone() {
-        match off_runtime(move || unpack(&archive).map_err(|error| error.to_string())).await {
-            Ok(mut files) => {
-                files.append(&mut draft.spec.files);
-                (draft.spec.files, draft.spec.archive) = (files, None);
-            }
+        let stored = config.waf_rule_sets.get(&draft.name).map(|it| &it.spec);
+        let unpacked =
+            off_runtime(move || unpack(&archive).map_err(|error| error.to_string())).await;
+        match unpacked.and_then(|files| merge(&mut draft.spec, files, stored)) {
+            Ok(()) => {}
             Err(why) => {
                 let message = || message!("waf.invalid_archive", "cannot be unpacked: {why}", why);
                 return errors.of(resource, |it| it.at("/spec/archive", "invalid_value", message));
@@ -66,6 +66,30 @@ pub(crate) fn check_exclusions(security: &SecuritySettings, errors: &mut FieldEr
             });
         }
     }
+}
+
+/// The archive replaces files that were carried over from the stored rule set, as in a PATCH, but never newly written ones.
+fn merge(
+    spec: &mut WafRuleSetSpec,
+    mut unpacked: BTreeMap<String, String>,
+    stored: Option<&WafRuleSetSpec>,
+) -> Result<(), String> {
+    let is_release = unpacked.keys().any(|path| path.contains("REQUEST-901-"));
+    for (path, text) in &spec.files {
+        let is_replaced =
+            unpacked.contains_key(path) || (is_release && WafRuleSetSpec::is_from_release(path));
+        if !is_replaced {
+            unpacked.insert(path.clone(), text.clone());
+        } else if ![unpacked.get(path), stored.and_then(|it| it.files.get(path))]
+            .contains(&Some(text))
+        {
+            return Err(format!(
+                "it would replace {path} in files; rename that file, or upload a folder"
+            ));
+        }
+    }
+    (spec.files, spec.archive) = (unpacked, None);
+    Ok(())
 }
 
 fn unpack(encoded: &str) -> io::Result<BTreeMap<String, String>> {
@@ -116,4 +140,25 @@ fn read_files(archive: &mut tar::Archive<impl Read>) -> io::Result<BTreeMap<Stri
         files.insert(path, text);
     }
     Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn spec(files: &[(&str, &str)]) -> WafRuleSetSpec {
+        let mut spec = WafRuleSetSpec::default();
+        spec.files = files.iter().map(|(path, text)| ((*path).into(), (*text).into())).collect();
+        spec
+    }
+
+    #[test]
+    fn an_archive_replaces_the_stored_release_but_never_a_newly_written_file() {
+        let (new, own) = (("rules/REQUEST-901-A.conf", "new"), ("own.conf", "own"));
+        let stored = spec(&[(new.0, "old"), ("rules/REQUEST-910-GONE.conf", "old"), own]);
+        let mut patched = stored.clone();
+        merge(&mut patched, spec(&[new]).files, Some(&stored)).unwrap();
+        assert_eq!(patched, spec(&[new, own]));
+        assert!(merge(&mut spec(&[(new.0, "edited")]), spec(&[new]).files, Some(&stored)).is_err());
+    }
 }

@@ -37,7 +37,7 @@ pub(super) struct Pending {
     pub(super) status: u16,
     pub(super) was_forwarded: bool,
     /// The limit that the body exceeds, if `block` mode rejects it for that.
-    pub(super) oversize: Option<String>,
+    pub(super) oversize: Option<WafMatch>,
     is_blocked: bool,
     /// `None` in a dry run.
     guard: Option<Arc<Guard>>,
@@ -84,12 +84,8 @@ impl Pending {
     }
 
     pub(super) fn record(&mut self, transaction: &Transaction) {
-        let oversize = self.oversize.clone().map(|message| WafMatch {
-            message,
-            excerpt: Some(String::new()),
-            ..WafMatch::default()
-        });
-        let matches: Vec<_> = oversize.into_iter().chain(matches(transaction)).collect();
+        let matches: Vec<_> =
+            self.oversize.clone().into_iter().chain(matches(transaction)).collect();
         let is_notable = !matches.is_empty() || transaction.verdict().is_some();
         let Some(guard) = self.guard.as_ref().filter(|_| is_notable) else { return };
         let scores = transaction.scores();

@@ -40,5 +40,6 @@ fn what_became_of_a_packet_is_read_from_it() {
 
 #[test]
 fn reasons_have_the_names_of_the_model() {
-    assert_eq!(DropReason::ALL.len(), ballast_l4_packet::layout::DROP_COUNT);
+    // The gate counts the rest.
+    assert_eq!(DropReason::Banned as usize, ballast_l4_packet::layout::DROP_COUNT);
 }

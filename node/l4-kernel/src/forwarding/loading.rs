@@ -13,7 +13,7 @@ use ballast_l4_packet::packet::protocol::{TCP, UDP};
 use ballast_model::{Message, message};
 use tokio::runtime::Handle;
 
-use super::{BUDGET_PER_S, Due, Forwarding, Handshakes, Needs, Order, Sysctls};
+use super::{BUDGET_PER_S, Due, Forwarding, Gating, Handshakes, Needs, Order, Sysctls};
 use crate::attach::Attachments;
 use crate::events::{self, Listeners};
 use crate::image::Image;
@@ -89,6 +89,7 @@ impl Forwarding {
             sysctls: Sysctls::default(),
             needed_sysctls: Needs::default(),
             handshakes: Handshakes::default(),
+            gating: Gating::default(),
             ejections_changed: HashSet::new(),
             attached_index: 0,
             settings,

@@ -44,6 +44,7 @@ impl Forwarding {
                 virtual_servers.entry(name.clone()).or_insert_with(|| KernelVirtualServer {
                     name: name.clone(),
                     served_by: ServedBy::Kernel,
+                    drops: self.gating.gate.drops(&served.resource.uid),
                     ..KernelVirtualServer::default()
                 });
             if let Some(obstacle) = &served.obstacle {
@@ -77,8 +78,19 @@ impl Forwarding {
             };
             virtual_servers = unserved(snapshot, &why);
         }
-        let mut problems: Vec<_> = self.notes.iter().chain(&self.problems).cloned().collect();
+        let mut problems: Vec<_> =
+            self.gating.problem.iter().chain(&self.notes).chain(&self.problems).cloned().collect();
         problems.truncate(PROBLEM_MAX_COUNT);
+        let proxied = snapshot
+            .state
+            .config
+            .virtual_servers
+            .iter()
+            .filter(|it| !it.spec.mode.forwards_packets());
+        let ban_drops = proxied.filter_map(|server| {
+            let count = self.gating.gate.drops(&server.uid).remove(DropReason::Banned.as_str())?;
+            Some((server.name.clone(), count))
+        });
         KernelStatus {
             available: true,
             problem: (!problems.is_empty()).then(|| problems.join("; ")),
@@ -96,6 +108,7 @@ impl Forwarding {
                 .map(|it| it.key.as_deref().cloned())
                 .collect(),
             attach_phase: None,
+            ban_drops: ban_drops.collect(),
         }
     }
 
@@ -109,6 +122,12 @@ impl Forwarding {
         let explained = explained.ok_or("the XDP program returned no verdict")?;
         let now_ms = ballast_clock::now_ms();
         let verdict = explain::verdict_of(&explained, tuple, &sent, &self.image, now_ms);
+        if let Some(served) = self.image.served().find(|it| it.place == explained.service)
+            && let Some(number) = self.gating.gate.number(&served.resource.uid)
+            && self.maps.gate.is_banned(number, tuple.source.ip()).map_err(failed)?
+        {
+            return Ok(PacketVerdict::dropped(served.resource.name.clone(), DropReason::Banned));
+        }
         Ok(PacketVerdict { at_connection_limit: self.is_dropped_at_limit(&explained), ..verdict })
     }
 

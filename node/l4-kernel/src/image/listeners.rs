@@ -200,6 +200,18 @@ pub(crate) fn entries(spec: &VirtualServerSpec, wants: impl Fn(IpAddr) -> bool) 
     entries
 }
 
+/// All ports of a virtual server at one address, including those of HTTP/3.
+pub(crate) fn prefixes(
+    spec: &VirtualServerSpec,
+    address: IpAddr,
+) -> impl Iterator<Item = Prefix<RangeData>> {
+    let ranges = spec.port_ranges.iter().flat_map(|range| range.prefixes());
+    let ports = spec.ports.iter().map(|port| (*port, 16)).chain(ranges);
+    ports.flat_map(move |(port, bits)| {
+        spec.transports().map(move |it| range(address.into(), protocol(it), port, bits))
+    })
+}
+
 /// The ports that share their `bits` leading bits with `port`.
 fn range(address: Address, protocol: u8, port: u16, bits: u8) -> Prefix<RangeData> {
     let mask = u16::MAX.checked_shl(16 - u32::from(bits)).unwrap_or(0);

@@ -214,7 +214,7 @@ fn write<'a>(
     }
 }
 
-fn prefix(list: u32, network: Cidr) -> Prefix<NetworkData> {
+pub(crate) fn prefix(list: u32, network: Cidr) -> Prefix<NetworkData> {
     let before = match network.address() {
         IpAddr::V4(_) => BEFORE_ADDRESS_BITS + 96,
         IpAddr::V6(_) => BEFORE_ADDRESS_BITS,

@@ -140,6 +140,7 @@ pub(crate) fn element(spec: &VirtualServerSpec, algorithm: Algorithm, places: Pl
             service_flags::ONE_WAY,
         ),
         (spec.protocol.transport() == Transport::Udp && spec.udp.quic_lb, service_flags::QUIC_LB),
+        (packets.server_names.is_some(), service_flags::SERVER_NAMES),
         (service.packet_rate > 0 || service.flow_rate > 0, service_flags::RATES),
     ];
     for (_, flag) in flags.into_iter().filter(|(is_set, _)| *is_set) {

@@ -65,7 +65,9 @@ pub(crate) fn loaded(parts: &[String]) -> (Ebpf, Arc<Flows>) {
         .load(OBJECT)
         .expect("the object of `cargo xtask fix`; loading it takes root and BPF");
     load(&mut ebpf, program::ENTRY);
-    for (place, name) in program::TAIL_PROGRAMS.iter().chain([&LONG_WAY]) {
+    for (place, name) in
+        program::TAIL_PROGRAMS.iter().chain([&LONG_WAY]).chain(&program::GATE_PROGRAMS)
+    {
         if COMMON_TAILS.contains(place) || parts.iter().any(|part| part == name) {
             load(&mut ebpf, name);
             enter(&mut ebpf, (*place, name));

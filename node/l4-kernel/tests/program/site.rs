@@ -50,7 +50,7 @@ static EPOCH: AtomicU32 = AtomicU32::new(1);
 pub(crate) struct Site {
     parts: Vec<String>,
     namespace: Namespace,
-    ebpf: Option<Ebpf>,
+    pub(crate) ebpf: Option<Ebpf>,
     pub(crate) table: Arc<Flows>,
     pub(crate) model: Model,
     pub(crate) device: u32,

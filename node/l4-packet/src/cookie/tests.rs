@@ -283,3 +283,12 @@ proptest! {
         prop_assert!(passed <= waited_ms + 63, "it went back");
     }
 }
+
+#[test]
+fn the_last_ack_of_an_echo_is_no_cookie() {
+    let (key, flow) = ([1, 2], FlowKey::default());
+    let cookie = make(&key, &flow, 100, None, 8);
+    for count in 1..10_000 {
+        assert_eq!(check(&key, &flow, 101 + count, cookie.wrapping_add(1 + count), 8), None);
+    }
+}

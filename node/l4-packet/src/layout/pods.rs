@@ -3,6 +3,7 @@
 //! Invariant: each of them is `repr(C)`, has no padding, and any bytes are a value of it.
 #![allow(unsafe_code, reason = "the mark that `aya` asks for is an unsafe trait")]
 
+use super::gate::Scan;
 use super::{
     Address, Block, Client, ClientKey, Counts, Drops, Explained, Flow, FlowEvent, FlowKey,
     FragmentKey, FragmentPorts, FrameEvent, KnownHop, Link, ListenerKey, Mac, Member, MemberCounts,
@@ -21,7 +22,7 @@ macro_rules! pods {
 }
 
 pods! {
-    Client ClientKey FrameEvent Mac Selection
+    Client ClientKey FrameEvent Mac Scan Selection
     Address Block Counts Drops Explained Flow FlowEvent FlowKey FragmentKey FragmentPorts KnownHop Link ListenerKey Member
     MemberCounts NeighbourEvent NetworkData Pool Proof RangeData Rate RateKey SampleEvent Service Settings Slot
     SlotChunk SourceAddress

@@ -29,6 +29,13 @@ pub const TAIL_PROGRAMS: &[(u32, &str)] = &[
     (tail::VIRTUAL_MAC, "ballast_virtual_mac"),
 ];
 
+/// The gate's programs, which are loaded when first needed. The last one turns it on.
+pub const GATE_PROGRAMS: [(u32, &str); 3] = [
+    (tail::FORWARD, "ballast_forward"),
+    (tail::SCAN, "ballast_scan"),
+    (tail::GATE, "ballast_gate"),
+];
+
 /// Places of the programs that only cookies need.
 pub const COOKIE_TAILS: &[u32] = &[tail::QUESTION, tail::ANSWER, tail::SPLICED];
 
@@ -58,8 +65,14 @@ pub mod tail {
     pub const VIRTUAL_MAC: u32 = 10;
     /// The long way, for what the entry does not decide.
     pub const RECEIVE: u32 = 11;
+    /// The fast path, for frames that have passed the gate.
+    pub const FORWARD: u32 = 12;
+    /// Finds server names.
+    pub const SCAN: u32 = 13;
+    /// Bans and server names. It is empty unless they are in use.
+    pub const GATE: u32 = 14;
     /// How many places there are.
-    pub const COUNT: u32 = 12;
+    pub const COUNT: u32 = 15;
 }
 
 /// Array of one [`Settings`](super::Settings).
@@ -121,3 +134,15 @@ pub const DROPS: &str = "DROPS";
 pub const EVENTS: &str = "EVENTS";
 /// Array by CPU of one [`Explained`](super::Explained).
 pub const EXPLAINED: &str = "EXPLAINED";
+/// Array of one [`AddressBits`](super::gate::AddressBits).
+pub const GATED: &str = "GATED";
+/// Trie from [`RangeData`](super::RangeData) to a virtual server's number and flags in the [gate](super::gate).
+pub const TARGETS: &str = "TARGETS";
+/// Trie from a [`ban_key`](super::gate::ban_key) to the end of the ban.
+pub const BANS: &str = "BANS";
+/// Hash map from [`NameKey`](super::gate::NameKey) to the bits of a listed name.
+pub const NAMES: &str = "NAMES";
+/// Hash map from [`FlowKey`](super::FlowKey) to [`Scan`](super::gate::Scan).
+pub const SCANS: &str = "SCANS";
+/// Array by CPU of [`GateCounts`](super::gate::GateCounts).
+pub const GATE_COUNTS: &str = "GATE_COUNTS";

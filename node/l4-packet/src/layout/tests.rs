@@ -70,7 +70,10 @@ fn what_was_entered_is_found() {
 #[test]
 fn each_tail_has_its_place() {
     let places = program::TAIL_PROGRAMS.iter().map(|(place, _)| *place);
-    let places: Vec<u32> = places.chain([program::tail::RECEIVE]).collect();
+    let places: Vec<u32> = places
+        .chain([program::tail::RECEIVE])
+        .chain(program::GATE_PROGRAMS.map(|it| it.0))
+        .collect();
     assert_eq!(places, (0..program::tail::COUNT).collect::<Vec<_>>());
 }
 

@@ -38,7 +38,9 @@ pub(super) fn start<'a, W: Shortcuts>(
     }
     // A rate would be charged twice if the long way had to go on.
     if service.region_list != 0
-        || service.flags & (service_flags::RATES | service_flags::SELECTS) != 0
+        || service.flags
+            & (service_flags::RATES | service_flags::SELECTS | service_flags::SERVER_NAMES)
+            != 0
         || packet.hops_left <= 1
         || guard::is_nobody(&packet.key.source, &packet.key.destination)
     {

@@ -180,3 +180,24 @@ proptest! {
         }
     }
 }
+
+proptest! {
+    #[test]
+    fn the_kernels_scanner_finds_the_same_name(
+        name in prop::option::of("[a-z]{1,9}\\.test"),
+        padding in 0..2_000_usize,
+        record_bytes in 1..600_usize,
+        segment_bytes in 1..1_500_usize,
+    ) {
+        use ballast_l4_packet::server_name::{NameRules, NameVerdict, Scanner};
+        let mut extensions = vec![extension(21, &vec![0; padding]), extension(23, &[])];
+        extensions.extend(name.as_ref().map(|name| sni(name.as_bytes())));
+        let (stream, mut scanner) = (records(&message(Some(&extensions)), record_bytes), Scanner::default());
+        for end in (0..stream.len()).step_by(segment_bytes).chain([stream.len()]) {
+            scanner.read(&stream[..end]);
+        }
+        let expected = if name.is_some() { NameVerdict::Denied } else { NameVerdict::Missing };
+        prop_assert!(scanner.is_done());
+        prop_assert_eq!(NameRules::new(&[], name.as_slice(), false).check(&scanner), expected);
+    }
+}

@@ -118,6 +118,10 @@ impl Failure {
         if self.status == 503 && !headers.contains("retry-after") {
             headers.append("Retry-After", "1");
         }
+        // These depend on the client, so a CDN must not serve them to others.
+        if matches!(self.reason, FailureReason::Banned | FailureReason::RateLimited) {
+            headers.append("Cache-Control", "no-store");
+        }
         let (content_type, text) = match ErrorPage::of(pages, self.status) {
             Some(page) => {
                 (page.content_type.as_str(), with_block_id(page.body.clone().into(), &headers))

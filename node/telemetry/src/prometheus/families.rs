@@ -112,6 +112,9 @@ families! {
         WAF_REQUESTS_TOTAL = Counter "ballast_waf_requests_total" ["virtual_server"];
         /// Active bans. Every node has all of them.
         SECURITY_BANS = Gauge "ballast_security_bans" ["virtual_server"];
+        /// Refused and detected requests in the last hour, for the top ten values by `source`, `path` and `ja4`. It needs
+        /// `security.export_top_lists`.
+        SECURITY_TOP_BLOCKED = Gauge "ballast_security_top_blocked" ["virtual_server", "by", "value"];
     }
 
     "Scripts" {
@@ -140,7 +143,7 @@ families! {
 
     "Kernel modes" {
         /// 1 if the kernel can forward packets for virtual servers in mode `nat`, `dr` or `tunnel`. 0 if it cannot, or
-        /// if there are no such virtual servers.
+        /// if the XDP program is not needed.
         PACKET_AVAILABLE = Gauge "ballast_packet_available" [];
         /// 1 for the current state of a forwarding sysctl that virtual servers depend on: `on`, `off` (was never on) or
         /// `switched_off`.

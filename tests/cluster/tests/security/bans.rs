@@ -39,7 +39,11 @@ async fn offenders_are_banned_on_all_nodes_but_proxies_are_not() -> Result<()> {
             ensure!(site.send(node, client, &plain).await.status == 200, "{client}");
         }
     }
+    ensure!(site.send(0, 9, &proxied(&plain)).await.header("cache-control")? == "no-store");
     ensure!(site.explain("/").await?.contains("(waf_blocks)"));
+    let client = site.cluster.client();
+    let event = client.waf_events(None, Some("127.0.0.2")).await?.events.remove(0);
+    ensure!(client.bans(None, Some(&event.id)).await?.total_count == 1);
     let ctl = site.cluster.ctl();
     ensure!(
         ctl.run(["security", "bans", "--client", "127.0.0.3"]).await?.contains("login_failures")

@@ -125,7 +125,7 @@ async fn rule_sets_are_uploaded_checked_swapped_under_load_and_restored() -> Res
             fs::create_dir_all(format!("{dir}/crs-{version}/rules"))?;
             let rule =
                 format!("\u{feff}SecRule ARGS \"@streq v{version}\" \\\r\n \"id:9,deny\"\r\n");
-            fs::write(format!("{dir}/crs-{version}/rules/REQUEST-91{version}.conf"), rule)?;
+            fs::write(format!("{dir}/crs-{version}/rules/REQUEST-901-{version}.conf"), rule)?;
             let mut tar = Command::new("tar");
             tar.current_dir(&dir).args(["czf", "crs.tar.gz", &format!("crs-{version}")]);
             process::run(tar, LIMIT).await?;
@@ -148,7 +148,7 @@ async fn rule_sets_are_uploaded_checked_swapped_under_load_and_restored() -> Res
         files()
             .await?
             .as_object()
-            .is_some_and(|it| it.keys().eq(["own.conf", "rules/REQUEST-913.conf"]))
+            .is_some_and(|it| it.keys().eq(["own.conf", "rules/REQUEST-901-3.conf"]))
     );
 
     fs::write(
@@ -243,5 +243,40 @@ async fn a_scoped_account_gets_only_the_clients_of_its_own_virtual_servers() -> 
         ];
         ensure!(counts == [count; 5], "{labels}: {counts:?}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn plans_warn_of_harmful_settings_and_top_lists_are_exported_on_request() -> Result<()> {
+    let mut site = Site::start(1).await?;
+    site.set_waf("mode", "detect").await?;
+    ensure!(site.status(&post("/upload", "application/pdf", vec![b'x'; 200_000])).await == 200);
+    let client = site.cluster.client();
+    let is_listed = async || {
+        client
+            .waf_proposals(None)
+            .await
+            .is_ok_and(|it| it.large_bodies.iter().any(|it| it.path == "/upload"))
+    };
+    wait_for("the large body", LIMIT, is_listed).await?;
+    let top = r#"ballast_security_top_blocked{virtual_server="site",by="path",value="/upload"} 1"#;
+    ensure!(!client.metrics().await?.contains(top));
+
+    site.spec["http"]["filters"]["waf"]["mode"] = "block".into();
+    site.spec["security"] = json!({"waf_exclusions": [{"rule_ids": [1, 77]}], "auto_ban": {"login_failures": 3}, "export_top_lists": true});
+    let declaration = json!({"virtual_servers": [{"name": "site", "spec": site.spec}]});
+    let warnings = client
+        .plan(&declaration, &ballast_model::PlanOptions::default())
+        .await?
+        .warnings
+        .join("\n");
+    ensure!(
+        ["do not have: 77", "without login_paths", "with 413"]
+            .iter()
+            .all(|it| warnings.contains(it)),
+        "{warnings}"
+    );
+    site.apply().await?;
+    ensure!(client.metrics().await?.contains(top));
     Ok(())
 }

@@ -29,6 +29,7 @@ pub(super) async fn explain(
         source_port: asked.source_port.unwrap_or(SOURCE_PORT),
         address: asked.address,
         port: asked.port,
+        server_name: asked.sni.or(Some(asked.host)).filter(|it| !it.is_empty()),
     };
     let report = client.explain_packet(&question).await?;
     match output.is_json() {

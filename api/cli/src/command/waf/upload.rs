@@ -57,7 +57,7 @@ impl Upload {
                 return Err("only one archive can be uploaded; extract the others".into());
             }
         }
-        if spec.archive.is_some() || files.iter().any(|(path, _)| path.contains("/REQUEST-901-")) {
+        if files.iter().any(|(path, _)| path.contains("/REQUEST-901-")) {
             spec.files.retain(|path, _| !WafRuleSetSpec::is_from_release(path));
         }
         for (name, text) in files {

@@ -24,7 +24,7 @@ pub struct BrowserChallenge {
     pub cookie_requests_per_minute: u32,
     /// Difficulty of the proof of work (8 to 24). Each bit doubles the time that a browser needs.
     pub difficulty_bits: u8,
-    /// How long a passed challenge is valid, in seconds (60 to 30 days).
+    /// How long a passed challenge is valid, in seconds (1 minute to 30 days).
     pub validity_s: u32,
     /// Paths that are never challenged (up to 64). `*` matches one segment, and a final `**` matches the rest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

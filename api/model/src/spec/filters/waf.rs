@@ -35,7 +35,7 @@ pub struct Waf {
     /// OPTIONS.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allowed_methods: Vec<String>,
-    /// How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting uploaded files.
+    /// How much of a request body is inspected, in bytes (1,024 to 4 MiB), not counting the files in a multipart form.
     #[serde(default = "default_body_max_bytes")]
     pub body_max_bytes: u32,
     /// How much of a multipart body is buffered, in bytes (1,024 to 32 MiB), including uploaded files.

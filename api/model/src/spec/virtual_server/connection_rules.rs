@@ -73,6 +73,25 @@ impl ConnectionRule {
 }
 
 impl VirtualServerSpec {
+    /// The rules that workers apply. When they stand in for the kernel in mode `nat`, these enforce its region lists.
+    pub fn worker_rules(&self) -> Vec<ConnectionRule> {
+        let Some(packets) = &self.packets else { return self.connection_rules.clone() };
+        let rule = |action, regions: &[String]| ConnectionRule {
+            action,
+            sources: Vec::new(),
+            regions: regions.to_vec(),
+            skip_source_limits: false,
+        };
+        let mut rules = vec![
+            rule(ConnectionAction::Drop, &packets.deny_regions),
+            rule(ConnectionAction::Allow, &packets.allow_regions),
+        ];
+        rules.retain(|rule| !rule.matches_all());
+        rules
+            .extend((!packets.allow_regions.is_empty()).then(|| rule(ConnectionAction::Drop, &[])));
+        rules
+    }
+
     pub(super) fn validate_connection_rules(&self, errors: &mut FieldErrors) {
         validate_scripts(errors, "connection_scripts", &self.connection_scripts);
         let fits = self.connection_scripts.is_empty() || !self.mode.forwards_packets();

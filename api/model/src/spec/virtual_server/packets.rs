@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Mode, Protocol, Transport, VirtualServerSpec};
+use super::{Mode, Protocol, ServerNames, Transport, VirtualServerSpec};
 use crate::config::{Kind, Reference};
 use crate::limits::{PACKET_REGION_MAX_COUNT, SOURCE_ADDRESS_MAX_COUNT};
 use crate::message;
@@ -44,6 +44,9 @@ pub struct PacketSettings {
     /// `deny_regions` are accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allow_regions: Vec<String>,
+    /// Allow and deny lists of TLS server names and HTTP hosts, for protocol `tcp`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_names: Option<Box<ServerNames>>,
     /// Pools for clients in specific regions (up to 64). If networks overlap, the longest prefix wins.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub region_pools: Vec<RegionPool>,
@@ -105,6 +108,7 @@ impl PacketSettings {
         half_open_max_count: 4_096,
         deny_regions: Vec::new(),
         allow_regions: Vec::new(),
+        server_names: None,
         region_pools: Vec::new(),
         packet_rate_per_s: None,
         packet_burst_count: None,
@@ -249,6 +253,17 @@ impl PacketSettings {
                 )
             },
         );
+        if let Some(names) = &self.server_names {
+            errors.within("server_names", |errors| names.validate(errors));
+            errors.require(is_tcp, "server_names", "not_allowed", || {
+                message!(
+                    "field.requires_value",
+                    "is only allowed when {field} is {value}",
+                    field = "protocol",
+                    value = "tcp"
+                )
+            });
+        }
         errors.range("half_open_max_count", self.half_open_max_count, 16, 1_000_000);
         for (field, regions) in
             [("deny_regions", &self.deny_regions), ("allow_regions", &self.allow_regions)]

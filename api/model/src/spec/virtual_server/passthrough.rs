@@ -218,7 +218,7 @@ pub(super) fn validate_server_names(
 }
 
 /// A host name or wildcard. Addresses are none (RFC 6066 §3): clients don't ask for them.
-fn is_server_name(text: &str) -> bool {
+pub(super) fn is_server_name(text: &str) -> bool {
     let name = text.strip_prefix("*.").unwrap_or(text);
     if name.rsplit('.').next().is_some_and(|last| last.bytes().all(|b| b.is_ascii_digit())) {
         return false;

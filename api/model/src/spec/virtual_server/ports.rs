@@ -209,7 +209,8 @@ impl VirtualServerSpec {
         self.transports().flat_map(|transport| self.listeners().map(move |it| (transport, it)))
     }
 
-    fn transports(&self) -> impl Iterator<Item = Transport> + use<> {
+    /// The transports that it listens on. HTTP/3 adds UDP.
+    pub fn transports(&self) -> impl Iterator<Item = Transport> + use<> {
         std::iter::once(self.protocol.transport()).chain(self.has_http3().then_some(Transport::Udp))
     }
 

@@ -126,6 +126,7 @@ fn nics_with_an_address_get_the_program_in_advance() {
         Network { links: &links, devices: &devices, served: &[], used: &[], elsewhere: &[] };
     let spare = |interfaces, attach_at_start| {
         let options = KernelOptions {
+            defenses: None,
             interfaces,
             attach_at_start,
             driver: crate::Driver::Auto,

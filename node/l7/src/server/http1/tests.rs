@@ -37,6 +37,7 @@ fn server(members: Vec<ballast_model::MemberSpec>) -> VirtualServer {
         challenges: None,
         is_http3_down: Arc::default(),
         hsts: None,
+        server_names: None,
         connection_rules: None,
         connection_scripts: Default::default(),
         guard: Default::default(),

@@ -1,0 +1,150 @@
+//! Which defenses each virtual server has, and its WAF exclusions.
+
+use std::sync::Arc;
+
+use ballast_model::{Kind, Problem, SecuritySettings, WafExclusion};
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+use serde_json::{Value, json};
+
+use super::proposals::describe;
+use super::{Page, Query, quiet};
+use crate::components::{Badge, Button, Tone};
+use crate::editor::Editor;
+use crate::i18n::{either, say};
+use crate::session::{explain, unusable};
+use crate::writing::Writer;
+
+const ROW_MAX_COUNT: usize = 20;
+
+type Change = Arc<dyn Fn(&mut SecuritySettings) + Send + Sync>;
+
+pub(super) fn section(page: Page) -> AnyView {
+    let read = move |client: ballast_client::Client, [server, _]: Query| {
+        page.live.index.track();
+        async move {
+            if let Some(name) = server {
+                return Ok(vec![client.get_value(Kind::VirtualServer, &name).await?]);
+            }
+            let mut all: Vec<Value> = client
+                .list_all_as(Kind::VirtualServer, ballast_client::ListQuery::default())
+                .await?;
+            all.retain(|it| {
+                !defenses(&it["spec"]).is_empty() || it["spec"]["security"].is_object()
+            });
+            Ok(all)
+        }
+    };
+    page.load(read, list)
+}
+
+fn list(page: Page, servers: Vec<Value>) -> AnyView {
+    let hint = (servers.is_empty() || servers.len() > ROW_MAX_COUNT).then(|| {
+        quiet(either(
+            "To see or protect a virtual server, select it at the top of the page. The WAF and the browser challenge are among its HTTP filters.",
+            "要查看或保护某个虚拟服务器，请在页面顶部选择它。WAF 和浏览器验证位于其 HTTP 过滤器中。",
+        ))
+    });
+    let rows = servers.into_iter().take(ROW_MAX_COUNT).map(|it| row(page, it)).collect_view();
+    view! { <div class="security-list">{rows}</div> {hint} }.into_any()
+}
+
+fn defenses(spec: &Value) -> Vec<(Tone, &'static str)> {
+    let filters = &spec["http"]["filters"];
+    let all = [
+        (filters["waf"]["mode"] == "block", Tone::Good, either("WAF: block", "WAF：拦截")),
+        (
+            filters["waf"]["mode"] == "detect",
+            Tone::Warning,
+            either("WAF: detect only", "WAF：仅检测"),
+        ),
+        (filters["waf"]["mode"] == "off", Tone::Neutral, either("WAF: off", "WAF：关闭")),
+        (filters["challenge"].is_object(), Tone::Accent, either("Browser challenge", "浏览器验证")),
+        (
+            spec["security"]["auto_ban"].is_object(),
+            Tone::Accent,
+            either("Automatic bans", "自动封禁"),
+        ),
+        (
+            spec["packets"]["server_names"].is_object(),
+            Tone::Accent,
+            either("Server name lists", "服务器名称列表"),
+        ),
+    ];
+    all.into_iter().filter(|it| it.0).map(|it| (it.1, it.2)).collect()
+}
+
+fn row(page: Page, mut server: Value) -> AnyView {
+    let (name, editor) = (server["name"].as_str().unwrap_or_default().to_owned(), Editor::here());
+    let badges = defenses(&server["spec"])
+        .into_iter()
+        .map(|(tone, text)| view! { " " <Badge tone text /> })
+        .collect_view();
+    let exclusions = take_settings(&mut server).unwrap_or_default().waf_exclusions;
+    let count = exclusions.len();
+    let item = |exclusion: WafExclusion| {
+        let title = describe(&exclusion);
+        let remove =
+            move |it: &mut SecuritySettings| it.waf_exclusions.retain(|it| *it != exclusion);
+        let texts = (either("Remove", "移除"), say!("Remove: {title}", "移除：{title}"));
+        view! { <li class="security-proposal">{title}{change_button(page, name.clone(), texts, Arc::new(remove))}</li> }
+    };
+    let items = exclusions.into_iter().map(item).collect_view();
+    let (label, title) = (say!("Edit {name}", "编辑 {name}"), name.clone());
+    let disabled = is_read_only(name.clone());
+    view! {
+        <div class="security-proposal">
+            <details>
+                <summary>
+                    <strong>{title}</strong>{badges}
+                    <span class="quiet small">{say!("WAF exclusions: {count}", "WAF 排除项：{count}")}</span>
+                </summary>
+                <ul>{items}</ul>
+            </details>
+            <Button text=either("Edit", "编辑") label disabled press=move || editor.edit(Kind::VirtualServer, &name) />
+        </div>
+    }
+    .into_any()
+}
+
+fn is_read_only(name: String) -> Signal<bool> {
+    let editor = Editor::here();
+    Signal::derive(move || !editor.may_change(Kind::VirtualServer, &name))
+}
+
+/// A button that changes a virtual server's `security`, with an undo.
+pub(super) fn change_button(
+    page: Page,
+    name: String,
+    (text, label): (&'static str, String),
+    change: Change,
+) -> AnyView {
+    let (writer, busy, disabled) =
+        (Writer::here(), RwSignal::new(false), is_read_only(name.clone()));
+    let press = move || {
+        busy.set(true);
+        let (name, change) = (name.clone(), Arc::clone(&change));
+        spawn_local(async move {
+            if let Err(problem) = write(page, writer, &name, change).await {
+                page.toasts
+                    .bad(either("Could not change the exclusions", "无法更改排除项"), &problem);
+            }
+            busy.try_set(false);
+            page.refresh();
+        });
+    };
+    view! { <Button text label busy disabled press /> }.into_any()
+}
+
+async fn write(page: Page, writer: Writer, name: &str, change: Change) -> Result<(), Problem> {
+    let server = page.session.client().get_value(Kind::VirtualServer, name).await;
+    let mut server = server.map_err(|it| explain(&it))?;
+    let mut security = take_settings(&mut server).map_err(|error| unusable(&error))?;
+    change(&mut security);
+    server["spec"]["security"] = json!(security);
+    writer.put(Kind::VirtualServer, &server, server["revision"].as_u64()).await.map(drop)
+}
+
+fn take_settings(server: &mut Value) -> serde_json::Result<SecuritySettings> {
+    serde_json::from_value(server["spec"]["security"].take()).map(Option::unwrap_or_default)
+}

@@ -59,6 +59,18 @@ pub(crate) fn run(profile: Profile) -> Result<()> {
     Ok(())
 }
 
+/// The Kubernetes controller. It is built alone, so that its dependencies' features reach no other program.
+pub(crate) fn controller(profile: Profile) -> Result<()> {
+    let step = Step::start(format!("building ballast-controller ({})", profile.name()));
+    process::run(cargo("build").args([
+        "--package=ballast-controller",
+        "--profile",
+        profile.name(),
+    ]))?;
+    step.done();
+    Ok(())
+}
+
 /// The console and the binaries of these packages.
 pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
     console::build()?;

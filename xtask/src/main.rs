@@ -16,6 +16,7 @@ mod console;
 mod demo;
 mod fnv;
 mod fuzz;
+mod kubernetes;
 mod layout;
 mod package;
 mod process;
@@ -69,6 +70,9 @@ enum Task {
         /// Install the package in a bare Debian, and serve with it; as root.
         #[arg(long = "try")]
         try_out: bool,
+        /// Also build an OCI image with ballastd, ballastctl and the Kubernetes controller.
+        #[arg(long)]
+        image: bool,
     },
     /// Pack programs that are built already, for suites that install them.
     #[command(hide = true)]
@@ -93,6 +97,13 @@ enum Task {
         #[arg(last = true)]
         nextest: Vec<String>,
     },
+    /// Test the Kubernetes controller against a real API server.
+    Conformance {
+        /// A checkout of kubernetes-sigs/gateway-api v1.6.1, for its CRDs and manifests.
+        gateway_api: PathBuf,
+        /// Only the cases whose names contain one of these.
+        cases: Vec<String>,
+    },
     /// Try layer 4 under the distribution's own kernel, in QEMU: real drivers, VLANs, bonds and tunnels.
     Vm {
         /// Another kernel's package, such as linux-image-6.12.122+deb12-amd64.
@@ -103,10 +114,10 @@ enum Task {
     Check,
     /// The writing twin of `check`.
     Fix,
-    /// Measure: l4, l7, waf, propagation, idle, failover, saturation, scale, write, console or profile.
+    /// Measure: l4, l7, waf, kubernetes, propagation, idle, failover, saturation, scale, write, console or profile.
     Bench {
         /// Which benchmark.
-        #[arg(value_parser = ["l4", "l7", "waf", "propagation", "idle", "failover", "saturation", "scale", "write", "console", "profile"])]
+        #[arg(value_parser = ["l4", "l7", "waf", "kubernetes", "propagation", "idle", "failover", "saturation", "scale", "write", "console", "profile"])]
         name: String,
         /// How many alternated rounds (or measurements, where there is no peer).
         #[arg(long)]
@@ -180,9 +191,12 @@ fn perform(task: Task) -> Result<()> {
         Task::Console => console::build(),
         Task::Xdp => xdp::build(),
         Task::Reproduce => xdp::reproduce().and_then(|()| console::reproduce()),
-        Task::Dist { profile, try_out } => {
+        Task::Dist { profile, try_out, image } => {
             setup::run(if profile == Profile::Dist { Purpose::Bench } else { Purpose::Build })?;
             let package = package::run(profile)?;
+            if image {
+                package::image(profile, &package)?;
+            }
             if try_out { package::try_out(&package) } else { Ok(()) }
         }
         Task::Pack { programs, folder } => {
@@ -191,9 +205,14 @@ fn perform(task: Task) -> Result<()> {
         }
         Task::Demo { check, loopback } => demo::run(check, loopback),
         Task::Test { nextest } => test::run(&nextest),
+        Task::Conformance { gateway_api, cases } => kubernetes::conformance(&gateway_api, &cases),
         Task::Vm { kernel } => vm::run(kernel.as_deref()),
         Task::Check => check::run(),
         Task::Fix => check::fix(),
+        Task::Bench { name, rounds, json, more, .. } if name == "kubernetes" => {
+            anyhow::ensure!(json.is_none(), "this benchmark has no JSON output");
+            kubernetes::bench(rounds, &more)
+        }
         Task::Bench { name, rounds, json, check, more } => {
             bench::run(&name, rounds, json.as_deref(), check, &more)
         }

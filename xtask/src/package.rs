@@ -14,8 +14,10 @@ use crate::layout;
 use crate::process::{self, Step};
 use crate::workspace;
 
+mod image;
 mod trial;
 
+pub(crate) use image::build as image;
 pub(crate) use trial::run as try_out;
 
 /// Programs, and the section of the manual that is theirs.

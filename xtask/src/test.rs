@@ -18,8 +18,8 @@ use crate::setup::{self, Purpose, debian, python};
 use crate::workspace;
 
 /// All packages, as one selection: another one gets other features of the dependencies, and compiles them again. Of the
-/// console it holds what needs no browser.
-pub(crate) const HOST_PACKAGES: &[&str] = &["--workspace"];
+/// console it holds what needs no browser. Only `conformance` builds the Kubernetes controller.
+pub(crate) const HOST_PACKAGES: &[&str] = &["--workspace", "--exclude=ballast-controller"];
 
 /// Tests that wait most of the time and need only the programs: they run while the others are compiled.
 const FAILOVER: &str = "binary_id(ballast-tests-failover::suites)";

@@ -27,6 +27,13 @@ pub(crate) const ANSIBLE_LINT: Program =
 /// An HTTP/3 client. It is a library, so tests run the Python of its environment.
 pub(crate) const AIOQUIC: Program = Program { name: "aioquic", version: "1.10.0", companions: &[] };
 
+/// Checks the Kubernetes lab, with the types of the libraries that it uses.
+pub(crate) const MYPY: Program = Program {
+    name: "mypy",
+    version: "2.5.0",
+    companions: &["ruff==0.17.8", "cryptography==38.0.4", "h2==4.3.0", "types-PyYAML"],
+};
+
 /// A program that its package is named after.
 pub(crate) struct Program {
     name: &'static str,
@@ -44,7 +51,7 @@ impl Program {
     }
 
     /// Installs it where it is missing.
-    pub(super) fn install(&self) -> Result<()> {
+    pub(crate) fn install(&self) -> Result<()> {
         let Self { name, version, companions } = self;
         let program = self.path()?;
         let folder = program.ancestors().nth(2).context("the tool lies two folders deep")?;

@@ -1,0 +1,83 @@
+//! The command line.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use ballast_client::Trust;
+use ballast_kubernetes::{CONTROLLER, Settings, parse_range};
+use clap::Parser;
+
+/// Serves the Gateways, Ingresses and LoadBalancer Services of a Kubernetes cluster with Ballast
+#[derive(Debug, Parser)]
+#[command(version)]
+pub(crate) struct Options {
+    /// API URLs of the Ballast nodes, separated by commas
+    #[arg(long, required = true, value_delimiter = ',')]
+    pub(crate) url: Vec<String>,
+    /// File with an editor token whose scope is ballast.lb/controller=NAME
+    #[arg(long)]
+    pub(crate) token_file: PathBuf,
+    /// SHA-256 fingerprint of the API's CA [default: the system's CAs]
+    #[arg(long, conflicts_with = "ca_file")]
+    ca_fingerprint: Option<String>,
+    /// PEM file with the API's CA
+    #[arg(long)]
+    ca_file: Option<PathBuf>,
+    /// Floating addresses to assign, such as 192.0.2.10-192.0.2.19,2001:db8::10/124
+    #[arg(long, required = true, value_delimiter = ',')]
+    addresses: Vec<String>,
+    /// Give new addresses to objects whose addresses are no longer in --addresses
+    #[arg(long)]
+    pub(crate) reassign_addresses: bool,
+    /// Prefix and label of the resources. Controllers that share a Ballast cluster need different names
+    #[arg(long, default_value = "kubernetes")]
+    name: String,
+    /// The controller name in GatewayClasses and IngressClasses, and the loadBalancerClass
+    #[arg(long, default_value = CONTROLLER)]
+    controller_name: String,
+    /// Send traffic to node ports, if the Ballast nodes have no route to pods
+    #[arg(long)]
+    pub(crate) node_ports: bool,
+    /// Also serve LoadBalancer Services without a loadBalancerClass
+    #[arg(long)]
+    default_load_balancer: bool,
+    /// Link from the console to a dashboard, with {plural}, {namespace} and {name}
+    #[arg(long)]
+    source_url: Option<String>,
+}
+
+impl Options {
+    pub(crate) fn settings(&self) -> Result<Settings> {
+        let is_plain = self.name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-')
+            && !self.name.starts_with('-');
+        ensure!(
+            is_plain && (1..=32).contains(&self.name.len()),
+            "--name must be 1 to 32 letters, digits or hyphens"
+        );
+        let ranges = self
+            .addresses
+            .iter()
+            .map(|text| parse_range(text).map_err(|why| anyhow!("--addresses {text}: {why}")));
+        Ok(Settings {
+            name: self.name.clone(),
+            class: self.controller_name.clone(),
+            addresses: ranges.collect::<Result<Vec<_>>>()?.concat(),
+            uses_node_ports: self.node_ports,
+            is_default_load_balancer: self.default_load_balancer,
+            source_url: self.source_url.clone(),
+        })
+    }
+
+    pub(crate) fn trust(&self) -> Result<Trust> {
+        Ok(match &self.ca_file {
+            Some(path) => Trust::CaPem(read(path)?),
+            None => self.ca_fingerprint.clone().map_or(Trust::System, Trust::CaFingerprint),
+        })
+    }
+}
+
+pub(crate) fn read(path: &std::path::Path) -> Result<String> {
+    let text =
+        std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+}

@@ -1,0 +1,172 @@
+//! Pools from Services and their EndpointSlices.
+//!
+//! Invariant: a terminating pod stays in its pool with weight 0, so that its connections can finish. It gets new ones only
+//! while no pod is ready.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::{IpAddr, SocketAddr};
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Object, items};
+use crate::objects::{Empty, Endpoint, Port, Service, Slice};
+use crate::{Cluster, Context, Fault, Id, List, addresses};
+
+const WEIGHT_MAX: u32 = 256;
+
+pub(crate) type SlicesByService<'a> = HashMap<(&'a str, &'a str), Vec<&'a Slice>>;
+/// Weights by address.
+type Members = BTreeMap<SocketAddr, u32>;
+
+/// A port of a Service.
+#[derive(Clone, Copy)]
+pub(crate) struct Backend<'a> {
+    pub(crate) service: &'a Object<Service>,
+    pub(crate) port: &'a Port,
+}
+
+pub(crate) fn slices_by_service(cluster: &Cluster) -> SlicesByService<'_> {
+    let mut index = SlicesByService::new();
+    for slice in cluster.slices.values() {
+        if let Some(service) = slice.metadata.labels.get("kubernetes.io/service-name") {
+            index.entry((&slice.id.namespace, service)).or_default().push(&slice.spec);
+        }
+    }
+    index
+}
+
+impl<'a> Context<'a> {
+    pub(crate) fn backend(
+        &self,
+        id: &Id,
+        is_wanted: impl Fn(&Port) -> bool,
+    ) -> Result<Backend<'a>, Fault> {
+        let fault = |why| Fault("BackendNotFound", format!("{id} {why}"));
+        let service = self.cluster.services.get(id).ok_or_else(|| fault("does not exist"))?;
+        // It could name the nodes' own ports, or another namespace's pods (CVE-2021-25740).
+        if service.spec.r#type == "ExternalName" {
+            return Err(fault("is of type ExternalName, which is not supported"));
+        }
+        let port = service
+            .spec
+            .ports
+            .iter()
+            .find(|it| is_wanted(it))
+            .ok_or_else(|| fault("has no such port for this protocol"))?;
+        if self.settings.uses_node_ports && port.node_port.is_none() {
+            return Err(fault("has no node port; change its type to NodePort"));
+        }
+        Ok(Backend { service, port })
+    }
+
+    /// Adds a pool with the settings in `spec`. Users with other settings must pass another `variant`.
+    pub(crate) fn pool(
+        &mut self,
+        backend: Backend<'_>,
+        variant: &str,
+        mut spec: Value,
+    ) -> Result<String, Fault> {
+        let (id, part) = (&backend.service.id, format!("{}-{variant}", backend.port.port));
+        let key = (List::Pools, self.name(id, &part));
+        if self.out.resources.contains_key(&key) {
+            return Ok(key.1);
+        }
+        spec["members"] = to_json(self.members(backend));
+        self.put(List::Pools, id, &part, spec).map_err(|why| Fault("UnsupportedValue", why))
+    }
+
+    /// Whether a pool in the output can take new connections.
+    pub(crate) fn has_members(&self, pool: &str) -> bool {
+        let pool = self.out.resources.get(&(List::Pools, pool.to_owned()));
+        pool.is_some_and(|it| items(&it.spec["members"]).any(|member| member["weight"] != 0))
+    }
+
+    /// Layer 4 has no splits, so one pool has the members of all backends, with weights that give each its share.
+    pub(crate) fn merged_pool(
+        &mut self,
+        source: &Id,
+        backends: &[(Backend<'_>, u32)],
+    ) -> Result<String, Fault> {
+        let mut shares = BTreeMap::<SocketAddr, f64>::new();
+        for (backend, share) in backends {
+            let members = self.members(*backend);
+            let total = f64::from(members.values().sum::<u32>().max(1));
+            for (address, weight) in members {
+                *shares.entry(address).or_default() +=
+                    f64::from(*share) * f64::from(weight) / total;
+            }
+        }
+        let largest = shares.values().copied().fold(f64::MIN_POSITIVE, f64::max);
+        let members = shares.into_iter().map(|(address, share)| {
+            (address, (share / largest * f64::from(WEIGHT_MAX)).ceil() as u32)
+        });
+        self.put(List::Pools, source, "", json!({"members": to_json(members.collect())}))
+            .map_err(|why| Fault("UnsupportedValue", why))
+    }
+
+    fn members(&self, Backend { service, port }: Backend<'_>) -> Members {
+        let slices = self
+            .slices
+            .get(&(&service.id.namespace[..], &service.id.name[..]))
+            .map_or(&[][..], Vec::as_slice);
+        // A dual-stack pod is in a slice of each family.
+        let family = service.spec.ip_families.iter().find(|name| {
+            slices.iter().any(|it| it.address_type == **name && !it.endpoints.is_empty())
+        });
+        let mut endpoints = Vec::new();
+        for slice in slices.iter().filter(|it| family.is_none_or(|name| it.address_type == *name)) {
+            let Some(target) = slice.ports.iter().find(|it| it.name == port.name && it.port != 0)
+            else {
+                continue;
+            };
+            let listed =
+                slice.endpoints.iter().filter(|it| is_ready(it) || it.conditions.terminating);
+            endpoints.extend(listed.filter_map(|it| {
+                Some((SocketAddr::new(it.addresses.first()?.parse().ok()?, target.port), it))
+            }));
+        }
+        let has_ready = endpoints.iter().any(|it| is_ready(it.1));
+        let weight = |it: &Endpoint| {
+            u32::from(is_ready(it) || (!has_ready && it.conditions.serving != Some(false)))
+        };
+        // While a pod moves between slices it is in both, and the ready entry counts.
+        endpoints.sort_by_key(|it| weight(it.1));
+        let Some(node_port) = port.node_port.filter(|_| self.settings.uses_node_ports) else {
+            return endpoints.into_iter().map(|(address, it)| (address, weight(it))).collect();
+        };
+        let member = |node: &Object<Empty>| {
+            let weight = match service.spec.external_traffic_policy.as_str() {
+                "Local" => endpoints
+                    .iter()
+                    .filter(|it| it.1.node_name == node.id.name)
+                    .map(|it| weight(it.1))
+                    .reduce(|a, b| a + b)?,
+                _ => endpoints.last().map(|it| weight(it.1))?,
+            };
+            Some((SocketAddr::new(node_address(node, family)?, node_port), weight))
+        };
+        self.cluster.nodes.values().filter_map(member).collect()
+    }
+}
+
+fn is_ready(endpoint: &Endpoint) -> bool {
+    endpoint.conditions.ready != Some(false)
+}
+
+/// The address of a node that takes load balancer traffic.
+fn node_address(node: &Object<Empty>, family: Option<&String>) -> Option<IpAddr> {
+    items(&node.status["conditions"]).find(|it| it["type"] == "Ready" && it["status"] == "True")?;
+    let is_excluded = node
+        .metadata
+        .labels
+        .contains_key("node.kubernetes.io/exclude-from-external-load-balancers");
+    let internal =
+        items(&node.status["addresses"]).filter(|it| !is_excluded && it["type"] == "InternalIP");
+    internal
+        .filter_map(|it| it["address"].as_str()?.parse().ok())
+        .find(|it| family.is_none_or(|name| name == addresses::family(it)))
+}
+
+fn to_json(members: Members) -> Value {
+    members.into_iter().map(|(at, weight)| json!({"address": at.ip(), "port": at.port(), "weight": weight.min(WEIGHT_MAX)})).collect()
+}

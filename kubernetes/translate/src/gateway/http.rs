@@ -1,0 +1,159 @@
+//! The rules of an HTTP or HTTPS port.
+
+use serde_json::{Value, json};
+
+use super::ports::Port;
+use super::{Findings, backend_tls, filters, matches, routes};
+use crate::objects::{Match, Reference, RouteRule};
+use crate::rules::{Rule, forward, respond};
+use crate::{Context, Fault, Id, Kind, hosts};
+
+const DAY_MS: u64 = 86_400_000;
+
+pub(super) fn rules<'a>(
+    cx: &mut Context<'a>,
+    port: &Port<'_, 'a>,
+    findings: &mut Findings<'a>,
+) -> Vec<Rule<'a>> {
+    let (mut rules, everything) = (isolation(port), [Match::default()]);
+    for (route, hosts) in port.routes() {
+        for (number, rule) in route.spec.rules.iter().enumerate() {
+            let all = if rule.matches.is_empty() { &everything[..] } else { &rule.matches };
+            for (variant, wanted) in all.iter().enumerate() {
+                let fields =
+                    fields(cx, port, &route.id, (rule, wanted), findings).unwrap_or_else(|fault| {
+                        findings.broken.push((&route.id, number, fault));
+                        failure(&route.id)
+                    });
+                let (conditions, rank) = matches::compile(wanted);
+                let rule = Rule {
+                    conditions,
+                    rank,
+                    ..Rule::new(&route.id, [number, variant], None, fields)
+                };
+                rules.extend(hosts.iter().map(|host| Rule { host: Some(host), ..rule.clone() }));
+            }
+        }
+    }
+    rules
+}
+
+/// Keeps requests within their listener: 404 instead of a wider listener's routes, and 421 if the TLS handshake was for
+/// another listener.
+fn isolation<'a>(port: &Port<'_, 'a>) -> Vec<Rule<'a>> {
+    let names: Vec<&'a str> = port.listeners.iter().map(|it| it.spec.hostname.as_str()).collect();
+    let (id, mut rules) = (&port.site.gateway.id, Vec::new());
+    for (index, name) in names.iter().enumerate().filter(|_| names.len() > 1) {
+        if names[index + 1..].iter().any(|wider| hosts::covers(wider, name)) {
+            rules.push(Rule::new(id, [404, 0], Some(name), respond(404)));
+        }
+        if port.protocol == "https" {
+            let narrower: Vec<_> =
+                names[..index].iter().filter(|it| hosts::covers(name, it)).collect();
+            let selects = |field: &str| -> Vec<Value> {
+                let own = (!name.is_empty()).then(|| json!({field: [name]}));
+                own.into_iter()
+                    .chain(narrower.chunks(1_024).map(|it| json!({"not": {field: it}})))
+                    .collect()
+            };
+            let conditions =
+                [selects("host"), vec![json!({"not": {"all": selects("sni")}})]].concat();
+            rules.push(Rule { conditions, ..Rule::new(id, [421, index], None, respond(421)) });
+        }
+    }
+    rules
+}
+
+/// gRPC clients read 503 as `UNAVAILABLE`.
+fn failure(route: &Id) -> Value {
+    respond(if route.kind == Kind::GRPCRoute { 503 } else { 500 })
+}
+
+fn fields<'a>(
+    cx: &mut Context<'a>,
+    port: &Port<'_, 'a>,
+    route: &Id,
+    (rule, wanted): (&RouteRule, &Match),
+    findings: &mut Findings<'a>,
+) -> Result<Value, Fault> {
+    let unsupported =
+        |what: &str| Err(Fault("UnsupportedValue", format!("{what} are not supported")));
+    let backends: Vec<_> = rule.backend_refs.iter().filter(|it| it.weight != Some(0)).collect();
+    if backends.len() > 1 && backends.iter().any(|it| !it.filters.is_empty()) {
+        return unsupported("filters on one of several backends");
+    }
+    if rule.retry.is_some() || rule.session_persistence.is_some() {
+        return unsupported("the experimental fields retry and sessionPersistence");
+    }
+    let mut fields = json!({});
+    for filter in rule.filters.iter().chain(backends.iter().flat_map(|it| &it.filters)) {
+        let mirror = &filter.request_mirror;
+        if filter.r#type != "RequestMirror" {
+            filters::apply(cx, port, route, (filter, wanted), &mut fields)?;
+        } else if fields.get("mirror").is_some() {
+            return unsupported("several mirrors in one rule");
+        } else if let Some(pool) = pool(cx, port, route, &mirror.backend_ref, findings) {
+            let fraction = mirror
+                .fraction
+                .as_ref()
+                .map(|it| (100 * it.numerator).div_ceil(it.denominator.unwrap_or(100).max(1)));
+            fields["mirror"] = json!({"pool": pool, "percent": mirror.percent.or(fraction)});
+        }
+    }
+    if fields.get("action").is_some() {
+        return Ok(fields);
+    }
+    let pools: Vec<_> = backends
+        .iter()
+        .map(|it| (pool(cx, port, route, it, findings), it.weight.unwrap_or(1)))
+        .collect();
+    if pools.iter().all(|it| it.0.is_none()) {
+        return Ok(failure(route));
+    }
+    // The share of an invalid backend must fail, so it goes to an empty pool.
+    let pools = pools
+        .into_iter()
+        .map(|(pool, weight)| Ok((pool.map_or_else(|| cx.merged_pool(route, &[]), Ok)?, weight)));
+    fields["action"] = forward(pools.collect::<Result<Vec<_>, Fault>>()?).into();
+    if let Some(limit_ms) = rule.timeouts.values().map(|it| timeout_ms(it)).min() {
+        fields["timeouts"] =
+            json!({"response_timeout_ms": limit_ms, "response_idle_timeout_ms": limit_ms});
+    }
+    Ok(fields)
+}
+
+fn pool<'a>(
+    cx: &mut Context<'a>,
+    port: &Port<'_, 'a>,
+    route: &Id,
+    reference: &Reference,
+    findings: &mut Findings<'a>,
+) -> Option<String> {
+    // The route's `ResolvedRefs` has this error.
+    let backend = routes::backend(cx, route, reference).ok()?;
+    let is_http2 =
+        route.kind == Kind::GRPCRoute || backend.port.app_protocol == "kubernetes.io/h2c";
+    let pool = backend_tls::pool(
+        cx,
+        port.site,
+        backend,
+        if is_http2 { "http2" } else { "http1" },
+        findings,
+    );
+    pool.map_err(|fault| cx.warn(route, fault)).ok()
+}
+
+/// Reads a duration such as `1m30s` (GEP-2257). Zero turns the timeout off.
+fn timeout_ms(text: &str) -> u64 {
+    let numbers = text.split(char::is_alphabetic).filter_map(|it| it.parse::<u32>().ok());
+    let units = text.split(char::is_numeric).filter(|it| !it.is_empty()).map(|unit| match unit {
+        "h" => 3_600_000,
+        "m" => 60_000,
+        "s" => 1_000,
+        _ => 1,
+    });
+    match numbers.zip(units).map(|(number, unit)| u64::from(number) * unit).sum::<u64>() {
+        0 => DAY_MS,
+        total => total.clamp(100, DAY_MS),
+    }
+}

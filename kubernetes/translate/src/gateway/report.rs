@@ -1,0 +1,149 @@
+//! The statuses of Gateway API objects.
+
+use std::collections::{BTreeMap, HashMap};
+
+use serde_json::{Value, json};
+
+use super::listeners::{INSECURE_FALLBACK, Listener};
+use super::routes::{self, Attached};
+use super::{Findings, Site};
+use crate::cluster::GATEWAY_GROUP;
+use crate::rules::Broken;
+use crate::status::{condition, remark};
+use crate::{Context, Fault, Id, addresses};
+
+const ANCESTOR_MAX_COUNT: usize = 16;
+
+pub(super) fn site(cx: &mut Context<'_>, site: &Site<'_>) {
+    let gateway = site.gateway;
+    let (claim, assigned) =
+        (super::claim(gateway), cx.out.addresses.get(&gateway.id).cloned().unwrap_or_default());
+    let mut attached_count = 0;
+    for set in &site.sets {
+        let (listeners, mut conditions) = summarize(site, &set.id, "ListenersNotValid");
+        if claim.is_err() {
+            conditions[0] = condition(
+                "Accepted",
+                Some(&Fault("ParentNotAccepted", format!("{} is not accepted", gateway.id))),
+            );
+        }
+        attached_count += usize::from(conditions[0]["status"] == "True");
+        cx.set_status(set, json!({"conditions": conditions, "listeners": listeners}));
+    }
+    let (listeners, mut conditions) = summarize(site, &gateway.id, "Invalid");
+    match claim {
+        Err(fault) => conditions[0] = condition("Accepted", Some(&fault)),
+        Ok(claim) if assigned.is_empty() => {
+            conditions[1] =
+                condition("Programmed", Some(&addresses::unassigned(!claim.requested.is_empty())));
+        }
+        Ok(_) => {}
+    }
+    let unresolved =
+        site.listeners.iter().find(|it| *it.owner == gateway.id && it.unresolved.is_some());
+    let unresolved = unresolved
+        .map(|it| Fault("ListenersNotResolved", format!("see listener {}", it.spec.name)));
+    conditions.push(condition(
+        "ResolvedRefs",
+        site.client_certificate.as_ref().err().or(unresolved.as_ref()),
+    ));
+    let frontend = &gateway.spec.tls.frontend;
+    if frontend
+        .per_port
+        .iter()
+        .map(|it| &it.tls)
+        .chain([&frontend.default])
+        .flat_map(|it| &it.validation)
+        .any(|it| it.mode == INSECURE_FALLBACK)
+    {
+        let fault = Fault(
+            "ConfigurationChanged",
+            "clients without a valid certificate are accepted".into(),
+        );
+        conditions.push(remark("InsecureFrontendValidationMode", &fault));
+    }
+    let addresses: Value =
+        assigned.iter().map(|it| json!({"type": "IPAddress", "value": it})).collect();
+    let status = json!({"addresses": addresses, "conditions": conditions, "listeners": listeners, "attachedListenerSets": attached_count});
+    cx.set_status(gateway, status);
+}
+
+/// The statuses of an object's listeners, and its own `Accepted` and `Programmed`.
+fn summarize(site: &Site<'_>, owner: &Id, idle_reason: &'static str) -> (Value, Vec<Value>) {
+    let own: Vec<_> = site.listeners.iter().filter(|it| it.owner == owner).collect();
+    let invalid: Vec<_> = own
+        .iter()
+        .filter(|it| it.fault().is_some_and(|it| it.0 != "Pending"))
+        .map(|it| &it.spec.name[..])
+        .collect();
+    let fault = Fault("ListenersNotValid", format!("invalid listeners: {}", invalid.join(", ")));
+    let accepted = match invalid.len() {
+        0 => condition("Accepted", None),
+        count if count < own.len() => remark("Accepted", &fault),
+        _ => condition("Accepted", Some(&fault)),
+    };
+    let idle = own
+        .iter()
+        .all(|it| it.fault().is_some())
+        .then(|| Fault(idle_reason, "no listener is programmed".into()));
+    (
+        own.into_iter().map(listener).collect(),
+        vec![accepted, condition("Programmed", idle.as_ref())],
+    )
+}
+
+fn listener(listener: &Listener<'_>) -> Value {
+    let mut conditions = vec![
+        condition("Accepted", listener.not_accepted.as_ref()),
+        condition("Programmed", listener.fault()),
+        condition("ResolvedRefs", listener.unresolved.as_ref()),
+    ];
+    conditions.extend(
+        listener
+            .not_accepted
+            .iter()
+            .filter(|it| it.0.ends_with("Conflict"))
+            .map(|it| remark("Conflicted", it)),
+    );
+    let kinds: Value = listener
+        .kinds
+        .iter()
+        .map(|it| json!({"group": GATEWAY_GROUP, "kind": it.api()[2]}))
+        .collect();
+    json!({"name": listener.spec.name, "supportedKinds": kinds, "attachedRoutes": listener.routes.len(), "conditions": conditions})
+}
+
+pub(super) fn routes(cx: &mut Context<'_>, attached: Vec<Attached<'_>>, broken: &[Broken<'_>]) {
+    let mut by_route = HashMap::<&Id, BTreeMap<usize, Fault>>::new();
+    for (id, number, Fault(_, why)) in broken {
+        by_route
+            .entry(id)
+            .or_default()
+            .insert(*number, Fault("UnsupportedValue", format!("Dropped Rule {number}: {why}")));
+    }
+    for (route, parents) in attached {
+        let (unresolved, broken) =
+            (routes::unresolved(cx, route), by_route.remove(&route.id).unwrap_or_default());
+        let (first, is_partial) = (broken.values().next(), broken.len() < route.spec.rules.len());
+        let entries = parents.iter().map(|(parent, refusal)| {
+            let refusal = refusal.as_ref().or(first.filter(|_| !is_partial));
+            let mut conditions = vec![condition("Accepted", refusal), condition("ResolvedRefs", unresolved.as_ref())];
+            conditions.extend(first.filter(|_| refusal.is_none()).map(|it| remark("PartiallyInvalid", it)));
+            json!({"conditions": conditions, "parentRef": {
+                "group": parent.group, "kind": parent.kind, "namespace": parent.namespace, "name": parent.name,
+                "sectionName": parent.section_name, "port": parent.port,
+            }})
+        });
+        cx.set_entries(route, "parents", entries.collect());
+    }
+}
+
+pub(super) fn tls_policies(cx: &mut Context<'_>, findings: &Findings<'_>) {
+    for policy in cx.cluster.tls_policies.values() {
+        let entries = findings.tls_policies.get(&policy.id).into_iter().flatten().map(|(id, conditions)| {
+            let gateway = json!({"group": GATEWAY_GROUP, "kind": "Gateway", "namespace": id.namespace, "name": id.name});
+            json!({"ancestorRef": gateway, "conditions": conditions})
+        });
+        cx.set_entries(policy, "ancestors", entries.take(ANCESTOR_MAX_COUNT).collect());
+    }
+}

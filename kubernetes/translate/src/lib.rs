@@ -1,0 +1,93 @@
+//! Translates Kubernetes objects to a Ballast configuration, status conditions and events.
+//!
+//! ```text
+//! Cluster ─► addresses ─► gateway, ingress, service ─► backends, certificates, rules ─► Output
+//!                                   ▲                                                     │ Ballast's API validates it
+//!                                   └────────────────────── Rejections ◄──────────────────┘
+//! ```
+//! Invariant: an invalid object affects only the traffic that it would have received.
+
+#![forbid(unsafe_code)]
+
+mod addresses;
+mod backends;
+mod certificates;
+mod cluster;
+mod gateway;
+mod hosts;
+mod ingress;
+mod objects;
+mod output;
+mod rejections;
+mod rules;
+mod service;
+mod status;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+pub use addresses::parse_range;
+pub use cluster::{Cluster, Id, Kind};
+pub use output::{Event, List, Output, Resource, StatusUpdate};
+pub use rejections::Rejections;
+
+/// The `controllerName`, the IngressClass controller and the `loadBalancerClass` by default. It is also the key of the
+/// label on all resources.
+pub const CONTROLLER: &str = "ballast.lb/controller";
+
+/// The controller's options.
+#[derive(Clone, Debug, Default)]
+pub struct Settings {
+    /// The prefix of all resource names, and the value of their label.
+    pub name: String,
+    /// The controller name that classes refer to.
+    pub class: String,
+    /// The addresses to assign.
+    pub addresses: Vec<IpAddr>,
+    /// Whether members are node ports instead of pods.
+    pub uses_node_ports: bool,
+    /// Whether to serve Services without a `loadBalancerClass`.
+    pub is_default_load_balancer: bool,
+    /// A link to source objects, with `{plural}`, `{namespace}` and `{name}`.
+    pub source_url: Option<String>,
+}
+
+/// What earlier translations leave for the next one.
+#[derive(Debug, Default)]
+pub struct Memory {
+    /// The addresses of the last applied output. The objects' statuses can lag behind.
+    pub addresses: BTreeMap<Id, Vec<IpAddr>>,
+    /// What Ballast has refused.
+    pub rejections: Rejections,
+}
+
+/// Why part of an object has no effect: a condition's reason and message.
+#[derive(Clone, Debug)]
+struct Fault(&'static str, String);
+
+/// The state of one translation.
+struct Context<'a> {
+    cluster: &'a Cluster,
+    settings: &'a Settings,
+    memory: &'a Memory,
+    now: &'a str,
+    slices: backends::SlicesByService<'a>,
+    out: Output,
+}
+
+/// Computes everything that follows from `cluster`. `now` is an RFC 3339 time, for conditions that change.
+pub fn translate(cluster: &Cluster, settings: &Settings, memory: &Memory, now: &str) -> Output {
+    let slices = backends::slices_by_service(cluster);
+    let cx = &mut Context { cluster, settings, memory, now, slices, out: Output::default() };
+    let (gateways, classes, services) =
+        (gateway::select(cx), ingress::select(cx), service::select(cx));
+    let claims = gateways.iter().filter_map(|it| gateway::claim(it).ok());
+    let claims = claims.chain(classes.iter().filter_map(|it| ingress::claim(cx, it)));
+    let claims: Vec<_> =
+        claims.chain(services.iter().filter_map(|it| service::claim(it))).collect();
+    addresses::assign(cx, &claims);
+    gateway::translate(cx, &gateways);
+    classes.iter().for_each(|class| ingress::translate(cx, class));
+    services.iter().for_each(|service| service::translate(cx, service));
+    std::mem::take(&mut cx.out)
+}

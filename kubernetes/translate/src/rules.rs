@@ -1,0 +1,207 @@
+//! Orders the HTTP rules of one virtual server, and divides them among policies.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::cluster::remove_nulls;
+use crate::output::{local_name, stable_hash, unique_name};
+use crate::{Context, Fault, Id, Kind, List, Resource, hosts};
+
+/// Above this many rules, exact hosts are spread over policies, so that a change rewrites only a small one.
+const SINGLE_POLICY_MAX_COUNT: usize = 256;
+/// A virtual server has up to 16 policies. The first is for checks, and the last for wildcards.
+const SHARD_COUNT: u64 = 14;
+/// The fields of a RouteFilter. The others could reach another team's pools, or files on the nodes.
+const EXTENSION_FILTERS: [&str; 7] =
+    ["api_key", "basic_auth", "cache", "challenge", "compression", "lua", "waf"];
+const EXTENSION_FIELDS: [&str; 5] =
+    ["body_max_bytes", "deny_regions", "persistence", "rate_limits", "require_jwt"];
+
+/// A policy rule before it has its place.
+#[derive(Clone)]
+pub(crate) struct Rule<'a> {
+    pub(crate) source: &'a Id,
+    /// Which of the source's rules it comes from, and which variant of that it is.
+    pub(crate) number: [usize; 2],
+    /// `None` comes before all hosts.
+    pub(crate) host: Option<&'a str>,
+    /// Among the rules of a host, higher ones come first. Equal ones keep their order.
+    pub(crate) rank: [usize; 5],
+    pub(crate) conditions: Vec<Value>,
+    /// Left out if Ballast refuses the rule, so that a broken deny rule fails closed.
+    pub(crate) extra_condition: Option<Value>,
+    /// Replaces `conditions` if Ballast refuses them, so that a restricted path does not fall through to an open one.
+    pub(crate) broader_condition: Option<Value>,
+    /// All fields except `name` and `when`.
+    pub(crate) fields: Value,
+}
+
+impl<'a> Rule<'a> {
+    pub(crate) fn new(
+        source: &'a Id,
+        number: [usize; 2],
+        host: Option<&'a str>,
+        fields: Value,
+    ) -> Self {
+        Self {
+            source,
+            number,
+            host,
+            rank: [0; 5],
+            conditions: Vec::new(),
+            extra_condition: None,
+            broader_condition: None,
+            fields,
+        }
+    }
+
+    fn finish(&self, name: &str, mut fields: Value, extra: Option<Value>) -> Value {
+        let host = self.host.filter(|it| !it.is_empty()).map(|it| json!({"host": [it]}));
+        let mut all: Vec<_> =
+            host.into_iter().chain(self.conditions.iter().cloned()).chain(extra).collect();
+        fields["when"] = if all.len() > 1 { json!({ "all": all }) } else { all.pop().into() };
+        fields["name"] = name.into();
+        remove_nulls(&mut fields);
+        fields
+    }
+}
+
+/// The source and the number of a rule that responds with 500 instead, and why.
+pub(crate) type Broken<'a> = (&'a Id, usize, Fault);
+
+impl Context<'_> {
+    /// Adds the policies, and returns their names in order.
+    pub(crate) fn policies<'a>(
+        &mut self,
+        owner: &Id,
+        port: u16,
+        mut rules: Vec<Rule<'a>>,
+        broken: &mut Vec<Broken<'a>>,
+    ) -> Vec<String> {
+        rules.sort_by_key(|rule| (rule.host.map(hosts::precedence), Reverse(rule.rank)));
+        let (is_sharded, mut shards) =
+            (rules.len() > SINGLE_POLICY_MAX_COUNT, BTreeMap::from([(0, Vec::new())]));
+        for mut rule in rules {
+            let ([number, variant], host) = (rule.number, rule.host.unwrap_or_default());
+            let name = unique_name(&local_name(
+                rule.source,
+                format!("{number}.{variant}_{host}").trim_end_matches('_'),
+            ));
+            let (fields, extra) = (rule.fields.take(), rule.extra_condition.take());
+            let mut json = rule.finish(&name, fields, extra);
+            if let Some(why) = self.memory.rejections.find(&name, &json) {
+                broken.push((rule.source, number, Fault("UnsupportedValue", why.clone())));
+                json = rule.finish(&name, respond(500), None);
+                let is_refused = |json: &Value| self.memory.rejections.find(&name, json).is_some();
+                if let Some(broader) = rule.broader_condition.take().filter(|_| is_refused(&json)) {
+                    rule.conditions = vec![broader];
+                    json = rule.finish(&name, respond(500), None);
+                }
+                if is_refused(&json) {
+                    continue;
+                }
+            }
+            let shard = match rule.host.filter(|_| is_sharded) {
+                None => 0,
+                Some(host) if hosts::is_exact(host) => 1 + stable_hash(host) % SHARD_COUNT,
+                Some(_) => 1 + SHARD_COUNT,
+            };
+            shards.entry(shard).or_default().push(json);
+        }
+        let add = |(shard, rules): (u64, Vec<Value>)| {
+            let (name, spec) = (
+                self.name(owner, &format!("{port}-{shard}")),
+                Value::from_iter([("rules", rules)]),
+            );
+            self.out
+                .resources
+                .insert((List::Policies, name.clone()), Resource { source: owner.clone(), spec });
+            name
+        };
+        shards.into_iter().map(add).collect()
+    }
+
+    /// Copies the settings of a RouteFilter in the namespace of `from` into a rule.
+    pub(crate) fn extend(&self, from: &Id, name: &str, fields: &mut Value) -> Result<(), Fault> {
+        let id = Id::new(Kind::RouteFilter, &from.namespace, name);
+        let filter = self
+            .cluster
+            .filters
+            .get(&id)
+            .ok_or_else(|| Fault("BackendNotFound", format!("{id} does not exist")))?;
+        for (key, value) in &filter.spec {
+            let place = match key.as_str() {
+                key if EXTENSION_FILTERS.contains(&key) => &mut fields["filters"][key],
+                key if EXTENSION_FIELDS.contains(&key) => &mut fields[key],
+                _ => {
+                    return Err(Fault(
+                        "UnsupportedValue",
+                        format!("{id} has the unknown field {key}"),
+                    ));
+                }
+            };
+            if !std::mem::replace(place, value.clone()).is_null() {
+                return Err(Fault(
+                    "IncompatibleFilters",
+                    format!("{id} sets {key}, which the rule already has"),
+                ));
+            }
+        }
+        // Teams share a policy, and so its zone names.
+        for limit in fields["rate_limits"]
+            .as_array_mut()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_object_mut)
+        {
+            if let Some(Value::String(zone)) =
+                limit.get_mut("zone").filter(|_| filter.spec.contains_key("rate_limits"))
+            {
+                *zone = unique_name(&local_name(&id, zone));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The `http` settings that the annotations of a Gateway or an IngressClass ask for.
+pub(crate) fn http_settings(annotations: &BTreeMap<String, String>) -> Option<Value> {
+    (annotations.get("ballast.lb/allow-ambiguous-paths")? == "true")
+        .then(|| json!({"allow_ambiguous_paths": true}))
+}
+
+pub(crate) fn respond(status: u16) -> Value {
+    json!({"action": {"respond": {"status": status}}})
+}
+
+/// Keeps text from being read as a template.
+pub(crate) fn literal(text: &str) -> String {
+    text.replace('$', "$$")
+}
+
+/// The action for pools with weights, in whole percentages of at least 1. Returns `None` if all weights are 0.
+pub(crate) fn forward(pools: impl IntoIterator<Item = (String, u32)>) -> Option<Value> {
+    let mut weights = BTreeMap::<String, u64>::new();
+    for (pool, weight) in pools.into_iter().filter(|it| it.1 > 0) {
+        *weights.entry(pool).or_default() += u64::from(weight);
+    }
+    if weights.len() < 2 {
+        return weights.pop_first().map(|(pool, _)| json!({ "pool": pool }));
+    }
+    // Each further percent goes to the pool that is furthest below its share.
+    let total: u64 = weights.values().sum();
+    let mut shares: Vec<_> = weights.into_iter().map(|(pool, weight)| (pool, weight, 1)).collect();
+    for _ in shares.len()..100 {
+        shares
+            .iter_mut()
+            .max_by_key(|(_, weight, percent)| (100 * weight).saturating_sub(percent * total))?
+            .2 += 1;
+    }
+    let pools: Value = shares
+        .into_iter()
+        .map(|(pool, _, percent)| json!({"pool": pool, "percent": percent}))
+        .collect();
+    Some(json!({"split": {"pools": pools}}))
+}

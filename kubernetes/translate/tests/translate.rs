@@ -1,0 +1,345 @@
+//! The translation without an API server. `cargo xtask conformance` tests the routing with real traffic.
+
+use ballast_kubernetes::{
+    CONTROLLER, Cluster, Kind, List, Memory, Output, Settings, parse_range, translate,
+};
+use ballast_model::{AnyDraft, Edit, testing};
+use serde_json::{Value, json};
+
+struct World {
+    cluster: Cluster,
+    settings: Settings,
+    memory: Memory,
+}
+
+impl World {
+    /// A Gateway, an IngressClass and the Service `web`, with one address to spare.
+    fn new() -> Self {
+        let addresses = parse_range("192.0.2.1-192.0.2.3").unwrap();
+        let settings = Settings {
+            name: "k".into(),
+            class: CONTROLLER.into(),
+            addresses,
+            ..Settings::default()
+        };
+        let mut world = Self { cluster: Cluster::default(), settings, memory: Memory::default() };
+        world.put(Kind::GatewayClass, "/lb", json!({"spec": {"controllerName": CONTROLLER}}));
+        world.put(Kind::IngressClass, "/lb", json!({"spec": {"controller": CONTROLLER}}));
+        let listener = json!({"name": "http", "port": 80, "protocol": "HTTP"});
+        world.put(
+            Kind::Gateway,
+            "a/edge",
+            json!({"spec": {"gatewayClassName": "lb", "listeners": [listener]}}),
+        );
+        world.put(
+            Kind::Service,
+            "a/web",
+            json!({"spec": {"ports": [{"port": 80, "protocol": "TCP"}]}}),
+        );
+        world
+    }
+
+    fn put(&mut self, kind: Kind, path: &str, mut object: Value) {
+        let (namespace, name) = path.split_once('/').unwrap();
+        (object["metadata"]["namespace"], object["metadata"]["name"]) =
+            (namespace.into(), name.into());
+        self.cluster.put(kind, object).unwrap();
+    }
+
+    /// Each pod is its node and its conditions.
+    fn pods(&mut self, pods: &[(&str, &Value)]) {
+        let endpoints = pods.iter().zip(1..).map(|(it, at)| json!({"addresses": [format!("10.0.0.{at}")], "nodeName": it.0, "conditions": it.1}));
+        let metadata = json!({"labels": {"kubernetes.io/service-name": "web"}});
+        self.put(Kind::EndpointSlice, "a/web-1", json!({"metadata": metadata, "ports": [{"port": 8080}], "endpoints": endpoints.collect::<Value>()}));
+    }
+
+    /// Also checks that Ballast accepts the result.
+    fn run(&self) -> Output {
+        let output = translate(&self.cluster, &self.settings, &self.memory, "2026-01-01T00:00:00Z");
+        let (declaration, mut edits) = (output.declaration(&self.settings, None), Vec::new());
+        for kind in ballast_model::Kind::ALL.iter().copied() {
+            for document in declaration[kind.field()].as_array().into_iter().flatten() {
+                let (draft, mut errors) = (
+                    AnyDraft::from_value(kind, document.clone()).unwrap(),
+                    ballast_model::FieldErrors::default(),
+                );
+                draft.validate(&mut errors);
+                assert!(errors.is_empty(), "{errors:?}");
+                edits.push(Edit::put(draft, edits.len().to_string()));
+            }
+        }
+        testing::config(edits);
+        output
+    }
+
+    fn spec(&self, list: List, name: &str) -> Value {
+        self.run().resources.remove(&(list, name.into())).expect(name).spec
+    }
+}
+
+fn route(host: &str, mut rule: Value) -> Value {
+    rule["backendRefs"] = json!([{"name": "web", "port": 80}]);
+    json!({"spec": {"parentRefs": [{"name": "edge"}], "hostnames": [host], "rules": [rule]}})
+}
+
+fn balancer(mut spec: Value) -> Value {
+    (spec["type"], spec["loadBalancerClass"]) = ("LoadBalancer".into(), CONTROLLER.into());
+    spec["ports"] = json!([{"port": 80, "protocol": "TCP", "nodePort": 30080}]);
+    json!({ "spec": spec })
+}
+
+fn ingress(annotations: &[(&str, &str)]) -> Value {
+    let annotations: Value = annotations
+        .iter()
+        .map(|(name, value)| (format!("nginx.ingress.kubernetes.io/{name}"), *value))
+        .collect();
+    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+    let rules = json!([{"host": "shop.test", "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": backend}]}}]);
+    json!({"metadata": {"annotations": annotations}, "spec": {"ingressClassName": "lb", "rules": rules}})
+}
+
+fn column(list: &Value, field: &str) -> Value {
+    list.as_array().unwrap().iter().map(|it| it[field].clone()).collect()
+}
+
+#[test]
+fn terminating_pods_drain_and_serve_only_if_none_is_ready() {
+    let mut world = World::new();
+    world.put(Kind::HTTPRoute, "a/shop", route("shop.test", json!({})));
+    let (ready, starting, ending) = (
+        json!({}),
+        json!({"ready": false}),
+        json!({"ready": false, "serving": true, "terminating": true}),
+    );
+    for (other, weights) in [(&ready, json!([0, 1])), (&starting, json!([1]))] {
+        world.pods(&[("n1", &ending), ("n1", other)]);
+        assert_eq!(
+            column(&world.spec(List::Pools, "k_a_web_service_80-http1")["members"], "weight"),
+            weights
+        );
+    }
+}
+
+#[test]
+fn the_local_traffic_policy_selects_nodes_with_pods_and_turns_snat_off() {
+    let mut world = World::new();
+    world.settings.uses_node_ports = true;
+    for (at, ready) in [(1, "True"), (2, "True"), (3, "Unknown")] {
+        let status = json!({"conditions": [{"type": "Ready", "status": ready}], "addresses": [{"type": "InternalIP", "address": format!("10.1.0.{at}")}]});
+        world.put(Kind::Node, &format!("/n{at}"), json!({ "status": status }));
+    }
+    world.pods(&[("n2", &json!({})), ("n2", &json!({}))]);
+    for (policy, weights, snat) in
+        [("Cluster", json!([1, 1]), json!(["192.0.2.3"])), ("Local", json!([2]), json!(null))]
+    {
+        let mut service = balancer(
+            json!({"externalTrafficPolicy": policy, "loadBalancerSourceRanges": ["10.9.9.9/8"]}),
+        );
+        service["metadata"]["annotations"]["ballast.lb/mode"] = "nat".into();
+        world.put(Kind::Service, "a/web", service);
+        assert_eq!(
+            column(&world.spec(List::Pools, "k_a_web_service_80-tcp")["members"], "weight"),
+            weights
+        );
+        assert_eq!(
+            world.spec(List::VirtualServers, "k_a_web_service_80-tcp")["packets"]["source_addresses"],
+            snat
+        );
+    }
+}
+
+#[test]
+fn an_address_survives_a_restart_and_cannot_be_taken_away() {
+    let (mut world, mut holder) = (World::new(), balancer(json!({})));
+    holder["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
+    world.put(Kind::Service, "z/holder", holder);
+    world.put(Kind::Service, "a/thief", balancer(json!({"loadBalancerIP": "192.0.2.1"})));
+    world.put(Kind::Service, "a/late", balancer(json!({})));
+    assert_eq!(
+        world.spec(List::VirtualServers, "k_z_holder_service_80-tcp")["addresses"],
+        json!(["192.0.2.1"])
+    );
+    assert!(
+        world
+            .run()
+            .events
+            .iter()
+            .map(|it| it.reason)
+            .eq(["AddressNotAssigned", "AddressNotUsable"])
+    );
+}
+
+#[test]
+fn a_written_status_is_not_written_again_and_keeps_other_controllers_entries() {
+    let (mut world, mut shop) = (World::new(), route("shop.test", json!({})));
+    let pending = |world: &World| world.run().statuses.into_iter().find(|it| it.id.name == "shop");
+    shop["status"] = json!({"parents": [{"controllerName": "example.com/other"}]});
+    world.put(Kind::HTTPRoute, "a/shop", shop.clone());
+    shop["status"] = pending(&world).unwrap().status;
+    assert_eq!(
+        column(&shop["status"]["parents"], "controllerName"),
+        json!(["example.com/other", CONTROLLER])
+    );
+    shop["status"]["parents"].as_array_mut().unwrap().reverse();
+    world.put(Kind::HTTPRoute, "a/shop", shop);
+    assert!(pending(&world).is_none());
+}
+
+#[test]
+fn a_refused_rule_or_a_forbidden_extension_fails_only_its_own_requests() {
+    let mut world = World::new();
+    world.put(Kind::RouteFilter, "a/files", json!({"spec": {"static_files": {"root": "/"}}}));
+    let filters = json!({"filters": [{"type": "ExtensionRef", "extensionRef": {"group": "ballast.lb", "kind": "RouteFilter", "name": "files"}}]});
+    for (name, rule) in [("x", json!({})), ("y", json!({})), ("z", filters)] {
+        world.put(Kind::HTTPRoute, &format!("a/{name}"), route(&format!("{name}.test"), rule));
+    }
+    let declaration = world.run().declaration(&world.settings, None);
+    assert!(world.memory.rejections.add(
+        &declaration,
+        "/policies/0/spec/rules/0/action",
+        "is wrong"
+    ));
+    let failure = json!({"respond": {"status": 500}});
+    let actions = column(&world.spec(List::Policies, "k_a_edge_gateway_80-0")["rules"], "action");
+    assert_eq!(actions, json!([failure, {"pool": "k_a_web_service_80-http1"}, failure]));
+}
+
+#[test]
+fn one_route_among_many_rewrites_one_small_policy() {
+    let mut world = World::new();
+    (0..1_000).for_each(|at| {
+        world.put(Kind::HTTPRoute, &format!("a/r{at}"), route(&format!("r{at}.test"), json!({})));
+    });
+    let before = world.run();
+    world.put(Kind::HTTPRoute, &format!("a/{}", "long".repeat(60)), route("new.test", json!({})));
+    let change = world.run().declaration(&world.settings, Some(&before));
+    assert_eq!(List::FIELDS.map(|it| change[it].as_array().unwrap().len()), [0, 0, 1, 0, 0, 0]);
+    assert!(change["policies"][0]["spec"]["rules"].as_array().unwrap().len() < 150);
+}
+
+#[test]
+fn annotations_are_applied_or_reported_and_restrictions_fail_closed() {
+    let supported = [
+        ("proxy-body-size", "8m"),
+        ("proxy-read-timeout", "3600"),
+        ("proxy-send-timeout", "3600"),
+        ("proxy-connect-timeout", "3600"),
+        ("backend-protocol", "GRPCS"),
+        ("load-balance", "ewma"),
+        ("upstream-vhost", "a.internal:8080"),
+        ("x-forwarded-prefix", "/a"),
+        ("enable-cors", "true"),
+        ("affinity", "cookie"),
+        ("session-cookie-max-age", "172800"),
+        ("limit-rps", "5"),
+        ("limit-rpm", "100"),
+        ("app-root", "/app"),
+        ("rewrite-target", "/b"),
+        ("denylist-source-range", "10.0.0.1, 2001:db8::1/32"),
+    ];
+    for (annotations, event_count, is_closed) in [
+        (&supported[..], 0, false),
+        (&[("permanent-redirect", "https://a.test:8443$request_uri")], 0, false),
+        (&[("temporal-redirect", "https://a.test/b?c=d")], 0, false),
+        (&[("proxy-buffer-size", "16k"), ("enable-modsecurity", "false")], 2, false),
+        (&[("configuration-snippet", "deny all;")], 1, true),
+        (
+            &[
+                ("auth-url", "http://web.a.svc.cluster.local/auth"),
+                ("auth-signin", "https://$host/start?rd=$escaped_request_uri"),
+            ],
+            0,
+            false,
+        ),
+        (
+            &[("auth-url", "https://sso.test/auth"), ("auth-response-headers", "X-User, X-Email")],
+            0,
+            false,
+        ),
+        (&[("auth-url", "https://$host/oauth2/auth")], 1, true),
+        (&[("auth-type", "basic"), ("auth-secret", "missing")], 1, true),
+        (&[("auth-tls-secret", "a/ca")], 1, true),
+        (&[("whitelist-source-range", "10.0.0/8")], 1, true),
+    ] {
+        let mut world = World::new();
+        world.put(Kind::Ingress, "a/shop", ingress(annotations));
+        let actions =
+            column(&world.spec(List::Policies, "k_lb_ingressclass_80-0")["rules"], "action");
+        assert_eq!(
+            (world.run().events.len(), actions == json!([{"respond": {"status": 403}}])),
+            (event_count, is_closed),
+            "{annotations:?}"
+        );
+    }
+}
+
+#[test]
+fn a_service_keeps_its_address_until_it_gets_the_requested_one() {
+    for (requested, expected) in
+        [("192.0.2.9", "192.0.2.1"), ("typo", "192.0.2.1"), ("192.0.2.2", "192.0.2.2")]
+    {
+        let (mut world, mut service) =
+            (World::new(), balancer(json!({"loadBalancerIP": requested})));
+        service["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
+        world.put(Kind::Service, "a/db", service);
+        assert_eq!(
+            world.spec(List::VirtualServers, "k_a_db_service_80-tcp")["addresses"],
+            json!([expected])
+        );
+        assert_eq!(world.run().events.is_empty(), requested == expected);
+    }
+}
+
+fn ingress_rules(world: &World) -> Value {
+    world.spec(List::Policies, "k_lb_ingressclass_80-0")["rules"].take()
+}
+
+#[test]
+fn a_restricted_path_with_an_unsupported_regex_fails_closed() {
+    for (regex, closed) in
+        [("/admin/(?!a|b).*", "/admin/"), ("/admins?(?!a)", "/admin"), ("/a(?!a)|/b", "")]
+    {
+        let (mut world, mut admin) = (
+            World::new(),
+            ingress(&[("use-regex", "true"), ("whitelist-source-range", "10.0.0.0/8")]),
+        );
+        admin["spec"]["rules"][0]["http"]["paths"][0]["path"] = regex.into();
+        world.put(Kind::Ingress, "a/admin", admin);
+        for _attempt in 0..2 {
+            let sent = translate(&world.cluster, &world.settings, &world.memory, "")
+                .declaration(&world.settings, None);
+            for rule in 0..2 {
+                assert!(world.memory.rejections.add(
+                    &sent,
+                    &format!("/policies/1/spec/rules/{rule}/when"),
+                    "no lookaround"
+                ));
+            }
+        }
+        let rule = &ingress_rules(&world)[0];
+        assert_eq!(rule["when"]["all"][1]["path"]["regex"], format!("(?i)^{closed}"));
+        assert_eq!(rule["action"]["respond"]["status"], 500);
+    }
+}
+
+#[test]
+fn a_canary_without_pods_gets_no_requests_and_a_solver_gets_all() {
+    let (mut world, solver) = (World::new(), "cm-acme-http-solver-x");
+    world.put(
+        Kind::Service,
+        &format!("a/{solver}"),
+        json!({"spec": {"ports": [{"port": 80, "protocol": "TCP"}]}}),
+    );
+    world.put(Kind::Ingress, "a/main", ingress(&[]));
+    for (name, text, annotations) in [
+        ("a/canary", "/", &[("canary", "true"), ("canary-weight", "50")][..]),
+        ("a/solver", "/.well-known/acme-challenge/t", &[("whitelist-source-range", "10.0.0.0/8")]),
+    ] {
+        let mut object = ingress(annotations);
+        let path = &mut object["spec"]["rules"][0]["http"]["paths"][0];
+        (path["path"], path["backend"]["service"]["name"]) = (text.into(), solver.into());
+        world.put(Kind::Ingress, name, object);
+    }
+    let pools = [solver, "web"].map(|it| json!({"pool": format!("k_a_{it}_service_80-http1")}));
+    assert_eq!(column(&ingress_rules(&world), "action"), json!(pools));
+}

@@ -1,0 +1,104 @@
+//! `conformance` and `bench kubernetes`: run the Kubernetes controller against a real API server and a real node.
+
+use std::env;
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::build::{self, Profile};
+use crate::process::{self, Step};
+use crate::setup::{self, Purpose, debian, python};
+use crate::workspace;
+
+/// Programs, and their packages in conda-forge.
+const PROGRAMS: [(&str, &str); 3] =
+    [("etcd", "etcd=3.4.16"), ("kube-apiserver", SERVER), ("kube-controller-manager", SERVER)];
+const SERVER: &str = "kubernetes-server=1.34.3";
+const LAB: &str = "tests/kubernetes";
+/// The one that sees Debian's modules.
+const PYTHON: &str = "/usr/bin/python3";
+
+pub(crate) fn conformance(gateway_api: &Path, cases: &[String]) -> Result<()> {
+    ensure!(
+        gateway_api.join("conformance").is_dir(),
+        "{} has no conformance manifests; pass a checkout of kubernetes-sigs/gateway-api v1.6.1",
+        gateway_api.display()
+    );
+    let path = set_up(("helm", "kubernetes-helm=4"))?;
+    lint(&workspace::root().join(LAB))?;
+    let mut helm = Command::new("helm");
+    helm.env("PATH", &path).args([
+        "lint",
+        "--strict",
+        "--set=ballast.urls={https://lb:7443},addresses={192.0.2.1}",
+    ]);
+    process::run(helm.arg(workspace::root().join("kubernetes/chart")))?;
+    process::run(
+        script("conformance.py", Profile::Dev)?.env("PATH", path).arg(gateway_api).args(cases),
+    )
+}
+
+pub(crate) fn bench(rounds: Option<u32>, more: &[String]) -> Result<()> {
+    ensure!(!more.is_empty(), "usage: cargo xtask bench kubernetes -- GATEWAY_API_CHECKOUT");
+    let (path, rounds) =
+        (set_up(("traefik", "traefik=3.7"))?, rounds.map(|it| format!("--rounds={it}")));
+    process::run(script("bench.py", Profile::Release)?.env("PATH", path).args(rounds).args(more))
+}
+
+/// Builds the programs for a script of the lab.
+fn script(name: &str, profile: Profile) -> Result<Command> {
+    build::packages(profile, &["ballastd", "ballast-cli"])?;
+    build::controller(profile)?;
+    let mut command = Command::new(PYTHON);
+    command
+        .arg("-B")
+        .arg(workspace::root().join(LAB).join(name))
+        .env("BALLAST_BIN_DIR", profile.folder());
+    Ok(command)
+}
+
+/// Installs the programs that are not on `PATH`, and returns a `PATH` that has them all.
+fn set_up(extra: (&str, &str)) -> Result<OsString> {
+    setup::run(Purpose::Lab)?;
+    if !process::succeeds(Command::new(PYTHON).args(["-c", "import cryptography, h2, yaml"])) {
+        debian::install_packages(&["python3-cryptography", "python3-h2", "python3-yaml"])?;
+    }
+    let mut folders: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
+    for (program, package) in
+        PROGRAMS.into_iter().chain([extra]).filter(|it| process::find(it.0).is_none())
+    {
+        let root = workspace::tools_dir()?.join(package.replace('=', "-"));
+        if !root.join("bin").join(program).is_file() {
+            let micromamba = process::find("micromamba").with_context(|| {
+                format!("put {program} on PATH, or install micromamba to have it downloaded")
+            })?;
+            let step = Step::start(format!("installing {package}"));
+            process::run(
+                Command::new(micromamba)
+                    .args(["create", "-qy", "-c", "conda-forge", package, "-p"])
+                    .arg(&root),
+            )?;
+            step.done();
+        }
+        folders.push(root.join("bin"));
+    }
+    Ok(env::join_paths(folders)?)
+}
+
+fn lint(lab: &Path) -> Result<()> {
+    python::MYPY.install()?;
+    let mypy = python::MYPY.path()?;
+    for arguments in [&["check"][..], &["format", "--check"]] {
+        process::run(
+            Command::new(mypy.with_file_name("ruff"))
+                .args(arguments)
+                .arg("--no-cache")
+                .current_dir(lab),
+        )?;
+    }
+    process::run(
+        Command::new(mypy).args(["--strict", "--cache-dir=/dev/null", "."]).current_dir(lab),
+    )
+}

@@ -67,7 +67,9 @@ fn all_suites() -> Result<Vec<Suite>> {
     let listed = list_suites_of_programs()?;
     let compiling = || {
         // The console's program runs in browsers alone.
-        let programs = build::program_flags(|package| package != "ballast-admin-ui")?;
+        let programs = build::program_flags(|package| {
+            !["ballast-admin-ui", "ballast-controller"].contains(&package)
+        })?;
         compile(build::yielding_cargo("build").args(programs))
     };
     let failing_over = || early_suite("failover", listed_nextest(&listed, FAILOVER));

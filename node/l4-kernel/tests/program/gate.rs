@@ -25,7 +25,7 @@ fn send(site: &mut Site, client: &str, flags: u8, offset: i32, content: &str) ->
 }
 
 fn open_gate(site: &mut Site, flags: u32) {
-    let ebpf = site.ebpf.as_mut().expect("the program");
+    let ebpf = site.ebpf.as_mut().expect("the XDP program");
     set(ebpf, program::GATED, &[[u64::MAX; 64]]);
     let target = RangeData { address: address("192.0.2.10"), protocol: 6, port: [0, 80], zero: 0 };
     let mut targets: LpmTrie<_, _, u32> =

@@ -86,6 +86,14 @@ options:
         Private key in PEM format (up to 256 KiB); the text may also contain certificates. Write-only: it is encrypted
         at rest and never returned. If omitted in an update, the stored key is kept. Not allowed with C(acme).
     type: str
+  server_names:
+    description:
+      - >-
+        Limits the server names (SNI) that the certificate is selected for (up to 10,000). C(*.example.com) matches
+        every name that ends in C(.example.com). A name goes to the certificates that list it most specifically. If
+        empty, all names in the certificate apply, except those that another one lists.
+    type: list
+    elements: str
 """
 
 EXAMPLES = r"""

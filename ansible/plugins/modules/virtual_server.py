@@ -173,6 +173,14 @@ options:
             virtual server with no rules that match or rewrite paths always accepts them.
           - The default is C(false).
         type: bool
+      allow_encoded_slashes:
+        description:
+          - >-
+            Whether to accept C(%2F) and C(%5C) in paths that match the same rules whether or not they are decoded,
+            such as C(/api/projects/group%2Fapp). Unlike C(allow_ambiguous_paths), this does not let clients bypass
+            path conditions.
+          - The default is C(false).
+        type: bool
       body_idle_timeout_ms:
         description:
           - >-

@@ -442,6 +442,18 @@ pub const ADDED: &[Added] = &[
         pointer: "/spec/packets/server_names",
         is_used: |_| true,
     },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::Certificate,
+        pointer: "/spec/server_names",
+        is_used: |_| true,
+    },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::VirtualServer,
+        pointer: "/spec/http/allow_encoded_slashes",
+        is_used: |_| true,
+    },
     // more ADDED
 ];
 

@@ -65,7 +65,7 @@ pub struct Decision<'p, 'd, R> {
     pub(crate) subject: Subject<'d, R>,
     pub(crate) matched: &'d [u32],
     /// The position of the rule that denies the client's region.
-    denied_by: Option<u32>,
+    pub(crate) denied_by: Option<u32>,
     verdict: Verdict<'p>,
 }
 

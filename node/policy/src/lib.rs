@@ -39,6 +39,7 @@ mod key;
 mod media;
 mod parameters;
 mod pattern;
+mod slashes;
 mod split;
 mod template;
 mod value;

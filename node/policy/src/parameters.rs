@@ -68,9 +68,9 @@ impl CompiledPolicy {
 }
 
 /// A request with another path.
-struct WithPath<'a, R> {
-    request: &'a R,
-    path: &'a [u8],
+pub(crate) struct WithPath<'a, R> {
+    pub(crate) request: &'a R,
+    pub(crate) path: &'a [u8],
 }
 
 impl<R: RequestView> RequestView for WithPath<'_, R> {

@@ -66,7 +66,8 @@ reasons! {
     /// invalid `%` escape, a backslash or a `..` segment. Members might interpret such a path differently, which would
     /// bypass the rule.
     AmbiguousPath, Client, "ambiguous_path", "400",
-        "Have the client send normalized paths. If members need such paths, set `http.allow_ambiguous_paths`.";
+        "Have the client send normalized paths. If members need such paths, set `http.allow_encoded_slashes` or \
+         `http.allow_ambiguous_paths`.";
     /// The request is not valid HTTP, or uses an unsupported transfer coding.
     BadRequest, Client, "bad_request", "400, 417, 501",
         "Check `detail` in the access log for the rule that was violated.";

@@ -17,7 +17,7 @@ use crate::session::explain_write;
 const ROW_MAX_COUNT: usize = 20;
 
 pub(super) fn section(page: Page, servers: Memo<Vec<String>>) -> AnyView {
-    // An empty list has no buttons that could move, so it refreshes by itself.
+    // An empty list has no buttons that could move, so it refreshes automatically.
     let is_empty = RwSignal::new(true);
     let tick = Memo::new(move |_| is_empty.get().then(|| page.live.now_ms.get() / REFRESH_MS));
     let read = move |client: ballast_client::Client, [server, search]: Query| {

@@ -19,4 +19,5 @@ OPTIONS = {
     "ocsp_fetch": {"type": "bool"},
     "ocsp_response": {"type": "str"},
     "private_key_pem": {"type": "str", "no_log": True},
+    "server_names": {"type": "list", "elements": "str"},
 }

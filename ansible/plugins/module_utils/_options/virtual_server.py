@@ -42,6 +42,7 @@ OPTIONS = {
                 },
             },
             "allow_ambiguous_paths": {"type": "bool"},
+            "allow_encoded_slashes": {"type": "bool"},
             "body_idle_timeout_ms": {"type": "int"},
             "body_max_bytes": {"type": "int"},
             "body_min_bytes_per_s": {"type": "int"},

@@ -55,6 +55,7 @@ impl<'a, 'c, F: Fn(&str) -> Option<&'c PolicySpec>> Refusals<'a, F> {
     fn any(&mut self, server: &VirtualServerSpec) -> bool {
         server.protocol.is_http()
             && !server.http.allow_ambiguous_paths
+            && !server.http.allow_encoded_slashes
             && server.policies.iter().any(|name| {
                 if let Some(known) = self.known.get(name) {
                     return *known;

@@ -3,6 +3,7 @@
 //! Invariant: the chain and key that the cluster got by itself are changed by the next ones alone, whatever is declared.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,7 @@ use crate::message;
 use crate::pem::{self, Content};
 use crate::resource::Spec;
 use crate::spec::tls::validate_pem;
+use crate::spec::virtual_server::validate_server_names;
 use crate::validate::FieldErrors;
 
 pub mod acme;
@@ -56,6 +58,11 @@ pub struct CertificateSpec {
     /// certificate is instead reported as expiring when its renewal is overdue.
     #[serde(default = "expiry_warning_days")]
     pub expiry_warning_days: u16,
+    /// Limits the server names (SNI) that the certificate is selected for (up to 10,000). `*.example.com` matches every
+    /// name that ends in `.example.com`. A name goes to the certificates that list it most specifically. If empty, all
+    /// names in the certificate apply, except those that another one lists.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub server_names: Vec<String>,
     /// Obtains and renews the certificate automatically with ACME. If omitted, you supply the chain and key yourself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acme: Option<AcmeSource>,
@@ -78,6 +85,7 @@ impl Default for CertificateSpec {
             ocsp_response: None,
             ocsp_fetch: false,
             expiry_warning_days: expiry_warning_days(),
+            server_names: Vec::new(),
             acme: None,
             obtained: None,
         }
@@ -242,6 +250,10 @@ impl Spec for CertificateSpec {
             });
         }
         errors.range("expiry_warning_days", self.expiry_warning_days, 0, 3_650);
+        if !self.server_names.is_empty() {
+            let mut seen = BTreeSet::new();
+            validate_server_names(errors, &self.server_names, |name| seen.insert(name));
+        }
         if self.acme.is_some() {
             errors.require(
                 self.private_key_pem.is_none(),

@@ -50,6 +50,7 @@ pub use https::{ForceHttps, Hsts};
 pub use limits::{OnExcess, Priority, SourceLimits};
 pub use mode::Mode;
 pub use packets::{PacketSettings, RegionPool, SynCookies, Tunnel};
+pub(crate) use passthrough::validate_server_names;
 pub use passthrough::{NonTlsRoute, SniRoute, TlsPassthrough, UnmatchedName};
 pub use persistence::{PERSISTENCE_IDLE_MAX_S, Persistence};
 pub use persistence_cookie::{CacheableResponses, PersistenceCookie};

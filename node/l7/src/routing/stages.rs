@@ -148,7 +148,12 @@ fn check_for_rules(
         let request = HeadView::new(inbound, &lazy);
         policies.policy().parameters_skip_authentication(&request, &server.http.filters)
     };
-    if is_ambiguous(path) || (path.contains(&b';') && skips_authentication()) {
+    let is_harmless = || {
+        let lazy = LazyFacts { runner, own: OwnId::new() };
+        server.http.allow_encoded_slashes
+            && policies.policy().are_slashes_harmless(&HeadView::new(inbound, &lazy))
+    };
+    if (is_ambiguous(path) && !is_harmless()) || (path.contains(&b';') && skips_authentication()) {
         return Err(FailureReason::AmbiguousPath.into());
     }
     Ok(())

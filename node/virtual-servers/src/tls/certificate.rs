@@ -54,6 +54,8 @@ pub struct Certificate {
     name: String,
     uid: String,
     facts: LeafFacts,
+    /// In lower case.
+    pub(super) server_names: Vec<String>,
     order_fault: Option<Message>,
     expiry_warning_s: i64,
     /// Whether the cluster renews it by itself.
@@ -109,6 +111,7 @@ impl Certificate {
             name: String::new(),
             uid: String::new(),
             facts,
+            server_names: spec.server_names.iter().map(|it| it.to_ascii_lowercase()).collect(),
             order_fault,
             expiry_warning_s: spec.warning_s(),
             is_obtained: spec.obtained.is_some(),

@@ -3,7 +3,7 @@
 //! Invariant: looking one up allocates nothing and takes no longer with 10,000 certificates than with
 //! ten.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -12,6 +12,7 @@ use rustls::SignatureScheme;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
+use crate::server_names::ServerNames;
 use crate::tls::certificate::Certificate;
 
 /// The certificates of a virtual server, by name.
@@ -42,17 +43,23 @@ impl SniTable {
             exact: HashMap::with_capacity(certificates.len()),
             ..Self::default()
         };
-        for certificate in certificates {
-            for name in certificate.names() {
-                let (names, name) = match name.strip_prefix("*.") {
-                    Some(suffix) => (&mut table.wildcard, suffix),
-                    None => (&mut table.exact, name.as_str()),
-                };
-                match names.get_mut(name) {
-                    Some(choice) => choice.add(certificate),
-                    None => {
-                        names.insert(name.into(), Choice::new(certificate));
-                    }
+        let offers: Vec<_> = certificates.iter().flat_map(offers).collect();
+        let mut listed = ServerNames::default();
+        for limit in offers.iter().filter_map(|it| it.limit) {
+            listed.entry(limit).or_insert(limit);
+        }
+        for Offer { certificate, name, limit } in offers {
+            if listed.matching(name).next().copied() != limit {
+                continue;
+            }
+            let (names, name) = match name.strip_prefix("*.") {
+                Some(suffix) => (&mut table.wildcard, suffix),
+                None => (&mut table.exact, name),
+            };
+            match names.get_mut(name) {
+                Some(choice) => choice.add(certificate),
+                None => {
+                    names.insert(name.into(), Choice::new(certificate));
                 }
             }
         }
@@ -82,6 +89,33 @@ impl SniTable {
         }
         self.exact.get(name).or_else(|| self.wildcard.get(name.split_once('.')?.1))
     }
+}
+
+/// A name that a certificate can be selected for.
+struct Offer<'a> {
+    certificate: &'a Arc<Certificate>,
+    name: &'a str,
+    /// The entry in its `server_names` that allows it.
+    limit: Option<&'a str>,
+}
+
+fn offers(certificate: &Arc<Certificate>) -> Vec<Offer<'_>> {
+    let names = certificate.names().iter().map(String::as_str);
+    if certificate.server_names.is_empty() {
+        return names.map(|name| Offer { certificate, name, limit: None }).collect();
+    }
+    let wildcards: HashSet<_> = names.clone().filter_map(|it| it.strip_prefix("*.")).collect();
+    let (mut limits, mut all) = (ServerNames::default(), Vec::new());
+    for name in certificate.server_names.iter().map(String::as_str) {
+        limits.entry(name).or_insert(name);
+        if name.split_once('.').is_some_and(|(_, parent)| wildcards.contains(parent)) {
+            all.push(Offer { certificate, name, limit: Some(name) });
+        }
+    }
+    let own =
+        names.map(|name| Offer { certificate, name, limit: limits.matching(name).next().copied() });
+    all.extend(own.filter(|it| it.limit.is_some()));
+    all
 }
 
 impl Choice {

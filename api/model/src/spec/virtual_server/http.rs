@@ -94,6 +94,10 @@ pub struct HttpSettings {
     /// authentication only without its `;` parameters. If false, such requests get 400. A virtual
     /// server with no rules that match or rewrite paths always accepts them.
     pub allow_ambiguous_paths: bool,
+    /// Whether to accept `%2F` and `%5C` in paths that match the same rules whether or not they are decoded, such as
+    /// `/api/projects/group%2Fapp`. Unlike `allow_ambiguous_paths`, this does not let clients bypass path conditions.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_encoded_slashes: bool,
     /// Whether to accept and percent-encode raw non-ASCII bytes (0x80 and above) in the request URI. For `/?q=müller`,
     /// members and policies then see `%C3%BC` in place of the `ü`. If false, such requests get 400.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -180,6 +184,7 @@ impl Default for HttpSettings {
             header_max_count: 128,
             uri_max_bytes: 16 * 1024,
             allow_ambiguous_paths: false,
+            allow_encoded_slashes: false,
             escape_non_ascii: false,
             drop_invalid_headers: false,
             keep_alive: true,

@@ -195,7 +195,7 @@ impl SniRoute {
 
 /// Checks the `server_names` that something holds for. `is_new` says of each, in lower case, whether it stands
 /// nowhere before.
-pub(super) fn validate_server_names(
+pub(crate) fn validate_server_names(
     errors: &mut FieldErrors,
     names: &[String],
     mut is_new: impl FnMut(String) -> bool,

@@ -298,6 +298,28 @@ async fn a_path_that_members_may_take_for_another_does_not_pass_a_rule_by() {
     assert_eq!(site.connect().await.get("/x/..;a/admin").await.status(), 403);
 }
 
+#[tokio::test]
+async fn encoded_slashes_pass_only_if_they_change_no_match() {
+    let rules = r#"[{"name": "guard", "when": {"path": {"prefix": "/api/admin"}},
+        "action": {"respond": {"status": 403}}}]"#;
+    let (mut site, _origins) = site(rules).await;
+    site.server.http.allow_encoded_slashes = true;
+    site.apply().await;
+    let cases = [
+        (200, "/api/projects/g%2Fp /domain%5cuser /compare/a...b%2fc"),
+        (403, "/api/admin/g%2Fp"),
+        (
+            400,
+            "/api%2Fadmin /api%5Cadmin%2fx /%2Fapi/admin /api/.%2Fadmin /x/%2e.%2Fy /x..%2Fy /a;%2Fb /a%2F%00 /a%%2F /x/../y",
+        ),
+    ];
+    for (status, paths) in cases {
+        for path in paths.split(' ') {
+            assert_eq!(site.connect().await.get(path).await.status(), status, "{path}");
+        }
+    }
+}
+
 /// To many applications `_` and `-` are the same (RFC 3875 §4.1.18).
 #[tokio::test]
 async fn a_field_that_a_policy_sets_or_removes_comes_under_no_name_like_it() {

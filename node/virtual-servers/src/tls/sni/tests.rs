@@ -109,3 +109,26 @@ fn ten_thousand_certificates_are_looked_up_as_fast_as_ten_and_without_an_allocat
     // The larger table lies in slower memory; a search through it would take hundreds of times as long.
     assert!(many_us <= few_us * 4 + 200, "{few_us} µs with 10, {many_us} µs with 10,000");
 }
+
+#[test]
+fn a_name_goes_to_the_certificate_that_lists_it_most_specifically() {
+    let limited = |names: &[&str], limit: &str| {
+        let mut certificate = Arc::into_inner(certificate(names)).unwrap();
+        certificate.server_names = vec![limit.to_owned()];
+        Arc::new(certificate)
+    };
+    let all = [
+        certificate(&["shop.a.test", "www.a.test", "c.test"]),
+        limited(&["b.test", "shop.a.test", "unlisted.test"], "b.test"),
+        limited(&["*.a.test", "shop.a.test", "x.y.a.test"], "*.a.test"),
+        limited(&["*.a.test"], "shop.a.test"),
+        limited(&["other.test"], "c.test"),
+    ];
+    let table = SniTable::new(&all, UnknownName::Refuse);
+    let expected =
+        [("c.test", 0), ("b.test", 1), ("www.a.test", 2), ("x.y.a.test", 2), ("shop.a.test", 3)];
+    for (name, index) in expected {
+        assert!(Arc::ptr_eq(table.find(name).unwrap().of(ALL), &all[index]), "{name}");
+    }
+    assert!(table.find("unlisted.test").is_none());
+}

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ballast_model::diagnostic::{ServingProblem, Subject};
+use ballast_model::diagnostic::{PacketProblem, ServingProblem, Subject};
 use ballast_model::event::{Event, EventBody};
 use ballast_model::status::{ClusterStatus, NodeStatus};
 use ballast_model::{Config, Diagnostic, Kind, Message, ResourceRef, Scope, message};
@@ -106,7 +106,49 @@ pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Di
         };
         is_seen.then(|| without_hidden(scope, config, &filter, diagnostic))
     };
-    *all = std::mem::take(all).into_iter().filter_map(limit).collect();
+    *all = std::mem::take(all)
+        .into_iter()
+        .flat_map(|it| per_server(scope, config, it))
+        .filter_map(limit)
+        .collect();
+}
+
+/// Turns a problem of a node or a hidden traffic group into one for each virtual server that it affects, so that their
+/// owners see it.
+fn per_server(scope: &Scope, config: &Config, diagnostic: Diagnostic) -> Vec<Diagnostic> {
+    let names: Vec<&str> = match diagnostic.code.as_str() {
+        "packets_not_forwarded" | "served_by_workers" => {
+            let names = diagnostic.parameters.get("virtual_servers").and_then(Value::as_array);
+            let one = |name: &Value| {
+                let mut single = diagnostic.clone();
+                single.parameters.insert("virtual_servers".into(), vec![name.clone()].into());
+                single.read::<PacketProblem>().map(Diagnostic::from)
+            };
+            return names.into_iter().flatten().filter_map(one).collect();
+        }
+        "group_unowned" => {
+            let group =
+                diagnostic.resource.as_ref().and_then(|it| config.traffic_groups.get(&it.name));
+            let Some(group) = group.filter(|it| !scope.sees(&it.labels)) else {
+                return vec![diagnostic];
+            };
+            let servers = config.virtual_servers.iter().filter(|server| {
+                server.spec.enabled
+                    && group
+                        .spec
+                        .addresses
+                        .iter()
+                        .any(|it| server.spec.addresses.contains(&it.address))
+            });
+            servers.map(|it| it.name.as_str()).collect()
+        }
+        _ => return vec![diagnostic],
+    };
+    let about = |name| Diagnostic {
+        resource: Some(Subject::new(Kind::VirtualServer, name)),
+        ..diagnostic.clone()
+    };
+    names.into_iter().map(about).collect()
 }
 
 /// A problem of a visible resource. If it also names a hidden one, its code and severity stay and its details go.

@@ -7,3 +7,32 @@ fn a_label_is_found_wherever_it_stands_and_never_within_a_value() {
     assert_eq!(value_of("a{member=\"x,pool=\\\"p\\\"\"} 1\n", "pool"), None);
     assert_eq!(value_of("a 1\n", "pool"), None);
 }
+
+#[test]
+fn owners_see_outages_that_a_node_or_a_hidden_group_causes() {
+    use ballast_model::diagnostic::HaProblem;
+    use serde_json::json;
+
+    let stored = |name: &str, spec: &Value| json!({"name": name, "labels": {"team": name}, "spec": spec, "uid": name, "revision": 1, "created_at_ms": 1, "updated_at_ms": 1});
+    let server = |port: u16| json!({"protocol": "tcp", "addresses": ["192.0.2.1"], "ports": [port], "pool": "web"});
+    let group = json!({"virtual_router_id": 1, "addresses": [{"address": "192.0.2.1"}]});
+    let config = json!({
+        "virtual_servers": [stored("own", &server(1)), stored("secret", &server(2))],
+        "traffic_groups": [stored("secret", &group)],
+    });
+    let mut all = vec![
+        PacketProblem::NotForwarded {
+            virtual_servers: vec!["own".into(), "secret".into()],
+            nodes: vec!["lb".into()],
+            error: "no XDP".into(),
+        }
+        .into(),
+        HaProblem::GroupUnowned { group: "secret".into(), nodes: Vec::new() }.into(),
+    ];
+    let scope = serde_json::from_value(json!(["team=own"])).unwrap();
+    limit_diagnostics(&scope, &serde_json::from_value(config).unwrap(), &mut all);
+    let seen: Vec<_> =
+        all.iter().map(|it| (&it.code[..], &it.resource.as_ref().unwrap().name[..])).collect();
+    assert_eq!(seen, [("packets_not_forwarded", "own"), ("group_unowned", "own")]);
+    assert!(!format!("{all:?}").contains("secret"), "{all:?}");
+}

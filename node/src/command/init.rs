@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
-use ballast_raft_store::identity::{self, InitOptions, InitReport};
+use ballast_raft_store::identity::{self, IdentityError, InitOptions, InitReport};
 use clap::Args;
 
 use crate::account;
@@ -18,6 +18,9 @@ pub(crate) struct Arguments {
     /// Name of the new cluster
     #[arg(long)]
     cluster_name: String,
+    /// Do nothing if the node already has state
+    #[arg(long, conflicts_with = "json")]
+    if_needed: bool,
     /// Print the result as a JSON object
     #[arg(long)]
     json: bool,
@@ -25,6 +28,13 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     let config = NodeConfig::read(&arguments.config)?;
+    // A quarantined store counts as state: a new, empty cluster must not take its place unnoticed.
+    if arguments.if_needed
+        && !matches!(identity::load(&config.state_dir), Err(IdentityError::Missing { .. }))
+    {
+        println!("{} already contains a node's state", config.state_dir.display());
+        return Ok(());
+    }
     let options = InitOptions {
         cluster_name: arguments.cluster_name.clone(),
         node_name: config.name.clone(),
@@ -65,3 +75,6 @@ fn as_json(report: &InitReport) -> serde_json::Value {
         "node_id": report.node_id,
     })
 }
+
+#[cfg(test)]
+mod tests;

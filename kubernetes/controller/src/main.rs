@@ -2,12 +2,19 @@
 //!
 //! ```text
 //! watch ─► Cluster ─► translate ─► sync: Ballast's API ─► report: statuses and events
+//!                         ▲
+//!                      observe: Ballast's status
 //! ```
 //! Invariant: nothing is applied before every kind has been listed, and a failed watch changes nothing.
 
 #![forbid(unsafe_code)]
 
+mod health;
+mod lease;
+mod nodes;
+mod observe;
 mod options;
+mod reconcile;
 mod report;
 mod sync;
 mod watch;
@@ -15,20 +22,20 @@ mod watch;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ballast_kubernetes::Kind;
+use ballast_kubernetes::{Kind, Problems};
 use clap::Parser;
+use futures_util::future::OptionFuture;
+use k8s_openapi::jiff::Timestamp;
 use kube::api::{ApiResource, GroupVersionKind};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, timeout_at};
 use tracing_subscriber::EnvFilter;
 
 use crate::options::Options;
 
-/// How often edits made in Ballast are overwritten, and refused settings are tried again.
-const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-#[tokio::main(flavor = "current_thread")]
+// Translations block the main thread, so watches, probes and status updates have their own.
+#[tokio::main(worker_threads = 1)]
 async fn main() -> Result<()> {
     let options = Options::parse();
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| "info,kube=off".into());
@@ -37,46 +44,38 @@ async fn main() -> Result<()> {
         .with_ansi(false)
         .with_writer(std::io::stderr)
         .init();
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        result = run(&options) => result,
-        _ = terminate.recv() => Ok(()),
+    let (mut terminate, mut interrupt) =
+        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let (settings, nodes) = (options.settings()?, nodes::Nodes::new(&options)?);
+    let (client, health) = (connect().await?, health::Shared::default());
+    if let Some(address) = options.listen {
+        health::serve(address, health.clone()).await?;
     }
+    let election = options.lease.as_ref().map(|name| lease::Election::new(client.clone(), name));
+    let (observations, observed) = tokio::sync::watch::channel(Ok(Problems::default()));
+    let reconcile = async {
+        let mut reconciler =
+            reconcile::Reconciler::new(settings.clone(), client, observed, health.clone()).await;
+        reconciler.run(&options, election.as_ref()).await
+    };
+    let result = tokio::select! {
+        result = reconcile => result,
+        never = observe::run(nodes, &settings, &health, observations) => never,
+        Some(never) = OptionFuture::from(election.as_ref().map(|it| it.run(&health))) => never,
+        _ = terminate.recv() => Ok(()),
+        _ = interrupt.recv() => Ok(()),
+    };
+    OptionFuture::from(election.as_ref().map(lease::Election::resign)).await;
+    result
 }
 
-async fn run(options: &Options) -> Result<()> {
-    let mut ballast = sync::Ballast::new(options)?;
-    let client = kube::Client::try_default()
+async fn connect() -> Result<kube::Client> {
+    let mut config = kube::Config::infer()
         .await
         .context("cannot configure the Kubernetes client; set KUBECONFIG")?;
-    let (mut watched, reports) =
-        (watch::Watched::start(&client, options.node_ports).await, report::start(client));
-    let (mut resync_at, mut failure) = (Instant::now(), None);
-    loop {
-        if Instant::now() >= resync_at {
-            ballast.forget();
-            resync_at = Instant::now() + RESYNC_INTERVAL;
-        }
-        match ballast.sync(&watched.cluster).await {
-            Ok(report) => {
-                reports.send_replace(report);
-                if failure.take().is_some() {
-                    tracing::info!("Ballast is up to date again");
-                }
-            }
-            Err(error) => {
-                let text = format!("{error:#}");
-                if failure.replace(text.clone()).is_none_or(|last| last != text) {
-                    tracing::error!(
-                        "cannot update Ballast, which keeps its last configuration: {text}"
-                    );
-                }
-                tokio::time::sleep(RETRY_INTERVAL).await;
-                resync_at = Instant::now();
-            }
-        }
-        let _due = timeout_at(resync_at, watched.changed()).await;
-    }
+    config.connect_timeout = Some(Duration::from_secs(3));
+    config.read_timeout = Some(Duration::from_secs(u64::from(watch::TIMEOUT_S) + 10));
+    Ok(config.try_into()?)
 }
 
 fn api_resource(kind: Kind) -> ApiResource {
@@ -84,9 +83,6 @@ fn api_resource(kind: Kind) -> ApiResource {
     ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, name), plural)
 }
 
-/// In RFC 3339 format.
-fn now() -> String {
-    k8s_openapi::jiff::Timestamp::from_second(ballast_clock::since_epoch().as_secs().cast_signed())
-        .unwrap_or_default()
-        .to_string()
+fn now() -> Timestamp {
+    Timestamp::from_second(ballast_clock::since_epoch().as_secs().cast_signed()).unwrap_or_default()
 }

@@ -1,5 +1,7 @@
 //! The command line.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -44,6 +46,12 @@ pub(crate) struct Options {
     /// Link from the console to a dashboard, with {plural}, {namespace} and {name}
     #[arg(long)]
     source_url: Option<String>,
+    /// Elect a leader with this Lease, so that several replicas can run
+    #[arg(long)]
+    pub(crate) lease: Option<String>,
+    /// Serve /healthz, /readyz and /metrics on this address, such as [::]:8080
+    #[arg(long)]
+    pub(crate) listen: Option<SocketAddr>,
 }
 
 impl Options {
@@ -61,7 +69,9 @@ impl Options {
         Ok(Settings {
             name: self.name.clone(),
             class: self.controller_name.clone(),
-            addresses: ranges.collect::<Result<Vec<_>>>()?.concat(),
+            addresses: BTreeSet::from_iter(ranges.collect::<Result<Vec<_>>>()?.concat())
+                .into_iter()
+                .collect(),
             uses_node_ports: self.node_ports,
             is_default_load_balancer: self.default_load_balancer,
             source_url: self.source_url.clone(),

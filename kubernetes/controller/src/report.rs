@@ -87,7 +87,8 @@ async fn write_event(client: &kube::Client, Event { id, uid, reason, message }: 
         },
     }));
     (event.metadata.name, event.metadata.generate_name) = (None, Some("ballast-".into()));
-    let created = Api::namespaced_with(client.clone(), &id.namespace, &events)
+    let namespace = if id.namespace.is_empty() { "default" } else { &id.namespace };
+    let created = Api::namespaced_with(client.clone(), namespace, &events)
         .create(&PostParams::default(), &event)
         .await;
     created.inspect_err(|error| tracing::warn!("cannot create an event for {id}: {error}")).is_ok()

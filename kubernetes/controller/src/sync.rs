@@ -1,45 +1,46 @@
 //! Applies translations to Ballast, each as one atomic change.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
 
-use anyhow::{Result, anyhow, bail};
-use ballast_client::{ApplyOptions, Client, ClientError};
-use ballast_kubernetes::{CONTROLLER, Cluster, Memory, Output, Rejections, Settings, translate};
-use ballast_model::VirtualServerSpec;
+use anyhow::{Result, bail};
+use ballast_client::{ApplyOptions, ClientError};
+use ballast_kubernetes::{
+    CONTROLLER, Cluster, Id, Memory, Output, Problems, Rejections, Settings, translate,
+};
+use ballast_model::resource::Labels;
+use ballast_model::{CertificateSpec, VirtualServerSpec};
 use serde_json::Value;
 
-use crate::options::{self, Options};
+use crate::health;
+use crate::nodes::Nodes;
+use crate::options::Options;
 use crate::report::Report;
 
 /// Ballast reports some kinds of error one at a time.
 const ATTEMPT_MAX_COUNT: usize = 1_000;
 
+/// The state of one term as leader.
 pub(crate) struct Ballast {
-    /// The first one is in use.
-    nodes: Vec<Client>,
-    token_file: PathBuf,
+    nodes: Nodes,
     settings: Settings,
+    health: health::Shared,
     memory: Memory,
     /// What Ballast is known to have.
     applied: Option<Output>,
-    are_addresses_checked: bool,
+    is_loaded: bool,
+    may_reassign: bool,
 }
 
 impl Ballast {
-    pub(crate) fn new(options: &Options) -> Result<Self> {
-        options::read(&options.token_file)?;
-        let nodes = options
-            .url
-            .iter()
-            .map(|url| Ok(Client::builder(url).trust(options.trust()?).build()?));
-        let (nodes, token_file) = (nodes.collect::<Result<_>>()?, options.token_file.clone());
+    pub(crate) fn new(options: &Options, health: health::Shared) -> Result<Self> {
         Ok(Self {
-            nodes,
-            token_file,
+            nodes: Nodes::new(options)?,
             settings: options.settings()?,
+            health,
             memory: Memory::default(),
             applied: None,
-            are_addresses_checked: options.reassign_addresses,
+            is_loaded: false,
+            may_reassign: options.reassign_addresses,
         })
     }
 
@@ -49,17 +50,24 @@ impl Ballast {
     }
 
     /// Returns what to tell Kubernetes, now that Ballast has the configuration.
-    pub(crate) async fn sync(&mut self, cluster: &Cluster) -> Result<Report> {
-        if !self.are_addresses_checked {
-            self.check_addresses().await?;
-            self.are_addresses_checked = true;
+    pub(crate) async fn sync(&mut self, cluster: &Cluster, problems: Problems) -> Result<Report> {
+        if !self.is_loaded {
+            self.load().await?;
+            self.is_loaded = true;
         }
+        self.memory.problems = problems;
         for _ in 0..ATTEMPT_MAX_COUNT {
-            let mut output = translate(cluster, &self.settings, &self.memory, &crate::now());
+            let mut output =
+                translate(cluster, &self.settings, &self.memory, &crate::now().to_string());
             if self.applied.as_ref().is_some_and(|it| it.resources == output.resources)
                 || self.apply(&output).await?
             {
-                self.memory.addresses = std::mem::take(&mut output.addresses);
+                self.memory.commit(&output);
+                self.health.send_modify(|it| {
+                    it.warning_count = output.events.len();
+                    it.free_address_count = self.settings.addresses.len()
+                        - output.addresses.values().flatten().collect::<BTreeSet<_>>().len();
+                });
                 let report =
                     (std::mem::take(&mut output.statuses), std::mem::take(&mut output.events));
                 self.applied = Some(output);
@@ -69,23 +77,33 @@ impl Ballast {
         bail!("too many objects are invalid")
     }
 
-    /// A typo in `--addresses` must not renumber every site.
-    async fn check_addresses(&mut self) -> Result<()> {
-        self.nodes[0].set_bearer(Some(options::read(&self.token_file)?));
-        let listed = self.nodes[0].list_all::<VirtualServerSpec>().await;
-        let servers = listed.inspect_err(|_| self.nodes.rotate_left(1))?;
-        for server in
-            servers.iter().filter(|it| it.labels.get(CONTROLLER) == Some(&self.settings.name))
-        {
-            if let Some(address) =
-                server.spec.addresses.iter().find(|it| !self.settings.addresses.contains(it))
+    /// Continues with the addresses and certificates that the previous leader has left.
+    async fn load(&mut self) -> Result<()> {
+        let is_own = |labels: &Labels| labels.get(CONTROLLER) == Some(&self.settings.name);
+        let servers = self.nodes.call(async |it| it.list_all::<VirtualServerSpec>().await).await?;
+        for server in servers.into_iter().filter(|it| is_own(&it.labels)) {
+            let Some(id) = Id::from_description(&server.description) else { continue };
+            // A typo in `--addresses` must not renumber every site.
+            if let Some(address) = server
+                .spec
+                .addresses
+                .iter()
+                .find(|it| !self.may_reassign && !self.settings.addresses.contains(it))
             {
                 bail!(
-                    "{} has the address {address}, which is not in --addresses; add it, or pass --reassign-addresses",
-                    server.description
+                    "{id} has the address {address}, which is not in --addresses; add it, or pass --reassign-addresses"
                 );
             }
+            self.memory.servers.insert(server.name, serde_json::to_value(&server.spec)?);
+            self.memory.addresses.insert(id, server.spec.addresses);
         }
+        let certificates =
+            self.nodes.call(async |it| it.list_all::<CertificateSpec>().await).await?;
+        self.memory.chains = certificates
+            .into_iter()
+            .filter(|it| is_own(&it.labels))
+            .map(|it| (it.name, it.spec.chain_pem))
+            .collect();
         Ok(())
     }
 
@@ -102,34 +120,35 @@ impl Ballast {
         options.allow_empty = is_complete;
         (options.plan.prune, options.plan.label) =
             (is_complete, is_complete.then(|| (CONTROLLER.to_owned(), self.settings.name.clone())));
-        // Kubernetes replaces the file when the token is rotated.
-        self.nodes[0].set_bearer(Some(options::read(&self.token_file)?));
-        let Err(error) = self.nodes[0].apply_as::<Value>(&declaration, &options).await else {
+        let Err(error) =
+            self.nodes.call(async |it| it.apply_as::<Value>(&declaration, &options).await).await
+        else {
+            self.health.send_modify(|it| it.change_count += 1);
             return Ok(true);
         };
-        if error.problem().is_some() && !is_complete {
+        let Some(problem) = error.downcast_ref().and_then(ClientError::problem) else {
+            return Err(error);
+        };
+        if !is_complete {
             // The cause may be in a resource that was not sent, or that someone has deleted.
             self.applied = None;
             return Ok(false);
         }
-        if self.learn(&declaration, &error) {
-            return Ok(false);
+        let mut has_learned = false;
+        // A token with the wrong scope is no object's fault.
+        for fault in problem.errors.iter().filter(|it| it.code != "outside_scope") {
+            tracing::debug!(resource = ?fault.resource, "{} {}", fault.pointer, fault.message);
+            if self.memory.rejections.add(&declaration, &fault.pointer, &fault.message) {
+                has_learned = true;
+                if fault.code.ends_with("_conflict") {
+                    self.memory.rejections.add_conflict(&declaration, &fault.pointer);
+                }
+            }
         }
-        self.nodes.rotate_left(1);
-        if error.problem().is_some_and(|it| (400..500).contains(&it.status)) {
-            bail!(
-                "{error} (the token needs the role editor and the scope {CONTROLLER}={})",
-                self.settings.name
-            );
+        match problem.errors.first() {
+            _ if has_learned => Ok(false),
+            Some(fault) => bail!("{error}: {} {}", fault.pointer, fault.message),
+            None => Err(error),
         }
-        Err(anyhow!(error))
-    }
-
-    fn learn(&mut self, declaration: &Value, error: &ClientError) -> bool {
-        let faults = error.problem().into_iter().flat_map(|problem| &problem.errors);
-        let new = faults.filter(|fault| {
-            self.memory.rejections.add(declaration, &fault.pointer, &fault.message)
-        });
-        new.inspect(|fault| tracing::debug!(resource = ?fault.resource, "{} {}", fault.pointer, fault.message)).count() > 0
     }
 }

@@ -1,7 +1,7 @@
 //! Keeps a copy of the Kubernetes objects.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ballast_kubernetes::{Cluster, Id, Kind};
 use futures_util::StreamExt;
@@ -10,6 +10,10 @@ use kube::runtime::watcher::{self, Event};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
+use crate::health;
+
+/// Watches are renewed this often, which reveals an API server that has silently failed.
+pub(crate) const TIMEOUT_S: u32 = 20;
 const QUEUE_MAX_COUNT: usize = 4_096;
 /// How often a missing CRD is looked for.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
@@ -29,7 +33,11 @@ pub(crate) struct Watched {
 
 impl Watched {
     /// Returns once all kinds have been listed.
-    pub(crate) async fn start(client: &kube::Client, needs_nodes: bool) -> Self {
+    pub(crate) async fn start(
+        client: &kube::Client,
+        needs_nodes: bool,
+        health: &health::Shared,
+    ) -> Self {
         let unlisted: BTreeSet<_> =
             Kind::ALL.iter().copied().filter(|it| needs_nodes || *it != Kind::Node).collect();
         let (sender, changes) = mpsc::channel(QUEUE_MAX_COUNT);
@@ -38,12 +46,14 @@ impl Watched {
                 Api::all_with(client.clone(), &crate::api_resource(*kind)),
                 *kind,
                 sender.clone(),
+                health.clone(),
             ));
         }
         let mut watched = Self { cluster: Cluster::default(), changes, unlisted };
         while !watched.unlisted.is_empty() {
             watched.changed().await;
         }
+        health.send_modify(|it| it.is_listed = true);
         tracing::info!("all Kubernetes objects are listed");
         watched
     }
@@ -60,7 +70,7 @@ impl Watched {
                         tracing::warn!("cannot read {id}: {error}");
                     }
                 }
-                Change::Delete(id) => self.cluster.retain(kind, |it| *it != id),
+                Change::Delete(id) => self.cluster.remove(&id),
                 Change::Listed(ids) => {
                     self.cluster.retain(kind, |it| ids.contains(it));
                     self.unlisted.remove(&kind);
@@ -74,11 +84,14 @@ async fn watch(
     api: Api<DynamicObject>,
     kind: Kind,
     changes: mpsc::Sender<(Kind, Change)>,
+    health: health::Shared,
 ) -> Option<()> {
     let field_selector = (kind == Kind::Secret).then(|| "type!=helm.sh/release.v1".to_owned());
-    let mut events =
-        watcher::watcher(api, watcher::Config { field_selector, ..watcher::Config::default() })
-            .boxed();
+    let mut events = watcher::watcher(
+        api,
+        watcher::Config { field_selector, timeout: Some(TIMEOUT_S), ..watcher::Config::default() },
+    )
+    .boxed();
     let (mut listed, mut was_listed, mut is_failing) = (BTreeSet::new(), false, false);
     let to_json = |mut object: DynamicObject| {
         object.metadata.managed_fields = None;
@@ -108,7 +121,10 @@ async fn watch(
                 tracing::warn!("{kind:?} {} is not installed", kind.api()[1]);
                 Change::Listed(BTreeSet::new())
             }
+            // The version has been compacted, and the watcher lists again.
+            Err(watcher::Error::WatchError(status)) if status.code == 410 => continue,
             Err(error) => {
+                health.send_modify(|it| it.kubernetes_failed_at = Some(Instant::now()));
                 if !std::mem::replace(&mut is_failing, true) {
                     tracing::warn!("cannot watch {kind:?}, will retry: {error}");
                 }

@@ -2,13 +2,14 @@
 //!
 //! Invariant: an object keeps its addresses until it asks for others. No request takes an address away.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ipnet::{IpAddrRange, IpNet, Ipv4AddrRange, Ipv6AddrRange};
 use serde_json::Value;
 
 use crate::cluster::items;
+use crate::objects::Port;
 use crate::{Context, Fault, Id, Kind};
 
 const RANGE_MAX_COUNT: usize = 4_096;
@@ -22,6 +23,8 @@ pub(crate) struct Claim<'a> {
     pub(crate) held: Vec<IpAddr>,
     /// `IPv4` or `IPv6`. If empty, it gets one address of each configured family.
     pub(crate) families: &'a [String],
+    /// Services with the same key and different ports can have the same address.
+    pub(crate) sharing: Option<(&'a String, &'a [Port])>,
 }
 
 /// Expands an address, a network, or a range such as `192.0.2.10-192.0.2.19`.
@@ -81,48 +84,77 @@ pub(crate) fn unassigned(is_requested: bool) -> Fault {
     }
 }
 
-pub(crate) fn assign(cx: &mut Context<'_>, claims: &[Claim<'_>]) {
-    enum Round {
-        Remembered,
-        Held,
-        Requested,
-        Any,
+/// The holders of each configured address.
+struct Ledger<'c, 'a>(BTreeMap<IpAddr, Vec<&'c Claim<'a>>>);
+
+impl<'c, 'a> Ledger<'c, 'a> {
+    fn is_available(&self, claim: &Claim<'_>, address: &IpAddr) -> bool {
+        let can_share = |other: &&Claim<'_>| {
+            other.id == claim.id
+                || claim.sharing.zip(other.sharing).is_some_and(|(a, b)| {
+                    a.0 == b.0
+                        && !a.1.iter().any(|a| {
+                            b.1.iter().any(|b| (a.port, &a.protocol) == (b.port, &b.protocol))
+                        })
+                })
+        };
+        self.0.get(address).is_some_and(|holders| holders.iter().all(can_share))
     }
-    let mut free: BTreeSet<IpAddr> = cx.settings.addresses.iter().copied().collect();
-    for round in [Round::Remembered, Round::Held, Round::Requested, Round::Any] {
-        for claim in claims {
-            if let Some(held) = cx.out.addresses.get_mut(claim.id) {
-                let is_available = |it| free.contains(it) || held.contains(it);
-                if matches!(round, Round::Requested)
-                    && !claim.requested.is_empty()
-                    && claim.requested.iter().all(is_available)
-                {
-                    free.extend(std::mem::replace(held, claim.requested.clone()));
-                    held.retain(|it| free.remove(it));
-                }
-                continue;
-            }
-            let mut wanted = match round {
-                Round::Remembered => cx.memory.addresses.get(claim.id).cloned().unwrap_or_default(),
-                Round::Held => claim.held.clone(),
-                Round::Requested => claim.requested.clone(),
-                Round::Any => {
-                    let families = ["IPv4", "IPv6"].into_iter().filter(|name| {
-                        claim.families.is_empty() || claim.families.iter().any(|it| it == name)
-                    });
-                    families
-                        .filter_map(|name| free.iter().find(|it| family(it) == name))
-                        .copied()
-                        .collect()
-                }
-            };
-            // A Service keeps its addresses until it gets the requested ones. A Gateway must report that it has none.
-            let keeps = claim.id.kind == Kind::Service && !matches!(round, Round::Any);
-            let fits = keeps || claim.requested.is_empty() || claim.requested == wanted;
-            if fits && !wanted.is_empty() && wanted.iter().all(|it| free.contains(it)) {
-                wanted.retain(|it| free.remove(it));
-                cx.out.addresses.insert(claim.id.clone(), wanted);
-            }
+
+    /// Replaces the addresses of a claim, if all of the new ones are available.
+    fn take(&mut self, cx: &mut Context<'_>, claim: &'c Claim<'a>, mut wanted: Vec<IpAddr>) {
+        if wanted.is_empty() || !wanted.iter().all(|it| self.is_available(claim, it)) {
+            return;
         }
+        wanted.dedup();
+        for old in cx.out.addresses.insert(claim.id.clone(), wanted.clone()).unwrap_or_default() {
+            self.0.entry(old).or_default().retain(|it| it.id != claim.id);
+        }
+        wanted.into_iter().for_each(|it| self.0.entry(it).or_default().push(claim));
+    }
+
+    /// The lowest address of a family, preferring one that works and then one that is shared.
+    fn choose(&self, cx: &Context<'_>, claim: &Claim<'_>, name: &str) -> Option<IpAddr> {
+        let is_suspect = |it| {
+            cx.memory.rejections.avoids(claim.id, it) || cx.memory.problems.unrouted.contains(it)
+        };
+        let available =
+            self.0.iter().filter(|it| family(it.0) == name && self.is_available(claim, it.0));
+        available
+            .min_by_key(|(address, holders)| (is_suspect(address), holders.is_empty()))
+            .map(|it| *it.0)
+    }
+}
+
+pub(crate) fn assign(cx: &mut Context<'_>, claims: &[Claim<'_>]) {
+    let mut ledger = Ledger(cx.settings.addresses.iter().map(|it| (*it, Vec::new())).collect());
+    let remembered = claims.iter().filter_map(|it| Some((it, cx.memory.addresses.get(it.id)?)));
+    for (claim, had) in remembered.chain(claims.iter().map(|it| (it, &it.held))) {
+        // A Gateway must report that it lacks the requested addresses. Others keep theirs until they get them.
+        let keeps =
+            claim.id.kind != Kind::Gateway || claim.requested.is_empty() || claim.requested == *had;
+        if keeps && !cx.out.addresses.contains_key(claim.id) {
+            ledger.take(
+                cx,
+                claim,
+                had.iter().copied().filter(|it| ledger.0.contains_key(it)).collect(),
+            );
+        }
+    }
+    for claim in claims {
+        ledger.take(cx, claim, claim.requested.clone());
+    }
+    for claim in claims.iter().filter(|it| it.requested.is_empty()) {
+        let held = cx.out.addresses.get(claim.id).map_or(&[][..], Vec::as_slice);
+        let families = ["IPv4", "IPv6"]
+            .into_iter()
+            .filter(|name| claim.families.is_empty() || claim.families.iter().any(|it| it == name));
+        let wanted = families.filter_map(|name| {
+            held.iter()
+                .copied()
+                .find(|it| family(it) == name)
+                .or_else(|| ledger.choose(cx, claim, name))
+        });
+        ledger.take(cx, claim, wanted.collect());
     }
 }

@@ -71,6 +71,8 @@ impl<'a> Context<'a> {
         if self.out.resources.contains_key(&key) {
             return Ok(key.1);
         }
+        self.report_problems(&key, id);
+        spec["outlier_ejection"] = ejection();
         spec["members"] = to_json(self.members(backend));
         self.put(List::Pools, id, &part, spec).map_err(|why| Fault("UnsupportedValue", why))
     }
@@ -100,8 +102,13 @@ impl<'a> Context<'a> {
         let members = shares.into_iter().map(|(address, share)| {
             (address, (share / largest * f64::from(WEIGHT_MAX)).ceil() as u32)
         });
-        self.put(List::Pools, source, "", json!({"members": to_json(members.collect())}))
-            .map_err(|why| Fault("UnsupportedValue", why))
+        self.put(
+            List::Pools,
+            source,
+            "",
+            json!({"members": to_json(members.collect()), "outlier_ejection": ejection()}),
+        )
+        .map_err(|why| Fault("UnsupportedValue", why))
     }
 
     fn members(&self, Backend { service, port }: Backend<'_>) -> Members {
@@ -147,6 +154,11 @@ impl<'a> Context<'a> {
         };
         self.cluster.nodes.values().filter_map(member).collect()
     }
+}
+
+/// Kubernetes takes about a minute to remove the pods of a failed node.
+fn ejection() -> Value {
+    json!({"base_ejection_ms": 5_000, "max_ejection_ms": 30_000, "max_ejected_percent": 50, "success_rate_deviations_percent": 0})
 }
 
 fn is_ready(endpoint: &Endpoint) -> bool {

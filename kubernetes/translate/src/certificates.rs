@@ -5,7 +5,18 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use crate::objects::Reference;
+use crate::output::local_name;
 use crate::{Context, Fault, Id, Kind, List};
+
+/// One reference to a Secret. Each gets its own certificate resource, limited to its hosts, so that other names in the
+/// certificate cannot displace another team's.
+#[derive(Clone, Copy)]
+pub(crate) struct Usage<'a> {
+    pub(crate) user: &'a Id,
+    /// Tells the references of one user apart.
+    pub(crate) part: &'a str,
+    pub(crate) hosts: &'a [&'a str],
+}
 
 impl Context<'_> {
     pub(crate) fn secret_text(&self, secret: &Id, key: &str) -> Option<String> {
@@ -17,26 +28,46 @@ impl Context<'_> {
     pub(crate) fn certificate(
         &mut self,
         secret: &Id,
+        Usage { user, part, hosts }: Usage<'_>,
         reason: &'static str,
     ) -> Result<String, Fault> {
-        let field = |key| self.secret_text(secret, key);
-        let missing = || {
-            Fault(
-                reason,
-                format!("{secret} does not exist, or has no PEM data in tls.crt and tls.key"),
-            )
+        if !self.cluster.data.contains_key(secret) {
+            return Err(Fault(reason, format!("{secret} does not exist")));
+        }
+        let names = (!hosts.is_empty() && !hosts.contains(&"")).then_some(hosts);
+        let part = local_name(user, part);
+        let field = |key| self.secret_text(secret, key).filter(|it| !it.is_empty());
+        let current = match field("tls.crt").zip(field("tls.key")) {
+            Some((chain, key)) => self.put(
+                List::Certificates,
+                secret,
+                &part,
+                json!({"chain_pem": chain, "private_key_pem": key, "server_names": names}),
+            ),
+            None => Err(format!("{secret} has no PEM data in tls.crt and tls.key")),
         };
-        let (chain, key) = field("tls.crt")
-            .zip(field("tls.key"))
-            .filter(|it| !it.0.is_empty() && !it.1.is_empty())
-            .ok_or_else(missing)?;
-        self.put(
-            List::Certificates,
-            secret,
-            "",
-            json!({"chain_pem": chain, "private_key_pem": key}),
-        )
-        .map_err(|why| Fault(reason, why))
+        let name = current.or_else(|why| {
+            // Ballast keeps its private key if none is sent.
+            let kept = self.memory.chains.get(&self.name(secret, &part)).and_then(|chain| {
+                self.put(
+                    List::Certificates,
+                    secret,
+                    &part,
+                    json!({"chain_pem": chain, "server_names": names}),
+                )
+                .ok()
+            });
+            if kept.is_some() {
+                self.warn(
+                    user,
+                    Fault(reason, format!("{why}; the previous certificate stays in use")),
+                );
+            }
+            kept.ok_or(Fault(reason, why))
+        })?;
+        let key = (List::Certificates, name);
+        self.report_problems(&key, user);
+        Ok(key.1)
     }
 
     /// The PEM of the valid references, and the first invalid one. `reason` is for a reference to another kind.

@@ -45,6 +45,13 @@ macro_rules! kinds {
                 Ok(())
             }
 
+            /// Removes an object.
+            pub fn remove(&mut self, id: &Id) {
+                match id.kind {
+                    $(Kind::$Kind => drop(self.$table.remove(id))),*
+                }
+            }
+
             /// Removes the objects of a kind that `keep` rejects.
             pub fn retain(&mut self, kind: Kind, keep: impl Fn(&Id) -> bool) {
                 match kind {
@@ -99,6 +106,13 @@ impl Id {
         Self { kind, namespace: namespace.into(), name: name.into() }
     }
 
+    /// Reads the description of a resource that the controller has created.
+    pub fn from_description(text: &str) -> Option<Self> {
+        let (kind, path) = text.strip_prefix("Kubernetes ")?.split_once(' ')?;
+        let (namespace, name) = path.split_once('/').unwrap_or(("", path));
+        Some(Self::new(*Kind::ALL.iter().find(|it| it.api()[2] == kind)?, namespace, name))
+    }
+
     /// Reads an object's metadata.
     pub fn of(kind: Kind, object: &Value) -> Self {
         let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default();
@@ -124,7 +138,9 @@ impl<S: DeserializeOwned> Object<S> {
     fn read(id: Id, mut object: Value) -> serde_json::Result<Self> {
         remove_nulls(&mut object);
         if let Some(data) = object.get_mut("data").and_then(Value::as_object_mut) {
-            data.retain(|key, _| ["auth", "ca.crt", "tls.crt", "tls.key"].contains(&key.as_str()));
+            data.retain(|key, _| {
+                ["auth", "ca.crl", "ca.crt", "tls.crt", "tls.key"].contains(&key.as_str())
+            });
         }
         let mut metadata = Metadata::deserialize(&object["metadata"])?;
         metadata.annotations.remove("kubectl.kubernetes.io/last-applied-configuration");

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use self::listeners::Listener;
 use crate::addresses::{self, Claim};
+use crate::certificates::Usage;
 use crate::cluster::{Object, oldest_first};
 use crate::objects::{Gateway, ListenerSet};
 use crate::rules::Broken;
@@ -80,6 +81,7 @@ pub(crate) fn claim(gateway: &Object<Gateway>) -> Result<Claim<'_>, Fault> {
         requested,
         held: addresses::in_status(&gateway.status["addresses"], "value"),
         families: &[],
+        sharing: None,
     })
 }
 
@@ -127,7 +129,11 @@ fn site<'a>(
     }
     let client_certificate = spec.tls.backend.client_certificate_ref.as_ref().map(|reference| {
         let reason = "InvalidClientCertificateRef";
-        cx.certificate(&cx.cluster.resolve(id, reference, Kind::Secret, reason)?, reason)
+        cx.certificate(
+            &cx.cluster.resolve(id, reference, Kind::Secret, reason)?,
+            Usage { user: id, part: "", hosts: &[] },
+            reason,
+        )
     });
     Site { gateway, sets, listeners, client_certificate: client_certificate.transpose() }
 }

@@ -14,6 +14,19 @@ pub(crate) fn is_exact(host: &str) -> bool {
     !host.is_empty() && !host.starts_with('*')
 }
 
+/// Whether TLS settings can list it: a lowercase name or wildcard, and not an address.
+pub(crate) fn is_valid(host: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+    };
+    let is_numeric =
+        host.rsplit('.').next().is_some_and(|last| last.bytes().all(|it| it.is_ascii_digit()));
+    host.len() <= 253
+        && !is_numeric
+        && host.strip_prefix("*.").unwrap_or(host).split('.').all(is_label)
+}
+
 /// Sorts exact names first, then wildcards from the longest to the shortest.
 pub(crate) fn precedence(host: &str) -> (bool, Reverse<usize>, &str) {
     (!is_exact(host), Reverse(host.len()), host)

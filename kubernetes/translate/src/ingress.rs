@@ -2,7 +2,9 @@
 
 mod annotations;
 mod auth;
+mod names;
 mod paths;
+mod tls;
 
 use std::collections::BTreeSet;
 
@@ -11,7 +13,7 @@ use serde_json::{Value, json};
 use crate::addresses::{self, Claim};
 use crate::cluster::{Object, oldest_first};
 use crate::objects::{Ingress, IngressClass};
-use crate::{Context, Fault, Id, Kind, List};
+use crate::{Context, Fault, Kind};
 
 /// A class with its Ingresses, oldest first.
 pub(crate) type Class<'a> = (&'a Object<IngressClass>, Vec<&'a Object<Ingress>>);
@@ -52,14 +54,20 @@ pub(crate) fn claim<'a>(cx: &Context<'_>, (class, ingresses): &Class<'a>) -> Opt
         .unwrap_or_default();
     Some(Claim {
         id: &class.id,
-        requested: addresses::requested(class.metadata.annotations.get(addresses::ANNOTATION))?,
+        requested: addresses::requested(class.metadata.annotations.get(addresses::ANNOTATION))
+            .or(cx.memory.addresses.get(&class.id).cloned())?,
         held,
         families: &[],
+        sharing: None,
     })
 }
 
 pub(crate) fn translate<'a>(cx: &mut Context<'a>, class: &Class<'a>) {
     let addresses = cx.out.addresses.get(&class.0.id).cloned().unwrap_or_default();
+    let requested = addresses::requested(class.0.metadata.annotations.get(addresses::ANNOTATION));
+    if !requested.is_some_and(|all| all.iter().all(|it| addresses.contains(it))) {
+        cx.warn(&class.0.id, addresses::unassigned(true));
+    }
     let fault = match addresses.is_empty() {
         true => Some(addresses::unassigned(
             class.0.metadata.annotations.contains_key(addresses::ANNOTATION),
@@ -73,36 +81,38 @@ pub(crate) fn translate<'a>(cx: &mut Context<'a>, class: &Class<'a>) {
     }
 }
 
+/// Clears the status of Ingresses that have left this controller's classes, so that DNS stops pointing here.
+pub(crate) fn release(cx: &mut Context<'_>, classes: &[Class<'_>]) {
+    let assigned = cx.out.addresses.iter().chain(&cx.memory.addresses);
+    let own: Vec<_> =
+        assigned.filter(|it| it.0.kind == Kind::IngressClass).map(|it| it.1.clone()).collect();
+    let served: BTreeSet<_> = classes.iter().flat_map(|it| &it.1).map(|it| &it.id).collect();
+    for ingress in cx.cluster.ingresses.values().filter(|it| !served.contains(&it.id)) {
+        if own.contains(&addresses::in_status(&ingress.status["loadBalancer"]["ingress"], "ip")) {
+            cx.set_status(ingress, json!({"loadBalancer": {"ingress": []}}));
+        }
+    }
+}
+
 fn serve<'a>(
     cx: &mut Context<'a>,
     (class, ingresses): &Class<'a>,
     addresses: &Value,
 ) -> Option<Fault> {
-    let (mut certificates, mut seen, mut secured) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
-    for ingress in ingresses {
-        for tls in &ingress.spec.tls {
-            secured.extend(tls.hosts.iter().map(|host| (&ingress.id.namespace[..], &host[..])));
-            match cx.certificate(
-                &Id::new(Kind::Secret, &ingress.id.namespace, &tls.secret_name),
-                "InvalidCertificate",
-            ) {
-                Ok(name) if seen.insert(name.clone()) => certificates.push(name),
-                Err(fault) if !tls.secret_name.is_empty() => cx.warn(&ingress.id, fault),
-                _ => {}
-            }
-        }
-    }
-    let ([plain, secure], mut broken, mut fault) =
-        (paths::rules(cx, ingresses, &secured), Vec::new(), None);
-    let https = (!certificates.is_empty()).then_some(("https", 443, secure, certificates));
-    for (protocol, port, rules, certificates) in
-        [("http", 80, plain, Vec::new())].into_iter().chain(https)
+    let certificates = tls::certificates(cx, class, ingresses);
+    let ([plain, mut secure], mut broken, mut fault) =
+        (paths::rules(cx, ingresses), Vec::new(), None);
+    let settings = tls::client_auth(cx, ingresses, &mut secure);
+    let https = (!certificates.is_empty())
+        .then(|| ("https", 443, secure, json!({"certificates": certificates, "tls": settings})));
+    for (protocol, port, rules, mut server) in
+        [("http", 80, plain, json!({}))].into_iter().chain(https)
     {
-        let policies = cx.policies(&class.id, port, rules, &mut broken);
-        let http = crate::rules::http_settings(&class.metadata.annotations);
-        let server = json!({"protocol": protocol, "http": http, "addresses": addresses, "ports": [port], "policies": policies, "certificates": certificates});
-        fault = fault.or(cx.put(List::VirtualServers, &class.id, protocol, server).err());
+        server["policies"] = cx.policies(&class.id, port, rules, &mut broken).into();
+        (server["protocol"], server["addresses"], server["ports"]) =
+            (protocol.into(), addresses.clone(), json!([port]));
+        fault = fault.or(cx.put_server(&class.id, protocol, server, "PortUnavailable").err());
     }
     broken.into_iter().for_each(|(id, _, fault)| cx.warn(id, fault));
-    fault.map(|why| Fault("Invalid", why))
+    fault
 }

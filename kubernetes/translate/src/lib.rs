@@ -18,8 +18,10 @@ mod hosts;
 mod ingress;
 mod objects;
 mod output;
+mod problems;
 mod rejections;
 mod rules;
+mod servers;
 mod service;
 mod status;
 
@@ -29,6 +31,7 @@ use std::net::IpAddr;
 pub use addresses::parse_range;
 pub use cluster::{Cluster, Id, Kind};
 pub use output::{Event, List, Output, Resource, StatusUpdate};
+pub use problems::{Problem, Problems, sync_failure};
 pub use rejections::Rejections;
 
 /// The `controllerName`, the IngressClass controller and the `loadBalancerClass` by default. It is also the key of the
@@ -59,6 +62,27 @@ pub struct Memory {
     pub addresses: BTreeMap<Id, Vec<IpAddr>>,
     /// What Ballast has refused.
     pub rejections: Rejections,
+    /// The chains that Ballast has, by certificate name. They stay in use if a Secret becomes invalid.
+    pub chains: BTreeMap<String, String>,
+    /// The virtual servers that Ballast has, by name. Their settings stay in use if an annotation becomes invalid.
+    pub servers: BTreeMap<String, serde_json::Value>,
+    /// What the nodes report.
+    pub problems: Problems,
+}
+
+impl Memory {
+    /// Records that Ballast has accepted `output`.
+    pub fn commit(&mut self, output: &Output) {
+        self.addresses.clone_from(&output.addresses);
+        let servers = output.resources.iter().filter(|it| it.0.0 == List::VirtualServers);
+        self.servers = servers.map(|((_, name), it)| (name.clone(), it.spec.clone())).collect();
+        let certificates = output.resources.iter().filter(|it| it.0.0 == List::Certificates);
+        self.chains = certificates
+            .filter_map(|((_, name), it)| {
+                Some((name.clone(), it.spec["chain_pem"].as_str()?.into()))
+            })
+            .collect();
+    }
 }
 
 /// Why part of an object has no effect: a condition's reason and message.
@@ -88,6 +112,7 @@ pub fn translate(cluster: &Cluster, settings: &Settings, memory: &Memory, now: &
     addresses::assign(cx, &claims);
     gateway::translate(cx, &gateways);
     classes.iter().for_each(|class| ingress::translate(cx, class));
+    ingress::release(cx, &classes);
     services.iter().for_each(|service| service::translate(cx, service));
     std::mem::take(&mut cx.out)
 }

@@ -3,14 +3,24 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
+use std::net::IpAddr;
 
 use serde_json::Value;
 
+use crate::Id;
 use crate::cluster::items;
 
-/// Error messages by the hash of a name and its settings.
+/// A conflict with a wildcard listener follows an object to every address.
+const AVOIDED_MAX_COUNT: usize = 16;
+
+/// What the next translation must not repeat.
 #[derive(Debug, Default)]
-pub struct Rejections(HashMap<u64, String>);
+pub struct Rejections {
+    /// By the hash of a name and its settings.
+    messages: HashMap<u64, String>,
+    /// Addresses on which another virtual server has a port that the object needs.
+    avoided: HashMap<Id, Vec<IpAddr>>,
+}
 
 impl Rejections {
     /// Records an error at a JSON pointer into `declaration`. Returns whether that was news.
@@ -21,21 +31,46 @@ impl Rejections {
         let (culprits, depth) = match (path[1], at(6)) {
             ("policies", Some(rule)) => (vec![(&rule["name"], rule)], 6),
             ("policies", None) => (largest_share(&resource["spec"]["rules"]), 4),
+            ("virtual_servers", _) if path.get(8) == Some(&"client_auth") => {
+                (at(9).map(|it| (&Value::Null, it)).into_iter().collect(), 9)
+            }
             _ => (vec![(&resource["name"], &resource["spec"])], 4),
         };
-        let (field, count) = (path.get(depth..).unwrap_or_default().join("."), self.0.len());
+        let (field, count) = (path.get(depth..).unwrap_or_default().join("."), self.messages.len());
         for (name, settings) in culprits {
-            let key = self.0.hasher().hash_one((name.as_str().unwrap_or_default(), settings));
-            self.0.entry(key).or_insert_with(|| format!("{field} {message}").trim().to_owned());
+            let key =
+                self.messages.hasher().hash_one((name.as_str().unwrap_or_default(), settings));
+            self.messages
+                .entry(key)
+                .or_insert_with(|| format!("{field} {message}").trim().to_owned());
         }
-        self.0.len() > count
+        self.messages.len() > count
+    }
+
+    /// Records that the virtual server at `pointer` conflicts with one that the controller does not own.
+    pub fn add_conflict(&mut self, declaration: &Value, pointer: &str) {
+        let path: Vec<_> = pointer.split('/').take(3).collect();
+        let Some(server) = declaration.pointer(&path.join("/")) else { return };
+        let Some(id) = server["description"].as_str().and_then(Id::from_description) else {
+            return;
+        };
+        let avoided = self.avoided.entry(id).or_default();
+        avoided.extend(
+            items(&server["spec"]["addresses"])
+                .filter_map(|it| it.as_str()?.parse::<IpAddr>().ok()),
+        );
+        avoided.truncate(AVOIDED_MAX_COUNT);
+    }
+
+    pub(crate) fn avoids(&self, id: &Id, address: &IpAddr) -> bool {
+        self.avoided.get(id).is_some_and(|it| it.contains(address))
     }
 
     pub(crate) fn find(&self, name: &str, settings: &Value) -> Option<&String> {
-        if self.0.is_empty() {
+        if self.messages.is_empty() {
             None
         } else {
-            self.0.get(&self.0.hasher().hash_one((name, settings)))
+            self.messages.get(&self.messages.hasher().hash_one((name, settings)))
         }
     }
 }

@@ -130,7 +130,7 @@ impl Context<'_> {
             .cluster
             .filters
             .get(&id)
-            .ok_or_else(|| Fault("BackendNotFound", format!("{id} does not exist")))?;
+            .ok_or_else(|| Fault("FilterNotFound", format!("{id} does not exist")))?;
         for (key, value) in &filter.spec {
             let place = match key.as_str() {
                 key if EXTENSION_FILTERS.contains(&key) => &mut fields["filters"][key],
@@ -164,12 +164,6 @@ impl Context<'_> {
         }
         Ok(())
     }
-}
-
-/// The `http` settings that the annotations of a Gateway or an IngressClass ask for.
-pub(crate) fn http_settings(annotations: &BTreeMap<String, String>) -> Option<Value> {
-    (annotations.get("ballast.lb/allow-ambiguous-paths")? == "true")
-        .then(|| json!({"allow_ambiguous_paths": true}))
 }
 
 pub(crate) fn respond(status: u16) -> Value {

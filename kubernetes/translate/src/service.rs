@@ -11,6 +11,11 @@ use crate::{Context, Fault, List};
 
 const MODE: &str = "ballast.lb/mode";
 const PROXY_PROTOCOL: &str = "ballast.lb/proxy-protocol";
+const SHARING_KEYS: [&str; 3] = [
+    "ballast.lb/allow-shared-ip",
+    "metallb.io/allow-shared-ip",
+    "metallb.universe.tf/allow-shared-ip",
+];
 const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
 
 pub(crate) fn select<'a>(cx: &Context<'a>) -> Vec<&'a Object<Service>> {
@@ -42,6 +47,10 @@ pub(crate) fn claim(service: &Object<Service>) -> Option<Claim<'_>> {
         requested: addresses::requested(request(service)).or((!held.is_empty()).then(Vec::new))?,
         held,
         families: &service.spec.ip_families,
+        sharing: SHARING_KEYS
+            .iter()
+            .find_map(|it| service.metadata.annotations.get(*it))
+            .map(|key| (key, &service.spec.ports[..])),
     })
 }
 
@@ -113,7 +122,5 @@ fn serve(
         }
         _ => return Err(invalid(format!("{MODE} must be proxy or nat"))),
     }
-    cx.put(List::VirtualServers, id, &format!("{}-{protocol}", port.port), server)
-        .map(drop)
-        .map_err(invalid)
+    cx.put_server(id, &format!("{}-{protocol}", port.port), server, "PortUnavailable")
 }

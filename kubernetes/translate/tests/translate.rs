@@ -258,7 +258,7 @@ fn annotations_are_applied_or_reported_and_restrictions_fail_closed() {
         ),
         (&[("auth-url", "https://$host/oauth2/auth")], 1, true),
         (&[("auth-type", "basic"), ("auth-secret", "missing")], 1, true),
-        (&[("auth-tls-secret", "a/ca")], 1, true),
+        (&[("auth-tls-match-cn", "CN=a")], 1, true),
         (&[("whitelist-source-range", "10.0.0/8")], 1, true),
     ] {
         let mut world = World::new();
@@ -342,4 +342,108 @@ fn a_canary_without_pods_gets_no_requests_and_a_solver_gets_all() {
     }
     let pools = [solver, "web"].map(|it| json!({"pool": format!("k_a_{it}_service_80-http1")}));
     assert_eq!(column(&ingress_rules(&world), "action"), json!(pools));
+}
+
+#[test]
+fn an_ingress_that_leaves_the_class_loses_only_the_address_of_the_class() {
+    let mut world = World::new();
+    world.memory.commit(&world.run());
+    for (name, ip) in [("a/left", "192.0.2.2"), ("a/behind-a-service", "192.0.2.3")] {
+        let status = json!({"loadBalancer": {"ingress": [{"ip": ip}]}});
+        world.put(
+            Kind::Ingress,
+            name,
+            json!({"spec": {"ingressClassName": "nginx"}, "status": status}),
+        );
+    }
+    let written: Vec<_> = world
+        .run()
+        .statuses
+        .into_iter()
+        .filter(|it| it.id.kind == Kind::Ingress)
+        .map(|it| (it.id.name, it.status))
+        .collect();
+    assert_eq!(written, [("left".into(), json!({"loadBalancer": {"ingress": []}}))]);
+}
+
+#[test]
+fn backend_annotations_become_pool_settings_and_verification_needs_its_ca() {
+    let mut world = World::new();
+    let mut annotations = vec![
+        ("upstream-hash-by", "$http_x_user"),
+        ("backend-protocol", "HTTPS"),
+        ("proxy-ssl-name", "web.test"),
+    ];
+    world.put(Kind::Ingress, "a/shop", ingress(&annotations));
+    let pool = world.spec(List::Pools, "k_a_web_service_80-for-shop");
+    assert_eq!(pool["consistent_hash"]["key"], json!({"type": "header", "name": "x-user"}));
+    assert_eq!(pool["tls"], json!({"verify": false, "server_name": "web.test"}));
+    annotations.push(("proxy-ssl-verify", "on"));
+    world.put(Kind::Ingress, "a/shop", ingress(&annotations));
+    assert_eq!(ingress_rules(&world)[0]["action"]["respond"]["status"], 403);
+}
+
+#[test]
+fn services_share_an_address_only_with_the_same_key_and_different_ports() {
+    let mut world = World::new();
+    for (name, key, protocol) in [
+        ("a/1", "dns", "TCP"),
+        ("a/2", "other", "UDP"),
+        ("a/3", "dns", "UDP"),
+        ("a/4", "dns", "UDP"),
+    ] {
+        let mut service = balancer(json!({}));
+        service["metadata"]["annotations"]["metallb.io/allow-shared-ip"] = key.into();
+        service["spec"]["ports"][0]["protocol"] = protocol.into();
+        world.put(Kind::Service, name, service);
+    }
+    let assigned = world.run().addresses.into_iter().filter(|it| it.0.kind == Kind::Service);
+    assert_eq!(
+        assigned.map(|(id, all)| (id.name, json!(all))).collect::<Value>(),
+        json!({"1": ["192.0.2.3"], "3": ["192.0.2.3"]})
+    );
+}
+
+#[test]
+fn a_service_that_becomes_dual_stack_keeps_its_address_and_gains_another() {
+    let mut world = World::new();
+    world.settings.addresses.extend(parse_range("2001:db8::1-2001:db8::3").unwrap());
+    world.put(Kind::Service, "a/web", balancer(json!({"ipFamilies": ["IPv4"]})));
+    world.memory.commit(&world.run());
+    world.put(Kind::Service, "a/web", balancer(json!({"ipFamilies": ["IPv4", "IPv6"]})));
+    assert_eq!(
+        world.spec(List::VirtualServers, "k_a_web_service_80-tcp")["addresses"],
+        json!(["192.0.2.3", "2001:db8::3"])
+    );
+}
+
+#[test]
+fn mistakes_in_the_annotations_of_a_class_change_nothing() {
+    let mut world = World::new();
+    let mut annotate = |settings: &str, addresses: &str| {
+        let annotations =
+            json!({"ballast.lb/settings": settings, "ballast.lb/addresses": addresses});
+        world.put(
+            Kind::IngressClass,
+            "/lb",
+            json!({"metadata": {"annotations": annotations}, "spec": {"controller": CONTROLLER}}),
+        );
+        world.memory.commit(&world.run());
+        (world.spec(List::VirtualServers, "k_lb_ingressclass_http"), world.run().events.len())
+    };
+    let (good, event_count) = annotate(
+        r#"{"http": {"trusted_proxies": ["10.0.0.0/8"], "hsts": {"max_age_s": 9}}}"#,
+        "192.0.2.3",
+    );
+    assert_eq!(
+        (&good["http"], event_count),
+        (&json!({"allow_encoded_slashes": true, "trusted_proxies": ["10.0.0.0/8"]}), 0)
+    );
+    for (settings, addresses) in [
+        ("{", "192.0.2"),
+        (r#"{"pool": "x"}"#, "192.0.2.9"),
+        (r#"{"http": {"filters": {}}}"#, "192.0.2.1"),
+    ] {
+        assert_eq!(annotate(settings, addresses), (good.clone(), 2), "{settings}");
+    }
 }

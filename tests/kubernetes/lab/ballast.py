@@ -10,6 +10,9 @@ from lab.processes import Processes
 from lab.wait import Failure, Mismatch
 
 URL = "https://127.0.0.1:7443"
+METRICS_PORT = 9090
+# The controller may assign it, but it is in no traffic group.
+UNROUTED_ADDRESS = "192.0.2.200"
 NODE_FILE = """\
 name = "node-1"
 state_dir = "{directory}/ballast"
@@ -51,14 +54,16 @@ class Ballast:
         """Run ballastctl as the administrator."""
         return self._processes.run("ballastctl", *arguments)
 
-    def start_controller(self, kubeconfig: Path) -> None:
-        """Start the controller with the scoped token and all floating addresses."""
+    def start_controller(self, kubeconfig: Path, port: int = METRICS_PORT) -> None:
+        """Start a replica of the controller with the scoped token and all floating addresses."""
         self._processes.start(
             "ballast-controller",
             *("--url", URL),
             *("--token-file", str(self.token_file)),
             *("--ca-fingerprint", self.fingerprint),
-            *("--addresses", f"{FLOATING_ADDRESSES[0]}-{FLOATING_ADDRESSES[-1]}"),
+            *("--addresses", f"{FLOATING_ADDRESSES[0]}-{FLOATING_ADDRESSES[-1]},{UNROUTED_ADDRESS}"),
+            *("--lease", "ballast"),
+            *("--listen", f"127.0.0.1:{port}"),
             KUBECONFIG=str(kubeconfig),
         )
 

@@ -38,8 +38,15 @@ class Lab:
         """Create the GatewayClass and IngressClass, and start the controller with the chart's RBAC rules."""
         self.api.put(Ref("GatewayClass", name=CLASS_NAME), spec={"controllerName": CONTROLLER_NAME})
         self.api.put(Ref("IngressClass", name=CLASS_NAME), spec={"controller": CONTROLLER_NAME})
+        self.ballast.start_controller(self.controller_account())
+
+    def controller_account(self) -> Path:
+        """Return a kubeconfig for the controller."""
         rules = yaml.safe_load((CHART / "files/rules.yaml").read_text())
-        self.ballast.start_controller(self.control_plane.service_account("ballast-controller", rules))
+        rules.append(
+            {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create", "get", "update"]}
+        )
+        return self.control_plane.service_account("ballast-controller", rules)
 
 
 def locate(gateway_api: Path, *candidates: str) -> Path:

@@ -93,7 +93,7 @@ def check_event(api: Api, ref: Ref, wanted: Json) -> None:
     uid = api.get(ref)["metadata"]["uid"]
     events = [
         {key: event.get(key, "") for key in ("type", "reason", "message")}
-        for event in api.items("Event", ref.namespace)
+        for event in api.items("Event")
         if event["involvedObject"].get("uid") == uid
     ]
     exact = {key: wanted[key] for key in ("type", "reason") if key in wanted}

@@ -4,8 +4,9 @@ from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 
 from lab.api import Json
+from lab.certificates import issue
 from lab.wait import Failure, expect
-from suite import status, traffic
+from suite import faults, status, traffic
 from suite.fixtures import USABLE_PLACEHOLDER
 from suite.load import Load
 from suite.probe import Probe
@@ -22,6 +23,7 @@ class Steps:
         self._usable_address = usable_address
         self._defaults: Json = {}
         self._load: Load | None = None
+        self._faults = cleanup.enter_context(ExitStack())
 
     def ready(self, _: str) -> None:
         """Wait until all Gateways are programmed."""
@@ -124,6 +126,20 @@ class Steps:
             self._cleanup.callback(control_plane.start_api_server)
         else:
             control_plane.start_api_server()
+
+    def fault(self, name: str) -> None:
+        """End the current fault, and start another unless the name is `none`."""
+        self._faults.close()
+        if name != "none":
+            self._faults.enter_context(getattr(faults, name)(self._scope.lab))
+
+    def certificates(self, secrets: dict[str, list[str]]) -> None:
+        """Create Secrets, each with a certificate for these hosts and its own CA."""
+        for name, hosts in secrets.items():
+            ca = issue(f"{name} CA", ca=True)
+            leaf = issue(name, *hosts, issuer=ca)
+            data = {"tls.crt": leaf.certificate_pem(), "tls.key": leaf.key_pem(), "ca.crt": ca.certificate_pem()}
+            self._scope.apply({"kind": "Secret", "metadata": {"name": name}, "stringData": data})
 
     def start_load(self, specs: list[Json]) -> None:
         """Repeat requests in the background until the case ends."""

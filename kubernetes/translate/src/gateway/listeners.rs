@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use crate::certificates::Usage;
 use crate::cluster::Object;
 use crate::objects::{self, Gateway, Route, Validation};
 use crate::{Context, Fault, Id, Kind};
@@ -88,11 +89,13 @@ impl<'a> Listener<'a> {
 
     fn resolve_certificates(&mut self, cx: &mut Context<'_>) {
         let reason = "InvalidCertificateRef";
+        let usage =
+            Usage { user: self.owner, part: &self.spec.name, hosts: &[&self.spec.hostname] };
         for reference in &self.spec.tls.certificate_refs {
             match cx
                 .cluster
                 .resolve(self.owner, reference, Kind::Secret, reason)
-                .and_then(|id| cx.certificate(&id, reason))
+                .and_then(|id| cx.certificate(&id, usage, reason))
             {
                 Ok(name) => self.certificates.push(name),
                 Err(fault) => self.unresolved = Some(fault),

@@ -8,7 +8,7 @@ use super::listeners::Listener;
 use super::{Findings, Site, backend_tls, http, routes};
 use crate::cluster::Object;
 use crate::objects::Route;
-use crate::{Context, Fault, List, hosts};
+use crate::{Context, Fault, hosts};
 
 /// The listeners of one port. Those without a certificate still own their hosts.
 pub(super) struct Port<'s, 'a> {
@@ -44,7 +44,8 @@ pub(super) fn program<'a>(cx: &mut Context<'a>, site: &mut Site<'a>, findings: &
             .iter()
             .filter(|it| it.socket() == socket && it.not_accepted.is_none())
             .collect();
-        // The first certificate is the default, and wins if two have the same name.
+        // The first certificate is the default.
+        listeners.sort_by_key(|it| !it.spec.hostname.is_empty());
         let (mut seen, all) = (BTreeSet::new(), listeners.iter().flat_map(|it| &it.certificates));
         let certificates: Vec<_> = all.filter(|it| seen.insert(*it)).cloned().collect();
         listeners.sort_by_key(|it| hosts::precedence(&it.spec.hostname));
@@ -73,8 +74,6 @@ fn serve<'a>(
     let mut server = json!({"protocol": port.protocol, "addresses": addresses, "ports": [port.number], "certificates": certificates, "tls": tls});
     match port.protocol {
         "http" | "https" => {
-            server["http"] =
-                crate::rules::http_settings(&port.site.gateway.metadata.annotations).into();
             let rules = http::rules(cx, port, findings);
             server["policies"] = cx.policies(id, port.number, rules, &mut findings.broken).into();
         }
@@ -102,7 +101,7 @@ fn serve<'a>(
         return Ok(());
     }
     let part = format!("{}-{}", port.number, if port.protocol == "udp" { "udp" } else { "tcp" });
-    cx.put(List::VirtualServers, id, &part, server).map(drop).map_err(|why| Fault("Invalid", why))
+    cx.put_server(id, &part, server, "Pending")
 }
 
 fn passthrough<'a>(

@@ -82,10 +82,10 @@ fn summarize(site: &Site<'_>, owner: &Id, idle_reason: &'static str) -> (Value, 
         count if count < own.len() => remark("Accepted", &fault),
         _ => condition("Accepted", Some(&fault)),
     };
-    let idle = own
-        .iter()
-        .all(|it| it.fault().is_some())
-        .then(|| Fault(idle_reason, "no listener is programmed".into()));
+    let idle = own.iter().all(|it| it.fault().is_some()).then(|| {
+        let why = own.iter().find_map(|it| it.fault()).map_or("there is none", |it| &it.1);
+        Fault(idle_reason, format!("no listener is programmed: {why}"))
+    });
     (
         own.into_iter().map(listener).collect(),
         vec![accepted, condition("Programmed", idle.as_ref())],

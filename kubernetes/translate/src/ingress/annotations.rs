@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::Object;
 use crate::objects::Ingress;
-use crate::{Context, Fault, addresses};
+use crate::{Context, Fault, addresses, hosts};
 
 const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 /// Names a RouteFilter.
@@ -80,7 +80,9 @@ pub(super) fn read<'a>(cx: &mut Context<'_>, ingress: &'a Object<Ingress>) -> Op
         .annotations
         .get(FILTER)
         .map_or(Ok(()), |name| cx.extend(&ingress.id, name, &mut options.fields));
-    if let Err(Fault(reason, why)) = authenticated.and(filter) {
+    if let Err(Fault(reason, why)) =
+        authenticated.and(filter).and(super::tls::backend(cx, ingress, &mut options.pool))
+    {
         cx.warn(&ingress.id, Fault(reason, format!("{why}; all requests get 403")));
         options.is_closed = true;
     }
@@ -109,10 +111,8 @@ impl<'a> Options<'a> {
                     .split('$')
                     .skip(1)
                     .all(|it| it.starts_with(|it: char| it.is_ascii_digit()));
-                self.rewrite = Some(
-                    (has_only_groups && value.starts_with(['/', '$']) && !value.contains('?'))
-                        .then_some(value)?,
-                );
+                self.rewrite =
+                    Some((has_only_groups && value.starts_with(['/', '$'])).then_some(value)?);
             }
             "whitelist-source-range" | "allowlist-source-range" => {
                 self.denied.push(json!({"not": {"source": addresses::networks(value)?}}));
@@ -132,15 +132,6 @@ impl<'a> Options<'a> {
                     fields["timeouts"][field] = ms?.into();
                 }
             }
-            "backend-protocol" => {
-                let index = ["HTTP", "HTTPS", "GRPC", "GRPCS"]
-                    .iter()
-                    .position(|it| it.eq_ignore_ascii_case(value))?;
-                self.pool["protocol"] = if index < 2 { "http1" } else { "http2" }.into();
-                // ingress-nginx does not verify backends either.
-                self.pool["tls"] = (index % 2 == 1).then(|| json!({"verify": false})).into();
-            }
-            "load-balance" if value == "ewma" => self.pool["algorithm"] = "peak_ewma".into(),
             "upstream-vhost" => fields["rewrite"]["host"] = text?.into(),
             "x-forwarded-prefix" => {
                 fields["request_headers"]["set"]["X-Forwarded-Prefix"] = text?.into();
@@ -172,41 +163,108 @@ impl<'a> Options<'a> {
                 fields["action"] =
                     redirect(value, number("temporal-redirect-code").unwrap_or(302))?;
             }
-            // The rest is read with one of the above, or in `auth` and `paths`.
-            "canary"
-            | "cors-allow-credentials"
-            | "enable-cors"
-            | "force-ssl-redirect"
-            | "ssl-redirect"
-            | "use-regex" => _ = flag(ingress, name)?,
-            "canary-weight"
-            | "canary-weight-total"
-            | "cors-max-age"
-            | "limit-burst-multiplier"
-            | "permanent-redirect-code"
-            | "session-cookie-expires"
-            | "session-cookie-max-age"
-            | "temporal-redirect-code" => _ = number(name)?,
-            "app-root"
-            | "canary-by-cookie"
-            | "canary-by-header"
-            | "canary-by-header-pattern"
-            | "canary-by-header-value"
-            | "cors-allow-headers"
-            | "cors-allow-methods"
-            | "cors-allow-origin"
-            | "cors-expose-headers"
-            | "session-cookie-name" => {}
-            "auth-realm" | "auth-response-headers" | "auth-secret" | "auth-signin" | "auth-url" => {
+            _ => self
+                .apply_to_pool(name, value)
+                .or(needs_nothing(ingress, name, value).then_some(()))?,
+        }
+        Some(())
+    }
+
+    fn apply_to_pool(&mut self, name: &str, value: &str) -> Option<()> {
+        match name {
+            "backend-protocol" => {
+                let index = ["HTTP", "HTTPS", "GRPC", "GRPCS"]
+                    .iter()
+                    .position(|it| it.eq_ignore_ascii_case(value))?;
+                self.pool["protocol"] = if index < 2 { "http1" } else { "http2" }.into();
+                // ingress-nginx does not verify backends by default either.
+                self.pool["tls"] = (index % 2 == 1).then(|| json!({"verify": false})).into();
             }
-            "auth-type" if value == "basic" => {}
-            "auth-secret-type" if value == "auth-file" => {}
-            "auth-method" if value == "GET" => {}
-            "load-balance" if value == "round_robin" => {}
+            "load-balance" if value == "ewma" => self.pool["algorithm"] = "peak_ewma".into(),
+            "upstream-hash-by" => {
+                self.pool["consistent_hash"] = json!({"key": hash_key(value)?});
+                self.pool["algorithm"] = "consistent_hash".into();
+            }
             _ => return None,
         }
         Some(())
     }
+}
+
+/// Whether an annotation is valid, and either is read elsewhere or describes what Ballast does anyway.
+fn needs_nothing(ingress: &Object<Ingress>, name: &str, value: &str) -> bool {
+    match name {
+        "canary"
+        | "cors-allow-credentials"
+        | "enable-cors"
+        | "force-ssl-redirect"
+        | "from-to-www-redirect"
+        | "ssl-redirect"
+        | "use-regex" => flag(ingress, name).is_some(),
+        "auth-tls-verify-depth"
+        | "canary-weight"
+        | "canary-weight-total"
+        | "cors-max-age"
+        | "limit-burst-multiplier"
+        | "permanent-redirect-code"
+        | "proxy-ssl-verify-depth"
+        | "session-cookie-expires"
+        | "session-cookie-max-age"
+        | "temporal-redirect-code" => value.parse::<u32>().is_ok(),
+        "app-root"
+        | "auth-realm"
+        | "auth-response-headers"
+        | "auth-secret"
+        | "auth-signin"
+        | "auth-tls-secret"
+        | "auth-url"
+        | "canary-by-cookie"
+        | "canary-by-header"
+        | "canary-by-header-pattern"
+        | "canary-by-header-value"
+        | "cors-allow-headers"
+        | "cors-allow-methods"
+        | "cors-allow-origin"
+        | "cors-expose-headers"
+        | "proxy-ssl-name"
+        | "proxy-ssl-secret"
+        | "session-cookie-name" => true,
+        "auth-tls-pass-certificate-to-upstream"
+        | "proxy-buffering"
+        | "proxy-request-buffering"
+        | "service-upstream"
+        | "ssl-passthrough" => flag(ingress, name) == Some(false),
+        "server-alias" => value.split([',', ' ']).all(|it| it.is_empty() || hosts::is_valid(it)),
+        _ => matches!(
+            (name, value),
+            ("affinity-mode", "persistent")
+                | ("auth-method", "GET")
+                | ("auth-secret-type", "auth-file")
+                | ("auth-tls-verify-client", "on" | "off" | "optional")
+                | ("auth-type", "basic")
+                | ("load-balance", "round_robin")
+                | ("proxy-http-version", "1.1")
+                | ("proxy-ssl-server-name" | "proxy-ssl-verify", "on" | "off")
+                | ("session-cookie-path", "/")
+        ),
+    }
+}
+
+/// The key for a single nginx variable.
+fn hash_key(variable: &str) -> Option<Value> {
+    let name = variable
+        .strip_prefix('$')
+        .filter(|it| it.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_'))?;
+    Some(match name.split_once('_').unwrap_or(("", name)) {
+        ("remote", "addr") | ("binary", "remote_addr") => json!({"type": "source_address"}),
+        ("" | "request", "uri") => json!({"type": "path"}),
+        ("http", name) | ("", name @ "host") => {
+            json!({"type": "header", "name": name.replace('_', "-")})
+        }
+        ("cookie", name) => json!({"type": "cookie", "name": name}),
+        ("arg", name) => json!({"type": "query", "name": name}),
+        _ => return None,
+    })
 }
 
 fn size_bytes(text: &str) -> Option<u64> {

@@ -27,10 +27,14 @@ pub(super) fn apply(
     Ok(())
 }
 
+/// The Secret that an annotation names. It must be in the namespace of the Ingress.
+pub(super) fn secret(ingress: &Object<Ingress>, annotation: &str) -> Id {
+    let (namespace, name) = (&ingress.id.namespace, get(ingress, annotation).unwrap_or_default());
+    Id::new(Kind::Secret, namespace, name.trim_start_matches(&format!("{namespace}/")))
+}
+
 fn basic(cx: &mut Context<'_>, ingress: &Object<Ingress>) -> Result<Value, Fault> {
-    let (namespace, name) =
-        (&ingress.id.namespace, get(ingress, "auth-secret").unwrap_or_default());
-    let id = Id::new(Kind::Secret, namespace, name.trim_start_matches(&format!("{namespace}/")));
+    let id = secret(ingress, "auth-secret");
     let htpasswd = cx
         .secret_text(&id, "auth")
         .ok_or_else(|| invalid(format!("{id} does not exist, or has no key auth")))?;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::annotations::{self, Options, flag, get};
+use super::{names, tls};
 use crate::backends::Backend;
 use crate::cluster::Object;
 use crate::objects::{Ingress, IngressBackend};
@@ -55,11 +56,10 @@ impl<'a> Path<'a> {
     }
 }
 
-/// The rules for ports 80 and 443. `secured` has the hosts with TLS, by namespace.
+/// The rules for ports 80 and 443.
 pub(super) fn rules<'a>(
     cx: &mut Context<'a>,
     ingresses: &[&'a Object<Ingress>],
-    secured: &BTreeSet<(&str, &str)>,
 ) -> [Vec<Rule<'a>>; 2] {
     let (canaries, mains): (Vec<_>, Vec<_>) =
         ingresses.iter().copied().partition(|it| flag(it, "canary") == Some(true));
@@ -77,6 +77,7 @@ pub(super) fn rules<'a>(
         .filter(|it| flag(it, "use-regex") == Some(true) || get(it, "rewrite-target").is_some());
     let regex_hosts: BTreeSet<_> =
         with_regex.flat_map(|it| Path::all(it)).map(|it| it.host).collect();
+    let secured = Secured::new(ingresses);
     let (mut plain, mut secure, mut taken) = (Vec::new(), Vec::new(), BTreeSet::new());
     for ingress in mains {
         let (options, namespace) = (annotations::read(cx, ingress), &ingress.id.namespace);
@@ -109,13 +110,7 @@ pub(super) fn rules<'a>(
                     ..base.clone()
                 })
                 .collect();
-            let has_tls = secured
-                .range((&namespace[..], "")..)
-                .take_while(|it| it.0 == namespace)
-                .any(|it| hosts::covers(it.1, path.host));
-            let redirects = flag(ingress, "force-ssl-redirect") == Some(true)
-                || (has_tls && flag(ingress, "ssl-redirect") != Some(false));
-            if redirects && !path.text.starts_with(ACME_PATH) {
+            if secured.redirects(path) {
                 plain.push(Rule {
                     fields: json!({"action": {"redirect": {"status": 308, "scheme": "https"}}}),
                     ..base
@@ -135,7 +130,44 @@ pub(super) fn rules<'a>(
             ),
         );
     }
+    names::complete(ingresses, &mut plain);
+    names::complete(ingresses, &mut secure);
     [plain, secure]
+}
+
+/// The hosts that should be used with HTTPS.
+struct Secured<'a> {
+    /// With their namespace.
+    with_tls: BTreeSet<(&'a str, &'a str)>,
+    with_client_auth: BTreeSet<&'a str>,
+}
+
+impl<'a> Secured<'a> {
+    fn new(ingresses: &[&'a Object<Ingress>]) -> Self {
+        let with_tls = ingresses.iter().flat_map(|it| {
+            it.spec
+                .tls
+                .iter()
+                .flat_map(|tls| &tls.hosts)
+                .map(|host| (&it.id.namespace[..], &host[..]))
+        });
+        let with_client_auth = ingresses
+            .iter()
+            .filter(|it| tls::client_mode(it).is_some())
+            .flat_map(|it| Path::all(it).map(|it| it.host).chain(names::declared(it)));
+        Self { with_tls: with_tls.collect(), with_client_auth: with_client_auth.collect() }
+    }
+
+    fn redirects(&self, Path { ingress, host, text, .. }: Path<'_>) -> bool {
+        let namespace = &ingress.id.namespace[..];
+        let mut wildcards = self.with_tls.range((namespace, "")..(namespace, "+"));
+        let has_tls = self.with_tls.contains(&(namespace, host))
+            || wildcards.any(|it| hosts::covers(it.1, host));
+        !text.starts_with(ACME_PATH)
+            && (self.with_client_auth.contains(host)
+                || flag(ingress, "force-ssl-redirect") == Some(true)
+                || (has_tls && flag(ingress, "ssl-redirect") != Some(false)))
+    }
 }
 
 fn condition(Path { text, kind, .. }: Path<'_>, is_regex: bool) -> (Vec<Value>, [usize; 5]) {
@@ -207,6 +239,16 @@ fn variants(
         return [all, vec![(None, respond(503))]].concat();
     };
     if let Some(target) = options.rewrite.filter(|it| *it != path.text && path.kind != FALLBACK) {
+        let (target, query) =
+            target.split_once('?').map_or((target, None), |it| (it.0, Some(it.1)));
+        // nginx appends the request's query, unless the target ends with `?`.
+        fields["rewrite"]["query"] = query
+            .map(|query| match query.strip_suffix('?') {
+                None if query.is_empty() => json!("drop"),
+                None => json!({"set": format!("{query}&${{query}}")}),
+                Some(query) => json!({ "set": query }),
+            })
+            .into();
         fields["rewrite"]["path"] =
             json!({"regex": {"pattern": format!("(?i)^(?:{}).*", path.text), "to": target}});
     }

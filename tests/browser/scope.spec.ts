@@ -42,3 +42,20 @@ test("a bulk delete leaves out shared resources", async ({ page }) => {
   await expect(page.getByRole("rowheader")).toHaveText(["b-shared"]);
   await expect(page.getByRole("checkbox")).toHaveCount(0);
 });
+
+test("a controller's resource is marked, and links only to a web page", async ({ page }) => {
+  const put = (url: string) =>
+    api.put("pools/kubernetes_shop_web_service_80-http1", {
+      description: "Kubernetes Service shop/web",
+      labels: { "ballast.lb/controller": "kubernetes", "ballast.lb/source-url": url },
+      spec: { members: [{ address: "10.244.0.7", port: 8080 }] },
+    });
+  const link = page.getByRole("link", { name: "Open the source object" });
+  await put("https://dashboard.example/services/shop/web");
+  await signIn(page, `${appliance.url}/pools/kubernetes_shop_web_service_80-http1`);
+  await expect(page.getByText("Managed by kubernetes")).toBeVisible();
+  await expect(link).toHaveAttribute("href", "https://dashboard.example/services/shop/web");
+  await page.screenshot({ path: "screenshots/controller.png" });
+  await put("javascript:alert(1)");
+  await expect(link).toHaveCount(0);
+});

@@ -7,8 +7,12 @@ metadata:
     {{- with .Values.ingressAddresses }}
     ballast.lb/addresses: {{ join "," . | quote }}
     {{- end }}
+    {{- with .Values.defaultCertificate }}
+    ballast.lb/default-certificate: {{ quote . }}
+    {{- end }}
     # Without its class, the controller would remove all virtual servers while the chart is uninstalled.
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   controller: {{ .Values.controllerName | quote }}
 {{- if .Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1" }}
@@ -19,6 +23,7 @@ metadata:
   name: {{ .Values.className | quote }}
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec:
   controllerName: {{ .Values.controllerName | quote }}
 {{- end }}

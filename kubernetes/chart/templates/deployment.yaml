@@ -1,41 +1,48 @@
+{{- $labels := include "ballast.labels" (list . "ballast-controller") -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
 spec:
-  # Two controllers would overwrite each other's changes.
-  replicas: 1
-  strategy: {type: Recreate}
+  replicas: {{ .Values.replicas }}
+  strategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   selector:
-    matchLabels:
-      app.kubernetes.io/instance: {{ .Release.Name }}
-      app.kubernetes.io/name: ballast-controller
+    matchLabels: {{ $labels }}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/instance: {{ .Release.Name }}
-        app.kubernetes.io/name: ballast-controller
+      labels: {{ $labels }}
+      annotations: {{ toJson .Values.podAnnotations }}
     spec:
       serviceAccountName: {{ .Release.Name }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, seccompProfile: {type: RuntimeDefault}}
-      # Endpoints are not updated while the controller is down, so it must leave a failed node quickly.
-      tolerations:
-        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
-        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 10}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      priorityClassName: {{ quote .Values.priorityClassName }}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector: {matchLabels: {{ $labels }}}
+          matchLabelKeys: [pod-template-hash]
       containers:
         - name: controller
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          {{ include "ballast.image" . }}
           command: [ballast-controller]
           args:
-            - {{ join "," .Values.ballast.urls | required "set ballast.urls" | print "--url=" | quote }}
+            - {{ include "ballast.urls" . | print "--url=" | quote }}
             - {{ join "," .Values.addresses | required "set addresses" | print "--addresses=" | quote }}
             - {{ print "--name=" .Values.name | quote }}
             - {{ print "--controller-name=" .Values.controllerName | quote }}
             - --token-file=/run/ballast/token
-            {{- with .Values.ballast.caFingerprint }}
-            - {{ print "--ca-fingerprint=" . | quote }}
+            - --lease={{ .Release.Name }}
+            - --listen=[::]:8080
+            {{- if .Values.cluster.nodes }}
+            - --ca-fingerprint=$(CA_FINGERPRINT)
+            {{- else if .Values.ballast.caFingerprint }}
+            - {{ print "--ca-fingerprint=" .Values.ballast.caFingerprint | quote }}
             {{- end }}
             {{- with .Values.sourceUrl }}
             - {{ print "--source-url=" . | quote }}
@@ -49,11 +56,22 @@ spec:
             {{- if .Values.defaultLoadBalancer }}
             - --default-load-balancer
             {{- end }}
+          {{- if .Values.cluster.nodes }}
+          env:
+            - {name: CA_FINGERPRINT, valueFrom: {secretKeyRef: {name: {{ .Release.Name }}-cluster, key: caFingerprint}}}
+          {{- end }}
+          ports:
+            - {name: metrics, containerPort: 8080}
+          livenessProbe: {httpGet: {port: metrics, path: /healthz}, timeoutSeconds: 5, failureThreshold: 6}
+          readinessProbe: {httpGet: {port: metrics, path: /readyz}, timeoutSeconds: 5, periodSeconds: 5}
+          terminationMessagePolicy: FallbackToLogsOnError
           resources: {{ toJson .Values.resources }}
-          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          {{ include "ballast.securityContext" list }}
           volumeMounts:
             - {name: token, mountPath: /run/ballast, readOnly: true}
       volumes:
         - name: token
           secret:
             secretName: {{ .Values.ballast.tokenSecret | quote }}
+            # Naming the key makes the pod wait for it.
+            items: [{key: token, path: token}]

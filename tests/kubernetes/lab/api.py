@@ -48,7 +48,8 @@ def parse_manifests(text: str) -> list[Json]:
 class Api:
     """Addresses objects by kind, with one keep-alive connection per thread."""
 
-    def __init__(self, token: str, ca_pem: str) -> None:
+    def __init__(self, token: str, ca_pem: str, host: str = HOST) -> None:
+        self._host = host
         self._headers = {"Authorization": f"Bearer {token}"}
         self._context = ssl.create_default_context(cadata=ca_pem)
         self._local = threading.local()
@@ -57,7 +58,7 @@ class Api:
     def request(self, method: str, path: str, body: object = None, content_type: str = "application/json") -> Json:
         """Send a request. A response that is not JSON yields an empty object."""
         if not hasattr(self._local, "connection"):
-            self._local.connection = HTTPSConnection(HOST, PORT, timeout=60, context=self._context)
+            self._local.connection = HTTPSConnection(self._host, PORT, timeout=60, context=self._context)
         connection: HTTPSConnection = self._local.connection
         reused = connection.sock is not None
         payload = None if body is None else json.dumps(body).encode()
@@ -121,7 +122,7 @@ class Api:
     def watch(self, kind: str) -> Iterator[Json]:
         """Yield an event for each existing object and then for each change, until the connection ends."""
         path = f"{self.path(Ref(kind))}?watch=true&resourceVersion=0"
-        with closing(HTTPSConnection(HOST, PORT, context=self._context)) as connection:
+        with closing(HTTPSConnection(self._host, PORT, context=self._context)) as connection:
             connection.request("GET", path, headers=self._headers)
             response = connection.getresponse()
             if response.status != 200:

@@ -1,4 +1,4 @@
-"""The real etcd, kube-apiserver and kube-controller-manager."""
+"""The real etcd, kube-apiserver and kube-controller-manager, and kube-scheduler for real kubelets."""
 
 import json
 import secrets
@@ -7,17 +7,22 @@ from pathlib import Path
 
 from lab.api import HOST, PORT, Api, Json, Ref, parse_manifests
 from lab.certificates import issue
+from lab.network import NODE_ADDRESS
 from lab.processes import Processes
 
 ETCD_URL = "http://127.0.0.1:2379"
 CONTROLLERS = "deployment,replicaset,endpointslice,endpointslicemirroring,garbagecollector,namespace"
+SIMULATED_KUBELET_FLAGS = ["--endpoint-reconciler-type=none", "--disable-admission-plugins=ServiceAccount"]
+REAL_KUBELET_FLAGS = ["--kubelet-preferred-address-types=InternalIP"]
 
 
 class ControlPlane:
-    """Starts the control plane with the given CRD files. `api` has full access."""
+    """Starts the control plane with the given CRD files. `api` and `kubeconfig` have full access."""
 
-    def __init__(self, processes: Processes, crds: list[Path]) -> None:
+    def __init__(self, processes: Processes, crds: list[Path], real_kubelets: bool = False) -> None:
         self._processes = processes
+        self._host = NODE_ADDRESS if real_kubelets else HOST
+        self._flags = REAL_KUBELET_FLAGS if real_kubelets else SIMULATED_KUBELET_FLAGS
         directory = processes.directory
         self._ca = directory / "certs/apiserver.crt"
         token = secrets.token_hex()
@@ -29,15 +34,19 @@ class ControlPlane:
         self._spawn_api_server()
         # The API server writes its key after its certificate.
         processes.wait(self._ca.with_suffix(".key").stat)
-        self.api = Api(token, self._ca.read_text())
+        self.api = Api(token, self._ca.read_text(), self._host)
         self.start_api_server()
         self._install(crds)
+        self.kubeconfig = self._kubeconfig("admin", token)
+        common = [f"--kubeconfig={self.kubeconfig}", "--secure-port=0", "--leader-elect=false"]
+        if real_kubelets:
+            processes.start("kube-scheduler", *common)
         processes.start(
             "kube-controller-manager",
-            f"--kubeconfig={self._kubeconfig('admin', token)}",
-            "--secure-port=0",
-            "--leader-elect=false",
-            f"--controllers={CONTROLLERS}",
+            *common,
+            f"--controllers={'*' if real_kubelets else CONTROLLERS}",
+            f"--root-ca-file={self._ca}",
+            f"--flex-volume-plugin-dir={directory}/volume-plugins",
             "--kube-api-qps=500",
             "--kube-api-burst=500",
         )
@@ -74,10 +83,9 @@ class ControlPlane:
         self._processes.start(
             "kube-apiserver",
             f"--etcd-servers={ETCD_URL}",
-            f"--bind-address={HOST}",
-            f"--advertise-address={HOST}",
+            f"--bind-address={self._host}",
+            f"--advertise-address={self._host}",
             f"--secure-port={PORT}",
-            "--endpoint-reconciler-type=none",
             "--cert-dir=certs",
             "--token-auth-file=tokens.csv",
             "--authorization-mode=RBAC",
@@ -85,11 +93,11 @@ class ControlPlane:
             "--service-account-key-file=sa.key",
             "--service-account-signing-key-file=sa.key",
             "--service-cluster-ip-range=10.96.0.0/16",
-            "--disable-admission-plugins=ServiceAccount",
+            *self._flags,
         )
 
     def _kubeconfig(self, user: str, token: str) -> Path:
-        cluster = {"server": f"https://{HOST}:{PORT}", "certificate-authority": str(self._ca)}
+        cluster = {"server": f"https://{self._host}:{PORT}", "certificate-authority": str(self._ca)}
         config = {
             "apiVersion": "v1",
             "kind": "Config",

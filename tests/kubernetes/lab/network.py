@@ -14,7 +14,7 @@ CLONE_NEWUSER = 0x10000000
 CLONE_NEWNET = 0x40000000
 
 
-def isolate(processes: Processes) -> None:
+def unshare() -> None:
     """Move this process into a new network namespace for good. Call this before starting any thread."""
     user, group = os.geteuid(), os.getegid()
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET | (CLONE_NEWUSER if user else 0)) != 0:
@@ -23,6 +23,11 @@ def isolate(processes: Processes) -> None:
         Path("/proc/self/setgroups").write_text("deny")
         Path("/proc/self/uid_map").write_text(f"0 {user} 1")
         Path("/proc/self/gid_map").write_text(f"0 {group} 1")
+
+
+def isolate(processes: Processes) -> None:
+    """Enter a new network namespace in which all pod addresses are local."""
+    unshare()
     for command in (
         "link set lo up",
         "link add lab0 type veth peer name lab1",

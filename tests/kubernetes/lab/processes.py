@@ -46,7 +46,11 @@ class Processes:
 
     def start(self, name: str, *arguments: str, **environment: str) -> None:
         """Start a server. The kernel kills it when the calling thread ends, so call this from the main thread."""
-        command = [find_program("setpriv"), "--pdeathsig", "KILL", find_program(name), *arguments]
+        self.start_as(name, [find_program(name), *arguments], environment)
+
+    def start_as(self, name: str, command: list[str], environment: dict[str, str]) -> None:
+        """Start a server whose name differs from its program's."""
+        command = [find_program("setpriv"), "--pdeathsig", "KILL", *command]
         with (self.logs / f"{name}.log").open("ab") as log:
             self.running[name] = subprocess.Popen(
                 command,

@@ -1,0 +1,1 @@
+"""Tests of the Compose example and the Helm chart."""

@@ -59,10 +59,11 @@ pub(crate) fn run(profile: Profile) -> Result<()> {
     Ok(())
 }
 
-/// The Kubernetes controller. It is built alone, so that its dependencies' features reach no other program.
-pub(crate) fn controller(profile: Profile) -> Result<()> {
-    let step = Step::start(format!("building ballast-controller ({})", profile.name()));
+/// The programs that only the image has. They are built separately, so that their dependencies' features reach no other program.
+pub(crate) fn kubernetes(profile: Profile) -> Result<()> {
+    let step = Step::start(format!("building the Kubernetes programs ({})", profile.name()));
     process::run(cargo("build").args([
+        "--package=ballast-bootstrap",
         "--package=ballast-controller",
         "--profile",
         profile.name(),

@@ -12,10 +12,13 @@ use crate::process::{self, Step};
 use crate::setup::{self, Purpose, debian, python};
 use crate::workspace;
 
+pub(crate) mod containers;
+
 /// Programs, and their packages in conda-forge.
 const PROGRAMS: [(&str, &str); 3] =
     [("etcd", "etcd=3.4.16"), ("kube-apiserver", SERVER), ("kube-controller-manager", SERVER)];
 const SERVER: &str = "kubernetes-server=1.34.3";
+const HELM: (&str, &str) = ("helm", "kubernetes-helm=4");
 const LAB: &str = "tests/kubernetes";
 /// The one that sees Debian's modules.
 const PYTHON: &str = "/usr/bin/python3";
@@ -26,15 +29,16 @@ pub(crate) fn conformance(gateway_api: &Path, cases: &[String]) -> Result<()> {
         "{} has no conformance manifests; pass a checkout of kubernetes-sigs/gateway-api v1.6.1",
         gateway_api.display()
     );
-    let path = set_up(("helm", "kubernetes-helm=4"))?;
+    let path = set_up(&[HELM])?;
     lint(&workspace::root().join(LAB))?;
-    let mut helm = Command::new("helm");
-    helm.env("PATH", &path).args([
-        "lint",
-        "--strict",
+    for layout in [
         "--set=ballast.urls={https://lb:7443},addresses={192.0.2.1}",
-    ]);
-    process::run(helm.arg(workspace::root().join("kubernetes/chart")))?;
+        "--values=tests/kubernetes/install/values.yaml",
+    ] {
+        let mut helm = Command::new("helm");
+        helm.env("PATH", &path).args(["lint", "--strict", layout, "kubernetes/chart"]);
+        process::run(helm.current_dir(workspace::root()))?;
+    }
     process::run(
         script("conformance.py", Profile::Dev)?.env("PATH", path).arg(gateway_api).args(cases),
     )
@@ -43,14 +47,14 @@ pub(crate) fn conformance(gateway_api: &Path, cases: &[String]) -> Result<()> {
 pub(crate) fn bench(rounds: Option<u32>, more: &[String]) -> Result<()> {
     ensure!(!more.is_empty(), "usage: cargo xtask bench kubernetes -- GATEWAY_API_CHECKOUT");
     let (path, rounds) =
-        (set_up(("traefik", "traefik=3.7"))?, rounds.map(|it| format!("--rounds={it}")));
+        (set_up(&[("traefik", "traefik=3.7")])?, rounds.map(|it| format!("--rounds={it}")));
     process::run(script("bench.py", Profile::Release)?.env("PATH", path).args(rounds).args(more))
 }
 
 /// Builds the programs for a script of the lab.
 fn script(name: &str, profile: Profile) -> Result<Command> {
     build::packages(profile, &["ballastd", "ballast-cli"])?;
-    build::controller(profile)?;
+    build::kubernetes(profile)?;
     let mut command = Command::new(PYTHON);
     command
         .arg("-B")
@@ -60,14 +64,14 @@ fn script(name: &str, profile: Profile) -> Result<Command> {
 }
 
 /// Installs the programs that are not on `PATH`, and returns a `PATH` that has them all.
-fn set_up(extra: (&str, &str)) -> Result<OsString> {
+fn set_up(extra: &[(&str, &str)]) -> Result<OsString> {
     setup::run(Purpose::Lab)?;
     if !process::succeeds(Command::new(PYTHON).args(["-c", "import cryptography, h2, yaml"])) {
         debian::install_packages(&["python3-cryptography", "python3-h2", "python3-yaml"])?;
     }
     let mut folders: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
     for (program, package) in
-        PROGRAMS.into_iter().chain([extra]).filter(|it| process::find(it.0).is_none())
+        PROGRAMS.iter().chain(extra).filter(|it| process::find(it.0).is_none())
     {
         let root = workspace::tools_dir()?.join(package.replace('=', "-"));
         if !root.join("bin").join(program).is_file() {

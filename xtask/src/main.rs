@@ -104,6 +104,8 @@ enum Task {
         /// Only the cases whose names contain one of these.
         cases: Vec<String>,
     },
+    /// Test the image with Compose, and the Helm chart on real kubelets; as root.
+    Containers(kubernetes::containers::Options),
     /// Try layer 4 under the distribution's own kernel, in QEMU: real drivers, VLANs, bonds and tunnels.
     Vm {
         /// Another kernel's package, such as linux-image-6.12.122+deb12-amd64.
@@ -206,6 +208,7 @@ fn perform(task: Task) -> Result<()> {
         Task::Demo { check, loopback } => demo::run(check, loopback),
         Task::Test { nextest } => test::run(&nextest),
         Task::Conformance { gateway_api, cases } => kubernetes::conformance(&gateway_api, &cases),
+        Task::Containers(options) => kubernetes::containers::run(options),
         Task::Vm { kernel } => vm::run(kernel.as_deref()),
         Task::Check => check::run(),
         Task::Fix => check::fix(),

@@ -18,8 +18,9 @@ use crate::setup::{self, Purpose, debian, python};
 use crate::workspace;
 
 /// All packages, as one selection: another one gets other features of the dependencies, and compiles them again. Of the
-/// console it holds what needs no browser. Only `conformance` builds the Kubernetes controller.
-pub(crate) const HOST_PACKAGES: &[&str] = &["--workspace", "--exclude=ballast-controller"];
+/// console it holds what needs no browser. `build::kubernetes` builds the excluded packages.
+pub(crate) const HOST_PACKAGES: &[&str] =
+    &["--workspace", "--exclude=ballast-bootstrap", "--exclude=ballast-controller"];
 
 /// Tests that wait most of the time and need only the programs: they run while the others are compiled.
 const FAILOVER: &str = "binary_id(ballast-tests-failover::suites)";
@@ -68,7 +69,7 @@ fn all_suites() -> Result<Vec<Suite>> {
     let compiling = || {
         // The console's program runs in browsers alone.
         let programs = build::program_flags(|package| {
-            !["ballast-admin-ui", "ballast-controller"].contains(&package)
+            !["ballast-admin-ui", "ballast-bootstrap", "ballast-controller"].contains(&package)
         })?;
         compile(build::yielding_cargo("build").args(programs))
     };

@@ -154,6 +154,7 @@ struct Service {
 }
 
 const SERVICES: &[Service] = &[
+    Service { package: "containerd", name: "containerd", process: "containerd" },
     Service { package: "haproxy", name: "haproxy", process: "haproxy" },
     Service { package: "nginx-light", name: "nginx", process: "nginx" },
     Service { package: "etcd-server", name: "etcd", process: "etcd" },

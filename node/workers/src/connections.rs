@@ -62,6 +62,8 @@ pub struct Connections {
     /// Wakes the ticking task when the first connection opens, and whoever waits for the last, or the last
     /// quiesced one, to go.
     changed: Notify,
+    /// Wakes the ticking task of an idle worker, so that it flushes the log record of a refusal.
+    pub(crate) refused: Notify,
 }
 
 /// Columns of equal length; the deadlines stand alone so that a tick reads a few cache lines only.

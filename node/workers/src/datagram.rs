@@ -186,6 +186,7 @@ impl SessionAdmission {
     fn count_refused(&self, counters: &CounterShard, reason: FailureReason) {
         counters.failure(reason);
         self.shared.events.refused.fetch_add(1, Relaxed);
+        self.context.connections.refused.notify_one();
     }
 }
 

@@ -20,7 +20,7 @@ use ballast_virtual_servers::sources::SourceTable;
 use ballast_virtual_servers::{GroupId, PressureLevel, VirtualServerSlot};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::{Builder, Handle, LocalOptions};
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::admission::{Accepted, Arrival, Loads, OpenCount};
 use crate::binding::Binding;
@@ -229,8 +229,6 @@ struct Worker {
     peers: Vec<mpsc::WeakSender<Command>>,
     /// Clients that are being told that they are turned away.
     refusal_count: Rc<Cell<u32>>,
-    /// Wakes the ticking task after a refusal, so that the access log is flushed even if no connection is open.
-    refused: Notify,
     /// Stops the accept loops of each address, one for each socket; gone once the loop has ended.
     listeners: RefCell<HashMap<Listener, Vec<Rc<AcceptStop>>>>,
     /// Listeners that are closed, and go once no session or handshake is left.
@@ -247,7 +245,6 @@ impl Worker {
             shared: options.shared,
             peers,
             refusal_count: Rc::default(),
-            refused: Notify::new(),
             listeners: RefCell::default(),
             closing: RefCell::default(),
         }
@@ -449,7 +446,7 @@ impl Worker {
         self.shared.events.refused.fetch_add(1, Ordering::Relaxed);
         // The clock stands still while no connection is open.
         self.context.clock.tick();
-        self.refused.notify_one();
+        self.context.connections.refused.notify_one();
         let count = self.refusal_count.get();
         let may_tell = count < REFUSAL_MAX_COUNT;
         let words = self.handlers.of(refused.server.protocol).refuse(refused, may_tell);
@@ -497,7 +494,7 @@ impl Worker {
                 // Cancel-safe: each branch only waits.
                 tokio::select! {
                     () = connections.some() => {}
-                    () = self.refused.notified() => {
+                    () = self.context.connections.refused.notified() => {
                         // With those that come meanwhile.
                         tokio::time::sleep(TICK).await;
                         continue;

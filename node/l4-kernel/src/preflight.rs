@@ -125,11 +125,18 @@ pub fn forwarding(gateways: &[IpAddr]) -> Vec<Finding> {
                 None,
             ),
             Err(error) => {
-                let grade = if is_on { Grade::Limited } else { Grade::Impossible };
-                let found = format!(
-                    "must be 1 for the XDP program, but is {} and cannot be written: {error}",
-                    u8::from(is_on)
-                );
+                let (grade, found) = match is_on {
+                    true => (
+                        Grade::Limited,
+                        format!("is 1, but the node cannot restore it if it changes: {error}"),
+                    ),
+                    false => (
+                        Grade::Impossible,
+                        format!(
+                            "must be 1 for the XDP program, but is 0 and cannot be written: {error}"
+                        ),
+                    ),
+                };
                 let remedy =
                     "run the node with CAP_NET_ADMIN and a writable /proc/sys/net, or set it to 1";
                 finding(what, grade, found, Some(remedy))

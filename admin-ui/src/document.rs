@@ -220,6 +220,10 @@ pub(crate) fn copied(document: &Value) -> Value {
         SET_BY_SERVER.iter().for_each(|name| drop(fields.remove(*name)));
         fields.insert("name".to_owned(), Value::from(""));
     }
+    // A controller deletes resources with its label that it has not created.
+    if let Some(labels) = copy.get_mut("labels").and_then(Value::as_object_mut) {
+        labels.retain(|key, _| !key.starts_with("ballast.lb/"));
+    }
     copy
 }
 

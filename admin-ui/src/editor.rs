@@ -229,10 +229,10 @@ impl Editor {
         Ok(Subject { forms, base: document.clone(), document, revision, draft: None })
     }
 
-    /// Gives a new resource `labels`, except `shared`, or else the only label of the account's scope.
+    /// Gives a new resource `labels`, except `shared` and a controller's, or else the only label of the account's scope.
     fn labeled(self, kind: Kind, mut document: Value, mut labels: Value) -> Value {
         if let Some(labels) = labels.as_object_mut() {
-            labels.remove(SHARED_LABEL);
+            labels.retain(|key, _| key != SHARED_LABEL && !key.starts_with("ballast.lb/"));
         }
         let scope = self.live.scope.try_get_untracked().unwrap_or_default();
         if labels.as_object().is_some_and(|labels| !labels.is_empty()) {

@@ -89,6 +89,8 @@ fn what_is_missing_or_no_number_is_found_where_it_stands() {
 fn a_copy_has_no_name_and_nothing_that_only_the_server_sets() {
     let document = json!({ "name": "web", "uid": "u", "revision": 7, "spec": {} });
     assert_eq!(copied(&document), json!({ "name": "", "spec": {} }));
+    let controlled = json!({"labels": {"ballast.lb/controller": "kubernetes", "team": "a"}});
+    assert_eq!(copied(&controlled)["labels"], json!({"team": "a"}));
 }
 
 #[test]

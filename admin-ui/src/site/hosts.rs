@@ -40,16 +40,29 @@ pub(crate) struct RuleHost {
     pub(crate) is_final: bool,
 }
 
+/// The domains of a certificate, limited by its `server_names`.
+fn served_domains(document: &Value) -> Vec<String> {
+    let mut own = certificate::domains(document);
+    let limits = document["spec"]["server_names"].as_array().into_iter().flatten();
+    let limits: Vec<_> = limits.filter_map(|it| Some(it.as_str()?.to_ascii_lowercase())).collect();
+    if !limits.is_empty() {
+        let missing = certificate::uncovered(&own, &limits);
+        own.retain(|name| {
+            !limits.contains(name)
+                && limits.iter().any(|it| it.strip_prefix('*').is_some_and(|it| name.ends_with(it)))
+        });
+        own.extend(limits.into_iter().filter(|it| !missing.contains(it)));
+    }
+    own
+}
+
 impl Hosts {
     /// Indexes the documents of policies and certificates.
     pub(crate) fn new(policies: &[Value], certificates: &[Value]) -> Self {
         let name = |document: &Value| document["name"].as_str().unwrap_or_default().to_owned();
         Self {
             policies: policies.iter().map(|it| (name(it), rule_hosts(it))).collect(),
-            certificates: certificates
-                .iter()
-                .map(|it| (name(it), certificate::domains(it)))
-                .collect(),
+            certificates: certificates.iter().map(|it| (name(it), served_domains(it))).collect(),
             routes: policies.iter().map(|it| (name(it), routes(it))).collect(),
             validities: certificates.iter().map(|it| (name(it), Validity::of(it))).collect(),
             is_loaded: true,

@@ -25,6 +25,7 @@ use serde_json::{Value, json};
 
 use crate::app::heavy;
 use crate::call::{self, Call};
+use crate::controlled;
 use crate::declaration::planned_edits;
 use crate::failure::{self, Answer, Failure};
 use crate::history::{self, accesses};
@@ -272,6 +273,7 @@ async fn restore(call: &Call) -> Answer {
     let snapshot = call.app.fresh_snapshot().await?;
     check_unchanged(call, &snapshot)?;
     let rules = account_rules::decide(&backup, &choice, snapshot.state.cluster.second_factor_role);
+    let is_whole = choice.only.is_empty();
     let is_same_cluster = backup.cluster_uid == snapshot.state.cluster.uid;
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
     let restored = heavy(call.body.len(), move || {
@@ -284,6 +286,9 @@ async fn restore(call: &Call) -> Answer {
     let mut drafts = Vec::with_capacity(restored.drafts.len());
     let mut revived = Vec::new();
     for (mut draft, is_sealed) in restored.drafts {
+        if is_whole && controlled::is_outdated(&snapshot.state.config, &draft) {
+            continue;
+        }
         revived.extend(credentials::reconcile(&mut draft, &snapshot.state.config, is_same_cluster));
         snapshot.state.complete_for_older_nodes(&mut draft);
         // What only the server makes, such as hashes of passwords, is there already.
@@ -296,6 +301,7 @@ async fn restore(call: &Call) -> Answer {
     let planned = heavy(call.body.len(), move || {
         let config = &snapshot.state.config;
         let mut plan = plan::plan(config, snapshot.index, &drafts, &options);
+        controlled::spare(config, &mut plan);
         let usual = plan.take_warnings();
         plan.warn(revived);
         plan.warn(failback::warnings(config, &drafts));

@@ -26,7 +26,7 @@ use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
 use crate::prepare::prepare;
 use crate::warnings::warnings;
-use crate::{outlook, scope, unconfirmed, write};
+use crate::{controlled, outlook, scope, unconfirmed, write};
 pub(crate) use export::export;
 use pruning::Pruning;
 pub(crate) use pruning::some;
@@ -182,6 +182,9 @@ fn plan_for(
         item.action != PlanAction::Delete
             || config.resource(*kind, name).is_some_and(|it| scope.owns(it.labels()))
     });
+    if scope.is_unlimited() && pruning.options().label.is_none() {
+        controlled::spare(&config, &mut plan);
+    }
     pruning.keep_unnamed(&mut plan, kinds);
     plan
 }

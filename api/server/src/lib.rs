@@ -22,6 +22,7 @@ mod certificates;
 mod cluster;
 mod console;
 mod contention;
+mod controlled;
 mod declaration;
 mod dispatch;
 mod events;

@@ -6,6 +6,7 @@ mod audit;
 mod auth;
 mod backup;
 mod cache;
+mod controlled;
 mod credentials;
 mod declarations;
 mod described;

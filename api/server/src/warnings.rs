@@ -9,7 +9,7 @@ use ballast_model::{Config, Diagnostic, Kind, Message, Scope, VirtualServerSpec,
 use ballast_tls::leaf;
 use serde_json::Value;
 
-use crate::{NodeView, scope};
+use crate::{NodeView, controlled, scope};
 
 pub(crate) mod listeners;
 mod nodes;
@@ -32,6 +32,10 @@ pub(crate) fn warnings(node: &dyn NodeView, config: &Config, plan: &Plan) -> Vec
         &moved(plan),
     ));
     warnings.extend(nodes::without_standby(config, plan));
+    let mut edited = plan.items.iter().filter(|it| it.action != PlanAction::Unchanged);
+    warnings.extend(
+        edited.find_map(|it| controlled::overwritten(config, it.resource.kind, &it.resource.name)),
+    );
     let (servers, policies) = (changed(plan, Kind::VirtualServer), changed(plan, Kind::Policy));
     warnings.extend(plan::unreachable_across_policies(config, &servers, &policies));
     warnings.extend(tls::of_servers(config, &servers));
@@ -53,6 +57,7 @@ pub(crate) fn of_write(
     name: &str,
 ) -> Vec<String> {
     let (mut plan, one, none) = (Plan::default(), BTreeSet::from([name]), BTreeSet::new());
+    plan.warn(controlled::overwritten(after, kind, name));
     if kind == Kind::IdentityProvider
         && let Some(provider) = after.identity_providers.get(name)
     {

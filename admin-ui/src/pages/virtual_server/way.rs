@@ -212,12 +212,12 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
 
 fn above_rate(requests: u64, interval_s: u64) -> String {
     match interval_s {
-        1 => say!("429 above {requests} per second", "超过每秒 {requests} 次时返回 429"),
-        60 => say!("429 above {requests} per minute", "超过每分钟 {requests} 次时返回 429"),
-        3_600 => say!("429 above {requests} per hour", "超过每小时 {requests} 次时返回 429"),
+        1 => say!("Rejected above {requests} per second", "超过每秒 {requests} 次时拒绝"),
+        60 => say!("Rejected above {requests} per minute", "超过每分钟 {requests} 次时拒绝"),
+        3_600 => say!("Rejected above {requests} per hour", "超过每小时 {requests} 次时拒绝"),
         _ => say!(
-            "429 above {requests} per {interval_s} s",
-            "超过每 {interval_s} 秒 {requests} 次时返回 429"
+            "Rejected above {requests} per {interval_s} s",
+            "超过每 {interval_s} 秒 {requests} 次时拒绝"
         ),
     }
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::app::heavy;
 use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
-use crate::scope;
+use crate::{controlled, scope};
 
 /// About how many bytes of JSON a resource is, by which it is judged where the work is done.
 const RESOURCE_BYTES: usize = 1_000;
@@ -34,7 +34,14 @@ pub(crate) async fn export(call: &Call) -> Answer {
     let resource_count = config.virtual_servers.len() + config.pools.len() + config.policies.len();
     let scope = call.scope().clone();
     let document = heavy(resource_count * RESOURCE_BYTES, move || {
-        document(&scope::owned_config(&scope, &snapshot.state.config), &wanted)
+        let owned = scope::owned_config(&scope, &snapshot.state.config);
+        match scope.is_unlimited() && wanted.labels.is_empty() {
+            true => document(
+                &owned.filtered(|_, labels| !labels.contains_key(controlled::LABEL)),
+                &wanted,
+            ),
+            false => document(&owned, &wanted),
+        }
     });
     failure::json(StatusCode::OK, &document.await?.map_err(Failure::internal)?)
 }

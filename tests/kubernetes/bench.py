@@ -20,7 +20,9 @@ from lab.wait import Failure, expect_equal
 
 NAMESPACE = "default"
 PORT = 8000
-LIMIT_S = 600
+LIMIT_S = 3600
+# A contestant that takes longer for one route is not measured repeatedly.
+SLOW_S = 60
 
 
 @dataclass
@@ -136,12 +138,14 @@ def measure(lab: Lab, who: Contestant, rounds: int, route_count: int) -> int:
     report(f"{failed} of {total} requests failed during changes; now creating {route_count} routes")
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(partial(put_route, lab, who), (f"bulk-{index}" for index in range(route_count))))
-    propagation_ms(lab, who, "last")
-    last = Ref("HTTPRoute", NAMESPACE, "last")
-    lab.processes.wait(
-        lambda: expect_equal("the last route has a status", True, "status" in lab.api.get(last)), LIMIT_S
-    )
-    report_propagation("many")
+    backlog_s = propagation_ms(lab, who, "last") / 1000
+    report(f"the last route served {backlog_s:.1f} s after its creation")
+    if backlog_s < SLOW_S:
+        last = Ref("HTTPRoute", NAMESPACE, "last")
+        lab.processes.wait(
+            lambda: expect_equal("the last route has a status", True, "status" in lab.api.get(last)), LIMIT_S
+        )
+        report_propagation("many")
     report("memory:", ", ".join(f"{process} {memory_mib(lab, process)} MiB" for process in who.processes))
     for process in who.processes:
         lab.processes.stop(process)

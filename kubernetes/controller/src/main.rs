@@ -14,6 +14,7 @@ mod lease;
 mod nodes;
 mod observe;
 mod options;
+mod orphans;
 mod reconcile;
 mod report;
 mod sync;
@@ -31,6 +32,9 @@ use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use crate::options::Options;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 

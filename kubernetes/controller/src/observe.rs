@@ -87,11 +87,11 @@ fn read(status: &ClusterStatus, before: &Problems) -> Problems {
     }
     for diagnostic in status.diagnostics.iter().filter(|it| it.severity != Severity::Info) {
         let Some(subject) = &diagnostic.resource else { continue };
-        let list = match Kind::from_noun(&subject.kind) {
-            Some(Kind::VirtualServer) => List::VirtualServers,
-            Some(Kind::Certificate) => List::Certificates,
-            Some(Kind::Pool) => List::Pools,
-            _ => continue,
+        let Some((_, list)) = crate::orphans::KINDS
+            .into_iter()
+            .find(|it| Some(it.0) == Kind::from_noun(&subject.kind))
+        else {
+            continue;
         };
         let message = match diagnostic.code.as_str() {
             // Kubernetes already shows a Service without ready pods.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use ballast_kubernetes::{Settings, sync_failure};
+use ballast_kubernetes::{Settings, class_events};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -115,7 +115,7 @@ impl Reconciler {
             _ => {}
         }
         self.reports.send_replace(result.unwrap_or_else(|text| {
-            (Vec::new(), sync_failure(&self.watched.cluster, &self.settings, &text))
+            (Vec::new(), class_events(&self.watched.cluster, &self.settings, "SyncFailed", &text))
         }));
     }
 }

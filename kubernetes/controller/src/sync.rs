@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 use anyhow::{Result, bail};
 use ballast_client::{ApplyOptions, ClientError};
 use ballast_kubernetes::{
-    CONTROLLER, Cluster, Id, Memory, Output, Problems, Rejections, Settings, translate,
+    CONTROLLER, Cluster, Id, Memory, Output, Problems, Rejections, Settings, class_events,
+    translate,
 };
 use ballast_model::resource::Labels;
 use ballast_model::{CertificateSpec, VirtualServerSpec};
 use serde_json::Value;
 
-use crate::health;
 use crate::nodes::Nodes;
 use crate::options::Options;
 use crate::report::Report;
+use crate::{health, orphans};
 
 /// Ballast reports some kinds of error one at a time.
 const ATTEMPT_MAX_COUNT: usize = 1_000;
@@ -27,6 +28,8 @@ pub(crate) struct Ballast {
     memory: Memory,
     /// What Ballast is known to have.
     applied: Option<Output>,
+    /// Obsolete resources that others refer to.
+    orphans: Vec<String>,
     is_loaded: bool,
     may_reassign: bool,
 }
@@ -39,6 +42,7 @@ impl Ballast {
             health,
             memory: Memory::default(),
             applied: None,
+            orphans: Vec::new(),
             is_loaded: false,
             may_reassign: options.reassign_addresses,
         })
@@ -63,6 +67,17 @@ impl Ballast {
                 || self.apply(&output).await?
             {
                 self.memory.commit(&output);
+                for orphan in &self.orphans {
+                    let message = format!(
+                        "{orphan} is no longer updated, because nothing in Kubernetes uses it; remove the references to it in Ballast"
+                    );
+                    output.events.extend(class_events(
+                        cluster,
+                        &self.settings,
+                        "StillReferenced",
+                        &message,
+                    ));
+                }
                 self.health.send_modify(|it| {
                     it.warning_count = output.events.len();
                     it.free_address_count = self.settings.addresses.len()
@@ -107,6 +122,27 @@ impl Ballast {
         Ok(())
     }
 
+    async fn send(&mut self, declaration: &Value, options: &ApplyOptions) -> Result<()> {
+        self.nodes.call(async |it| it.apply_as::<Value>(declaration, options).await).await.map(drop)
+    }
+
+    /// Applies a complete configuration, and deletes what it does not have.
+    async fn replace(&mut self, output: &Output, declaration: &Value) -> Result<()> {
+        let (mut options, name) = (ApplyOptions::default(), self.settings.name.clone());
+        (options.allow_empty, options.plan.prune) = (true, true);
+        options.plan.label = Some((CONTROLLER.to_owned(), name.clone()));
+        self.orphans = match self.send(declaration, &options).await {
+            Err(error) if orphans::is_referenced(&error) => {
+                // Old virtual servers go first, because new ones may need their ports.
+                orphans::delete(&mut self.nodes, &name, output, &orphans::KINDS[..1]).await?;
+                self.send(declaration, &ApplyOptions::default()).await?;
+                orphans::delete(&mut self.nodes, &name, output, &orphans::KINDS).await?
+            }
+            result => result.map(|()| Vec::new())?,
+        };
+        Ok(())
+    }
+
     /// Returns false if the next attempt can do better.
     async fn apply(&mut self, output: &Output) -> Result<bool> {
         // Only a complete configuration can delete resources.
@@ -116,13 +152,12 @@ impl Ballast {
             .filter(|it| it.resources.keys().all(|key| output.resources.contains_key(key)));
         let (declaration, is_complete) =
             (output.declaration(&self.settings, before), before.is_none());
-        let mut options = ApplyOptions::default();
-        options.allow_empty = is_complete;
-        (options.plan.prune, options.plan.label) =
-            (is_complete, is_complete.then(|| (CONTROLLER.to_owned(), self.settings.name.clone())));
-        let Err(error) =
-            self.nodes.call(async |it| it.apply_as::<Value>(&declaration, &options).await).await
-        else {
+        let sent = if is_complete {
+            self.replace(output, &declaration).await
+        } else {
+            self.send(&declaration, &ApplyOptions::default()).await
+        };
+        let Err(error) = sent else {
             self.health.send_modify(|it| it.change_count += 1);
             return Ok(true);
         };
@@ -138,7 +173,16 @@ impl Ballast {
         // A token with the wrong scope is no object's fault.
         for fault in problem.errors.iter().filter(|it| it.code != "outside_scope") {
             tracing::debug!(resource = ?fault.resource, "{} {}", fault.pointer, fault.message);
-            if self.memory.rejections.add(&declaration, &fault.pointer, &fault.message) {
+            let hint = if fault.code == "unknown_reference" {
+                " (resources in Ballast need the label shared=true)"
+            } else {
+                ""
+            };
+            if self.memory.rejections.add(
+                &declaration,
+                &fault.pointer,
+                &format!("{}{hint}", fault.message),
+            ) {
                 has_learned = true;
                 if fault.code.ends_with("_conflict") {
                     self.memory.rejections.add_conflict(&declaration, &fault.pointer);

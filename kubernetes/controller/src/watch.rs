@@ -15,6 +15,8 @@ use crate::health;
 /// Watches are renewed this often, which reveals an API server that has silently failed.
 pub(crate) const TIMEOUT_S: u32 = 20;
 const QUEUE_MAX_COUNT: usize = 4_096;
+/// Most status changes are the controller's own, so they are checked in batches.
+const STATUS_DELAY: Duration = Duration::from_millis(500);
 /// How often a missing CRD is looked for.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -58,16 +60,25 @@ impl Watched {
         watched
     }
 
-    /// Waits for a change, and applies all that are queued. Cancel-safe.
+    /// Waits until a new translation is needed. Cancel-safe.
     pub(crate) async fn changed(&mut self) {
-        let mut changes = Vec::new();
+        if !self.receive().await {
+            _ = tokio::time::timeout(STATUS_DELAY, async { while !self.receive().await {} }).await;
+        }
+    }
+
+    /// Waits for a change, applies all that are queued, and returns whether one may affect traffic.
+    async fn receive(&mut self) -> bool {
+        let (mut changes, mut is_urgent) = (Vec::new(), false);
         self.changes.recv_many(&mut changes, QUEUE_MAX_COUNT).await;
         for (kind, change) in changes {
+            is_urgent |= !matches!(change, Change::Put(_));
             match change {
                 Change::Put(object) => {
                     let id = Id::of(kind, &object);
-                    if let Err(error) = self.cluster.put(kind, object) {
-                        tracing::warn!("cannot read {id}: {error}");
+                    match self.cluster.put(kind, object) {
+                        Ok(matters) => is_urgent |= matters,
+                        Err(error) => tracing::warn!("cannot read {id}: {error}"),
                     }
                 }
                 Change::Delete(id) => self.cluster.remove(&id),
@@ -77,6 +88,7 @@ impl Watched {
                 }
             }
         }
+        is_urgent
     }
 }
 

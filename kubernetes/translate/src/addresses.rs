@@ -9,7 +9,6 @@ use ipnet::{IpAddrRange, IpNet, Ipv4AddrRange, Ipv6AddrRange};
 use serde_json::Value;
 
 use crate::cluster::items;
-use crate::objects::Port;
 use crate::{Context, Fault, Id, Kind};
 
 const RANGE_MAX_COUNT: usize = 4_096;
@@ -23,8 +22,8 @@ pub(crate) struct Claim<'a> {
     pub(crate) held: Vec<IpAddr>,
     /// `IPv4` or `IPv6`. If empty, it gets one address of each configured family.
     pub(crate) families: &'a [String],
-    /// Services with the same key and different ports can have the same address.
-    pub(crate) sharing: Option<(&'a String, &'a [Port])>,
+    /// Objects with the same key and different ports can have the same address.
+    pub(crate) sharing: Option<(&'a String, Vec<(u16, &'a str)>)>,
 }
 
 /// Expands an address, a network, or a range such as `192.0.2.10-192.0.2.19`.
@@ -60,11 +59,23 @@ pub(crate) fn requested(list: Option<&String>) -> Option<Vec<IpAddr>> {
     list.iter().flat_map(|it| it.split(',')).map(|it| it.trim().parse().ok()).collect()
 }
 
+pub(crate) fn sharing_key(annotations: &BTreeMap<String, String>) -> Option<&String> {
+    let names = [
+        "ballast.lb/allow-shared-ip",
+        "metallb.io/allow-shared-ip",
+        "metallb.universe.tf/allow-shared-ip",
+    ];
+    names.iter().find_map(|it| annotations.get(*it))
+}
+
 /// Networks as Ballast accepts them: without host bits.
 pub(crate) fn networks(list: &str) -> Option<Vec<String>> {
     let parse =
         |text: &str| text.parse::<IpNet>().ok().or(text.parse::<IpAddr>().ok().map(IpNet::from));
-    list.split(',').map(|it| Some(parse(it.trim())?.trunc().to_string())).collect()
+    list.trim_end_matches([',', ' '])
+        .split(',')
+        .map(|it| Some(parse(it.trim())?.trunc().to_string()))
+        .collect()
 }
 
 pub(crate) fn family(address: &IpAddr) -> &'static str {
@@ -88,14 +99,14 @@ pub(crate) fn unassigned(is_requested: bool) -> Fault {
 struct Ledger<'c, 'a>(BTreeMap<IpAddr, Vec<&'c Claim<'a>>>);
 
 impl<'c, 'a> Ledger<'c, 'a> {
-    fn is_available(&self, claim: &Claim<'_>, address: &IpAddr) -> bool {
+    fn is_available(&self, cx: &Context<'_>, claim: &Claim<'_>, address: &IpAddr) -> bool {
+        // A conflict that arises later costs only the new port.
+        let has_it = cx.memory.addresses.get(claim.id).is_some_and(|it| it.contains(address));
         let can_share = |other: &&Claim<'_>| {
+            let keys = claim.sharing.as_ref().zip(other.sharing.as_ref());
             other.id == claim.id
-                || claim.sharing.zip(other.sharing).is_some_and(|(a, b)| {
-                    a.0 == b.0
-                        && !a.1.iter().any(|a| {
-                            b.1.iter().any(|b| (a.port, &a.protocol) == (b.port, &b.protocol))
-                        })
+                || keys.is_some_and(|(a, b)| {
+                    a.0 == b.0 && (has_it || !a.1.iter().any(|it| b.1.contains(it)))
                 })
         };
         self.0.get(address).is_some_and(|holders| holders.iter().all(can_share))
@@ -103,7 +114,7 @@ impl<'c, 'a> Ledger<'c, 'a> {
 
     /// Replaces the addresses of a claim, if all of the new ones are available.
     fn take(&mut self, cx: &mut Context<'_>, claim: &'c Claim<'a>, mut wanted: Vec<IpAddr>) {
-        if wanted.is_empty() || !wanted.iter().all(|it| self.is_available(claim, it)) {
+        if wanted.is_empty() || !wanted.iter().all(|it| self.is_available(cx, claim, it)) {
             return;
         }
         wanted.dedup();
@@ -119,7 +130,7 @@ impl<'c, 'a> Ledger<'c, 'a> {
             cx.memory.rejections.avoids(claim.id, it) || cx.memory.problems.unrouted.contains(it)
         };
         let available =
-            self.0.iter().filter(|it| family(it.0) == name && self.is_available(claim, it.0));
+            self.0.iter().filter(|it| family(it.0) == name && self.is_available(cx, claim, it.0));
         available
             .min_by_key(|(address, holders)| (is_suspect(address), holders.is_empty()))
             .map(|it| *it.0)
@@ -142,7 +153,9 @@ pub(crate) fn assign(cx: &mut Context<'_>, claims: &[Claim<'_>]) {
         }
     }
     for claim in claims {
-        ledger.take(cx, claim, claim.requested.clone());
+        if !claim.requested.iter().any(|it| cx.memory.rejections.avoids(claim.id, it)) {
+            ledger.take(cx, claim, claim.requested.clone());
+        }
     }
     for claim in claims.iter().filter(|it| it.requested.is_empty()) {
         let held = cx.out.addresses.get(claim.id).map_or(&[][..], Vec::as_slice);

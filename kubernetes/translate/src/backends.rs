@@ -13,6 +13,8 @@ use crate::objects::{Empty, Endpoint, Port, Service, Slice};
 use crate::{Cluster, Context, Fault, Id, List, addresses};
 
 const WEIGHT_MAX: u32 = 256;
+/// On a Service, names a shared monitor for its pods.
+const MONITOR: &str = "ballast.lb/monitor";
 
 pub(crate) type SlicesByService<'a> = HashMap<(&'a str, &'a str), Vec<&'a Slice>>;
 /// Weights by address.
@@ -54,7 +56,9 @@ impl<'a> Context<'a> {
             .find(|it| is_wanted(it))
             .ok_or_else(|| fault("has no such port for this protocol"))?;
         if self.settings.uses_node_ports && port.node_port.is_none() {
-            return Err(fault("has no node port; change its type to NodePort"));
+            return Err(fault(
+                "has no node port; use the type NodePort, or LoadBalancer with allocateLoadBalancerNodePorts",
+            ));
         }
         Ok(Backend { service, port })
     }
@@ -72,8 +76,23 @@ impl<'a> Context<'a> {
             return Ok(key.1);
         }
         self.report_problems(&key, id);
-        spec["outlier_ejection"] = ejection();
+        if spec.get("outlier_ejection").is_none() {
+            spec["outlier_ejection"] = ejection();
+        }
         spec["members"] = to_json(self.members(backend));
+        if let Some(monitor) = backend.service.metadata.annotations.get(MONITOR) {
+            let mut checked = spec.clone();
+            checked["monitors"] = json!([monitor]);
+            match self.put(List::Pools, id, &part, checked) {
+                Ok(name) => return Ok(name),
+                Err(why) => {
+                    self.warn(
+                        id,
+                        Fault("UnsupportedValue", format!("{MONITOR} is ignored: {why}")),
+                    );
+                }
+            }
+        }
         self.put(List::Pools, id, &part, spec).map_err(|why| Fault("UnsupportedValue", why))
     }
 

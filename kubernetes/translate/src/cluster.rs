@@ -33,16 +33,15 @@ macro_rules! kinds {
         }
 
         impl Cluster {
-            /// Adds or replaces an object.
+            /// Adds or replaces an object. Returns false if the change cannot affect traffic.
             ///
             /// # Errors
             /// It does not fit its schema. The previous version stays.
-            pub fn put(&mut self, kind: Kind, object: Value) -> serde_json::Result<()> {
+            pub fn put(&mut self, kind: Kind, object: Value) -> serde_json::Result<bool> {
                 let id = Id::of(kind, &object);
                 match kind {
-                    $(Kind::$Kind => drop(self.$table.insert(id.clone(), Object::read(id, object)?))),*
+                    $(Kind::$Kind => Ok(replace(&mut self.$table, Object::read(id, object)?))),*
                 }
-                Ok(())
             }
 
             /// Removes an object.
@@ -150,6 +149,18 @@ impl<S: DeserializeOwned> Object<S> {
 }
 
 type Table<S> = BTreeMap<Id, Object<S>>;
+
+/// Returns false if only the status has changed. Kinds without a generation always count as changed.
+fn replace<S>(table: &mut Table<S>, object: Object<S>) -> bool {
+    let new = &object.metadata;
+    let is_same = table.get(&object.id).is_some_and(|Object { metadata: old, .. }| {
+        new.generation > 0
+            && (old.generation, &old.uid, &old.labels, &old.annotations)
+                == (new.generation, &new.uid, &new.labels, &new.annotations)
+    });
+    table.insert(object.id.clone(), object);
+    !is_same
+}
 
 /// The watched objects. It holds private keys, so it has no `Debug`.
 #[derive(Default)]

@@ -58,7 +58,8 @@ pub(crate) fn claim<'a>(cx: &Context<'_>, (class, ingresses): &Class<'a>) -> Opt
             .or(cx.memory.addresses.get(&class.id).cloned())?,
         held,
         families: &[],
-        sharing: None,
+        sharing: addresses::sharing_key(&class.metadata.annotations)
+            .map(|key| (key, vec![(80, "TCP"), (443, "TCP"), (443, "UDP")])),
     })
 }
 
@@ -108,6 +109,8 @@ fn serve<'a>(
     for (protocol, port, rules, mut server) in
         [("http", 80, plain, json!({}))].into_iter().chain(https)
     {
+        // As in ingress-nginx, applications can trust the first address.
+        server["http"] = json!({"forwarded_for": "replace"});
         server["policies"] = cx.policies(&class.id, port, rules, &mut broken).into();
         (server["protocol"], server["addresses"], server["ports"]) =
             (protocol.into(), addresses.clone(), json!([port]));

@@ -31,7 +31,7 @@ use std::net::IpAddr;
 pub use addresses::parse_range;
 pub use cluster::{Cluster, Id, Kind};
 pub use output::{Event, List, Output, Resource, StatusUpdate};
-pub use problems::{Problem, Problems, sync_failure};
+pub use problems::{Problem, Problems, class_events};
 pub use rejections::Rejections;
 
 /// The `controllerName`, the IngressClass controller and the `loadBalancerClass` by default. It is also the key of the

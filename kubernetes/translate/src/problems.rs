@@ -47,8 +47,13 @@ impl Context<'_> {
     }
 }
 
-/// Events on the controller's classes, saying that changes are not being applied.
-pub fn sync_failure(cluster: &Cluster, settings: &Settings, message: &str) -> BTreeSet<Event> {
+/// Events on the controller's classes, for a problem that is not about one object.
+pub fn class_events(
+    cluster: &Cluster,
+    settings: &Settings,
+    reason: &'static str,
+    message: &str,
+) -> BTreeSet<Event> {
     let gateway =
         cluster.gateway_classes.values().map(|it| (&it.id, &it.metadata, &it.spec.controller_name));
     let ingress =
@@ -59,7 +64,7 @@ pub fn sync_failure(cluster: &Cluster, settings: &Settings, message: &str) -> BT
         .map(|(id, metadata, _)| Event {
             id: id.clone(),
             uid: metadata.uid.clone(),
-            reason: "SyncFailed",
+            reason,
             message: message.into(),
         })
         .collect()

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
 use std::net::IpAddr;
 
+use ballast_model::limits::POLICY_RULE_MAX_COUNT;
+use ballast_model::spec::policy::syntax::Regex;
 use serde_json::Value;
 
 use crate::Id;
@@ -75,14 +77,35 @@ impl Rejections {
     }
 }
 
-/// A limit on a whole policy is blamed on the namespace whose rules take the most room.
+/// A limit on a whole policy is blamed on the largest object of the namespace that uses the most of it.
 fn largest_share(rules: &Value) -> Vec<(&Value, &Value)> {
-    let mut shares = BTreeMap::<_, (usize, Vec<_>)>::new();
-    for rule in items(rules) {
-        let share =
-            shares.entry(rule["name"].as_str().and_then(|it| it.split('_').next())).or_default();
-        share.0 += rule.to_string().len();
-        share.1.push((&rule["name"], rule));
+    let is_too_long = items(rules).count() > POLICY_RULE_MAX_COUNT;
+    let mut suspects: Vec<_> =
+        items(rules).map(|it| (it, if is_too_long { 1 } else { regex_cost(it) })).collect();
+    // Rule names start with the namespace and the object's name.
+    for part in 0..2 {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for suspect in suspects {
+            groups
+                .entry(suspect.0["name"].as_str().and_then(|it| it.split('_').nth(part)))
+                .or_default()
+                .push(suspect);
+        }
+        suspects = groups
+            .into_values()
+            .max_by_key(|group| (group.iter().map(|it| it.1).sum::<usize>(), group.len()))
+            .unwrap_or_default();
     }
-    shares.into_values().max_by_key(|share| share.0).unwrap_or_default().1
+    suspects.into_iter().map(|(rule, _)| (&rule["name"], rule)).collect()
+}
+
+fn regex_cost(value: &Value) -> usize {
+    let fields =
+        value.as_object().into_iter().flatten().map(|(name, value)| match value.as_str() {
+            Some(text) if name == "regex" || name == "pattern" => {
+                Regex::parse(text).map_or(0, |it| it.cost)
+            }
+            _ => regex_cost(value),
+        });
+    fields.chain(items(value).map(regex_cost)).sum()
 }

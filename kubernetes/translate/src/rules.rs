@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::cluster::remove_nulls;
+use crate::cluster::{items, remove_nulls};
 use crate::output::{local_name, stable_hash, unique_name};
 use crate::{Context, Fault, Id, Kind, List, Resource, hosts};
 
@@ -61,7 +61,8 @@ impl<'a> Rule<'a> {
         let host = self.host.filter(|it| !it.is_empty()).map(|it| json!({"host": [it]}));
         let mut all: Vec<_> =
             host.into_iter().chain(self.conditions.iter().cloned()).chain(extra).collect();
-        fields["when"] = if all.len() > 1 { json!({ "all": all }) } else { all.pop().into() };
+        fields["when"] =
+            if all.len() > 1 { Value::from_iter([("all", all)]) } else { all.pop().into() };
         fields["name"] = name.into();
         remove_nulls(&mut fields);
         fields
@@ -92,7 +93,7 @@ impl Context<'_> {
             let (fields, extra) = (rule.fields.take(), rule.extra_condition.take());
             let mut json = rule.finish(&name, fields, extra);
             if let Some(why) = self.memory.rejections.find(&name, &json) {
-                broken.push((rule.source, number, Fault("UnsupportedValue", why.clone())));
+                broken.push((rule.source, number, Fault("UnsupportedValue", format!("{why}; the rule responds with 500, or is skipped if its match is invalid"))));
                 json = rule.finish(&name, respond(500), None);
                 let is_refused = |json: &Value| self.memory.rejections.find(&name, json).is_some();
                 if let Some(broader) = rule.broader_condition.take().filter(|_| is_refused(&json)) {
@@ -133,6 +134,13 @@ impl Context<'_> {
             .ok_or_else(|| Fault("FilterNotFound", format!("{id} does not exist")))?;
         for (key, value) in &filter.spec {
             let place = match key.as_str() {
+                "rate_limits" if value.is_array() => {
+                    let limits = items(value)
+                        .enumerate()
+                        .map(|(index, it)| with_zone(it.clone(), index, from, &id));
+                    fields[key] = items(&fields[key]).cloned().chain(limits).collect();
+                    continue;
+                }
                 key if EXTENSION_FILTERS.contains(&key) => &mut fields["filters"][key],
                 key if EXTENSION_FIELDS.contains(&key) => &mut fields[key],
                 _ => {
@@ -149,21 +157,20 @@ impl Context<'_> {
                 ));
             }
         }
-        // Teams share a policy, and so its zone names.
-        for limit in fields["rate_limits"]
-            .as_array_mut()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_object_mut)
-        {
-            if let Some(Value::String(zone)) =
-                limit.get_mut("zone").filter(|_| filter.spec.contains_key("rate_limits"))
-            {
-                *zone = unique_name(&local_name(&id, zone));
-            }
-        }
         Ok(())
     }
+}
+
+/// Gives all rules of `user` one counter. A named zone is shared by the users of `filter`, but not with other teams.
+fn with_zone(mut limit: Value, index: usize, user: &Id, filter: &Id) -> Value {
+    let zone = limit["zone"].as_str().map_or_else(
+        || local_name(user, &format!("{}_{index}", filter.name)),
+        |zone| local_name(filter, zone),
+    );
+    if limit.is_object() {
+        limit["zone"] = unique_name(&zone).into();
+    }
+    limit
 }
 
 pub(crate) fn respond(status: u16) -> Value {

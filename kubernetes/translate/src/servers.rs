@@ -49,6 +49,7 @@ impl Context<'_> {
         if HTTP.iter().any(|it| spec["protocol"] == *it) {
             // Otherwise one team's path rule would make these paths fail for all hosts.
             spec["http"]["allow_encoded_slashes"] = true.into();
+            spec["http"]["escape_non_ascii"] = true.into();
         }
         let result =
             match self.cluster.metadata(source).and_then(|it| it.annotations.get(ANNOTATION)) {

@@ -5,17 +5,12 @@ use std::net::IpAddr;
 use serde_json::{Value, json};
 
 use crate::addresses::{self, Claim};
-use crate::cluster::{Object, oldest_first};
+use crate::cluster::{Object, items, oldest_first};
 use crate::objects::{Port, Service};
 use crate::{Context, Fault, List};
 
 const MODE: &str = "ballast.lb/mode";
 const PROXY_PROTOCOL: &str = "ballast.lb/proxy-protocol";
-const SHARING_KEYS: [&str; 3] = [
-    "ballast.lb/allow-shared-ip",
-    "metallb.io/allow-shared-ip",
-    "metallb.universe.tf/allow-shared-ip",
-];
 const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
 
 pub(crate) fn select<'a>(cx: &Context<'a>) -> Vec<&'a Object<Service>> {
@@ -33,6 +28,7 @@ fn request(service: &Object<Service>) -> Option<&String> {
         addresses::ANNOTATION,
         "metallb.io/loadBalancerIPs",
         "metallb.universe.tf/loadBalancerIPs",
+        "kube-vip.io/loadbalancerIPs",
     ];
     names
         .iter()
@@ -47,10 +43,9 @@ pub(crate) fn claim(service: &Object<Service>) -> Option<Claim<'_>> {
         requested: addresses::requested(request(service)).or((!held.is_empty()).then(Vec::new))?,
         held,
         families: &service.spec.ip_families,
-        sharing: SHARING_KEYS
-            .iter()
-            .find_map(|it| service.metadata.annotations.get(*it))
-            .map(|key| (key, &service.spec.ports[..])),
+        sharing: addresses::sharing_key(&service.metadata.annotations).map(|key| {
+            (key, service.spec.ports.iter().map(|it| (it.port, &it.protocol[..])).collect())
+        }),
     })
 }
 
@@ -61,6 +56,7 @@ pub(crate) fn translate(cx: &mut Context<'_>, service: &Object<Service>) {
     if addresses.is_empty() || !is_granted {
         cx.warn(&service.id, addresses::unassigned(request(service).is_some()));
     }
+    warn_of_surprises(cx, service);
     let mut ports = Vec::new();
     for port in service.spec.ports.iter().filter(|_| !addresses.is_empty()) {
         let fault = serve(cx, service, port, &addresses).err();
@@ -71,6 +67,81 @@ pub(crate) fn translate(cx: &mut Context<'_>, service: &Object<Service>) {
     let ingress: Value =
         addresses.iter().map(|ip| json!({"ip": ip, "ipMode": "Proxy", "ports": ports})).collect();
     cx.set_status(service, json!({"loadBalancer": {"ingress": ingress}}));
+}
+
+fn warn_of_surprises(cx: &mut Context<'_>, service: &Object<Service>) {
+    let (id, held) =
+        (&service.id, addresses::in_status(&service.status["loadBalancer"]["ingress"], "ip"));
+    for address in held.iter().filter(|it| !cx.settings.addresses.contains(it)) {
+        cx.warn(
+            id,
+            Fault(
+                "AddressChanged",
+                format!("it loses {address}, which is not in the controller's --addresses"),
+            ),
+        );
+    }
+    for key in service
+        .metadata
+        .annotations
+        .keys()
+        .filter(|it| it.starts_with("metallb.") && it.ends_with("/address-pool"))
+    {
+        cx.warn(
+            id,
+            Fault(
+                "UnsupportedAnnotation",
+                format!("{key} is ignored; select addresses with {}", addresses::ANNOTATION),
+            ),
+        );
+    }
+    if cx.settings.uses_node_ports && service.spec.session_affinity == "ClientIP" {
+        let why = "with node ports, kube-proxy applies sessionAffinity to Ballast's address, so clients share few pods and can move at a failover";
+        cx.warn(id, Fault("Degraded", why.into()));
+    }
+}
+
+/// Whether the virtual server `name` uses mode `nat`. A mistake in the annotations leaves it serving.
+fn is_nat(cx: &mut Context<'_>, service: &Object<Service>, name: &str) -> bool {
+    let annotations = &service.metadata.annotations;
+    let is_wanted = match annotations.get(MODE).map(|it| it.to_ascii_lowercase()).as_deref() {
+        None | Some("proxy") => false,
+        Some("nat") => true,
+        Some(_) => {
+            cx.warn(
+                &service.id,
+                Fault(
+                    "UnsupportedValue",
+                    format!("{MODE} must be proxy or nat; the mode is unchanged"),
+                ),
+            );
+            cx.memory.servers.get(name).is_some_and(|it| it["mode"] == "nat")
+        }
+    };
+    let conflicts = is_wanted && annotations.contains_key(PROXY_PROTOCOL);
+    if conflicts {
+        cx.warn(
+            &service.id,
+            Fault(
+                "UnsupportedValue",
+                format!("{PROXY_PROTOCOL} needs mode proxy, so {MODE} is ignored"),
+            ),
+        );
+    }
+    is_wanted && !conflicts
+}
+
+/// Whether another object on a shared address has had this port first.
+fn is_taken(cx: &Context<'_>, name: &str, server: &Value) -> bool {
+    let current =
+        cx.out.resources.range((List::VirtualServers, String::new())..).map(|it| &it.1.spec);
+    let is_new = !cx.memory.servers.contains_key(name);
+    current.chain(cx.memory.servers.values().filter(|_| is_new)).any(|other| {
+        other["ports"] == server["ports"]
+            && (other["protocol"] == "udp") == (server["protocol"] == "udp")
+            && items(&other["addresses"])
+                .any(|address| items(&server["addresses"]).any(|it| it == address))
+    })
 }
 
 fn serve(
@@ -94,33 +165,40 @@ fn serve(
         })
         .transpose()?;
     let backend = cx.backend(id, |it| std::ptr::eq(it, port))?;
-    let pool = cx.pool(
-        backend,
-        &protocol,
+    let part = format!("{}-{protocol}", port.port);
+    let name = cx.name(id, &part);
+    let (is_nat, mut pool) = (
+        is_nat(cx, service, &name),
         json!({"send_proxy_protocol": annotations.get(PROXY_PROTOCOL)}),
-    )?;
+    );
+    if is_nat {
+        // The kernel does not see failures.
+        pool["outlier_ejection"] = Value::Null;
+    }
+    let pool = cx.pool(backend, &protocol, pool)?;
     let mut server =
         json!({"protocol": protocol, "addresses": addresses, "ports": [port.port], "pool": pool});
     if spec.session_affinity == "ClientIP" {
         server["persistence"] = json!({"type": "source", "idle_timeout_s": spec.session_affinity_config["clientIP"]["timeoutSeconds"]});
     }
-    match annotations.get(MODE).map_or("proxy", String::as_str).to_ascii_lowercase().as_str() {
-        "proxy" => {
-            server["connection_rules"] = sources
-                .map(|it| json!([{"action": "allow", "sources": it}, {"action": "drop"}]))
-                .into();
-        }
-        "nat" => {
-            let region = sources
-                .map(|it| cx.put(List::Regions, id, "", json!({ "cidrs": it })))
-                .transpose()
-                .map_err(invalid)?;
-            let snat = (spec.external_traffic_policy != "Local").then_some(addresses);
-            server["mode"] = "nat".into();
-            server["packets"] =
-                json!({"allow_regions": region.as_slice(), "source_addresses": snat});
-        }
-        _ => return Err(invalid(format!("{MODE} must be proxy or nat"))),
+    if addresses::sharing_key(annotations).is_some() && is_taken(cx, &name, &server) {
+        return Err(Fault(
+            "PortUnavailable",
+            format!("port {} is in use on the shared address", port.port),
+        ));
     }
-    cx.put_server(id, &format!("{}-{protocol}", port.port), server, "PortUnavailable")
+    if is_nat {
+        let region = sources
+            .map(|it| cx.put(List::Regions, id, "", json!({ "cidrs": it })))
+            .transpose()
+            .map_err(invalid)?;
+        let snat = (spec.external_traffic_policy != "Local").then_some(addresses);
+        server["mode"] = "nat".into();
+        server["packets"] = json!({"allow_regions": region.as_slice(), "source_addresses": snat});
+    } else {
+        server["connection_rules"] = sources
+            .map(|it| json!([{"action": "allow", "sources": it}, {"action": "drop"}]))
+            .into();
+    }
+    cx.put_server(id, &part, server, "PortUnavailable")
 }

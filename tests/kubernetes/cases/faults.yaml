@@ -26,13 +26,24 @@ UnreachableListenersAreNotProgrammed:
     - status: {of: Gateway/busy, conditions: [Programmed=True]}
     - requests: [{to: Service, backend: infra-backend-v1}]
 
-AddressesOfOtherVirtualServersAreAvoided:
+OtherVirtualServersBlockNothing:
   profiles: [ballast]
   level: core
+  objects:
+    - kind: Service
+      metadata: {name: borrowed}
+      spec: {type: LoadBalancer, loadBalancerClass: ballast.lb/controller, ports: [{port: 80}]}
   steps:
+    - address: Service
     - fault: foreign_server
+    - delete: Service
+    - event: {of: GatewayClass/ballast, reason: StillReferenced, message: borrowed}
     - apply: [*service]
-    - requests: [{to: Service, backend: infra-backend-v1}]
+    - requests: &served [{to: Service/public, backend: infra-backend-v1}]
+    - patch: {of: Service/public, with: {spec: {loadBalancerIP: 192.0.2.73}, metadata: {annotations: {ballast.lb/monitor: missing}}}}
+    - event: {of: Service/public, reason: AddressNotUsable}
+    - event: {of: Service/public, reason: UnsupportedValue, message: shared=true}
+    - requests: *served
 
 WrongTokenIsReported:
   profiles: [ballast]

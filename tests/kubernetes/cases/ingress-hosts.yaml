@@ -51,6 +51,9 @@ IngressClientCertificates:
       spec:
         ingressClassName: ballast
         rules: [{host: bank.a.test, http: {paths: [{path: /more, pathType: Prefix, backend: *v1}]}}, {host: open.a.test, http: *root}]
+    - kind: Ingress
+      metadata: {name: with-other-ca, annotations: {nginx.ingress.kubernetes.io/auth-tls-secret: server}}
+      spec: {ingressClassName: ballast, rules: [{host: bank.a.test, http: {paths: [{path: /other, pathType: Prefix, backend: *v1}]}}]}
   steps:
     - certificates: {server: ["*.a.test"], client: []}
     - event: {of: Ingress/broken, reason: InvalidAuthentication, message: garbage}
@@ -63,7 +66,41 @@ IngressClientCertificates:
           received: {headers: {ssl-client-verify: SUCCESS, ssl-client-subject-dn: CN=client, ssl-client-cert: null}}
         - {status: 403}
         - {path: /more, status: 403}
+        - {path: /other, certificate: Secret/client, status: 403}
         - {sni: open.a.test, status: 421}
         - {host: alias.a.test, sni: alias.a.test, status: 403}
         - {host: broken.a.test, sni: broken.a.test, status: 403}
         - {host: open.a.test, sni: open.a.test, backend: infra-backend-v2}
+
+CostlyRegularExpressionsAffectOnlyTheirIngress:
+  profiles: [ballast]
+  level: core
+  objects:
+    - kind: Ingress
+      metadata: {name: modest, annotations: &regex {nginx.ingress.kubernetes.io/use-regex: "true"}}
+      spec:
+        ingressClassName: ballast
+        rules: [{host: modest.test, http: {paths: [{path: "/[a-z]+", pathType: ImplementationSpecific, backend: *v2}]}}]
+    - kind: Ingress
+      metadata: {name: costly, annotations: *regex}
+      spec:
+        ingressClassName: ballast
+        rules:
+          - host: costly.test
+            http:
+              paths:
+                - {path: '/0/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/1/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/2/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/3/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/4/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/5/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/6/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/7/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/8/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/9/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/10/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+                - {path: '/11/\w{1,900}/\w{1,900}', pathType: ImplementationSpecific, backend: *v1}
+  steps:
+    - event: {of: Ingress/costly, reason: UnsupportedValue, message: total regular expression size}
+    - requests: [{to: Ingress/modest, host: modest.test, path: /a, backend: infra-backend-v2}]

@@ -11,6 +11,7 @@ from lab.ballast import METRICS_PORT
 from lab.cluster import Lab
 from lab.network import FLOATING_ADDRESSES
 from lab.wait import expect
+from suite.fixtures import INFRA
 
 CONTROLLER = "ballast-controller"
 # The port that `port_in_use` and `foreign_server` take.
@@ -71,12 +72,10 @@ def port_in_use(_: Lab) -> Iterator[None]:
 
 @contextmanager
 def foreign_server(lab: Lab) -> Iterator[None]:
-    """Give the administrator a virtual server on the addresses that are assigned first."""
-    server = {"protocol": "tcp", "addresses": FLOATING_ADDRESSES[:10], "ports": [PORT], "pool": "foreign"}
-    declaration = {
-        "pools": [{"name": "foreign", "spec": {"members": []}}],
-        "virtual_servers": [{"name": "foreign", "spec": server}],
-    }
+    """Give the administrator a virtual server on the first addresses, with the pool of the Service `borrowed`."""
+    pool = f"kubernetes_{INFRA}_borrowed_service_80-tcp"
+    server = {"protocol": "tcp", "addresses": FLOATING_ADDRESSES[:10], "ports": [PORT], "pool": pool}
+    declaration = {"virtual_servers": [{"name": "foreign", "spec": server}]}
     (lab.processes.directory / "foreign.json").write_text(json.dumps(declaration))
     lab.ballast.ctl("apply", "-f", "foreign.json")
     try:

@@ -95,7 +95,9 @@ def _save_state(scope: Scope, name: str) -> None:
             documents[-1]["metadata"].pop("managedFields", None)
     (logs / f"{name}.objects.yaml").write_text(yaml.safe_dump_all(documents))
     with suppress(*ERRORS):
-        (logs / f"{name}.ballast.yaml").write_text(scope.lab.ballast.ctl("export", "--output=yaml"))
+        (logs / f"{name}.ballast.yaml").write_text(
+            scope.lab.ballast.ctl("export", "--output=yaml", "--label=ballast.lb/controller=kubernetes")
+        )
 
 
 def _print_summary(cases: list[Case], passed: list[str]) -> None:

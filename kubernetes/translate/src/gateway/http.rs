@@ -31,7 +31,8 @@ pub(super) fn rules<'a>(
                     rank,
                     ..Rule::new(&route.id, [number, variant], None, fields)
                 };
-                rules.extend(hosts.iter().map(|host| Rule { host: Some(host), ..rule.clone() }));
+                let copies = hosts.iter().zip(std::iter::repeat_n(rule, hosts.len()));
+                rules.extend(copies.map(|(host, rule)| Rule { host: Some(host), ..rule }));
             }
         }
     }

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::listeners::{INSECURE_FALLBACK, Listener};
 use super::routes::{self, Attached};
 use super::{Findings, Site};
-use crate::cluster::GATEWAY_GROUP;
+use crate::cluster::{GATEWAY_GROUP, Object, items};
+use crate::objects::Route;
 use crate::rules::Broken;
 use crate::status::{condition, remark};
 use crate::{Context, Fault, Id, addresses};
@@ -124,18 +125,38 @@ pub(super) fn routes(cx: &mut Context<'_>, attached: Vec<Attached<'_>>, broken: 
     for (route, parents) in attached {
         let (unresolved, broken) =
             (routes::unresolved(cx, route), by_route.remove(&route.id).unwrap_or_default());
+        let is_valid =
+            unresolved.is_none() && broken.is_empty() && parents.iter().all(|it| it.1.is_none());
+        if is_valid && parents.len() == route.spec.parent_refs.len() && is_marked_valid(cx, route) {
+            continue;
+        }
         let (first, is_partial) = (broken.values().next(), broken.len() < route.spec.rules.len());
         let entries = parents.iter().map(|(parent, refusal)| {
             let refusal = refusal.as_ref().or(first.filter(|_| !is_partial));
             let mut conditions = vec![condition("Accepted", refusal), condition("ResolvedRefs", unresolved.as_ref())];
             conditions.extend(first.filter(|_| refusal.is_none()).map(|it| remark("PartiallyInvalid", it)));
-            json!({"conditions": conditions, "parentRef": {
+            let parent = json!({
                 "group": parent.group, "kind": parent.kind, "namespace": parent.namespace, "name": parent.name,
                 "sectionName": parent.section_name, "port": parent.port,
-            }})
+            });
+            Value::from_iter([("conditions", conditions.into()), ("parentRef", parent)])
         });
         cx.set_entries(route, "parents", entries.collect());
     }
+}
+
+/// Whether the status already says that all parents accept this generation. Building it for every route would be slow.
+fn is_marked_valid(cx: &Context<'_>, route: &Object<Route>) -> bool {
+    let is_current = |entry: &Value| {
+        let conditions = items(&entry["conditions"]).map(|it| {
+            it["type"].as_str().filter(|_| {
+                it["status"] == "True" && it["observedGeneration"] == route.metadata.generation
+            })
+        });
+        entry["controllerName"] == cx.settings.class
+            && conditions.eq([Some("Accepted"), Some("ResolvedRefs")])
+    };
+    items(&route.status["parents"]).map(is_current).eq(route.spec.parent_refs.iter().map(|_| true))
 }
 
 pub(super) fn tls_policies(cx: &mut Context<'_>, findings: &Findings<'_>) {

@@ -9,10 +9,13 @@ use crate::objects::Ingress;
 use crate::{Context, Fault, addresses, hosts};
 
 const PREFIX: &str = "nginx.ingress.kubernetes.io/";
+/// Browsers keep no cookie for longer.
+const COOKIE_MAX_S: u64 = 400 * 86_400;
 /// Names a RouteFilter.
 const FILTER: &str = "ballast.lb/route-filter";
 /// Parts of the names of annotations that may restrict access.
-const RESTRICTING: [&str; 9] = [
+const RESTRICTING: [&str; 10] = [
+    "filter",
     "auth-",
     "snippet",
     "source-range",
@@ -23,6 +26,10 @@ const RESTRICTING: [&str; 9] = [
     "backend-protocol",
     "limit-rp",
 ];
+
+/// Exceptions to the above, as prefixes.
+const HARMLESS: [&str; 4] =
+    ["auth-always-set-cookie", "auth-cache-", "auth-keepalive", "auth-tls-pass-certificate"];
 
 /// What the annotations of an Ingress ask for.
 #[derive(Default)]
@@ -55,9 +62,14 @@ pub(super) fn read<'a>(cx: &mut Context<'_>, ingress: &'a Object<Ingress>) -> Op
         ..Options::default()
     };
     for (key, value) in &ingress.metadata.annotations {
-        let Some(name) = key.strip_prefix(PREFIX) else { continue };
+        // An Ingress has only one annotation with Ballast's prefix.
+        let is_misspelled = key.starts_with("ballast.lb/") && key != FILTER;
+        let Some(name) = key.strip_prefix(PREFIX).or(is_misspelled.then_some(key)) else {
+            continue;
+        };
         if options.apply(ingress, name, value.trim()).is_none() {
             let closes = RESTRICTING.iter().any(|it| name.contains(it))
+                && !HARMLESS.iter().any(|it| name.starts_with(it))
                 && (name.contains("source-range") || flag(ingress, name) != Some(false));
             let effect = if closes {
                 "it may restrict access, so all requests get 403"
@@ -137,12 +149,16 @@ impl<'a> Options<'a> {
                 fields["request_headers"]["set"]["X-Forwarded-Prefix"] = text?.into();
             }
             "enable-access-log" => fields["access_log"] = flag(ingress, name)?.into(),
-            "enable-cors" if flag(ingress, name)? => fields["filters"]["cors"] = cors(ingress),
+            "enable-cors" if flag(ingress, name)? => fields["filters"]["cors"] = cors(ingress)?,
             "affinity" if value == "cookie" => {
                 let (name, ttl_s) = (
                     get(ingress, "session-cookie-name"),
-                    number("session-cookie-max-age").or(number("session-cookie-expires")),
+                    number("session-cookie-max-age")
+                        .or(number("session-cookie-expires"))
+                        .map(|it| it.min(COOKIE_MAX_S)),
                 );
+                // An ejection would end sessions.
+                self.pool["outlier_ejection"] = Value::Null;
                 fields["persistence"] = json!({"type": "cookie", "name": name.unwrap_or("INGRESSCOOKIE"), "ttl_s": ttl_s});
             }
             "limit-rps" | "limit-rpm" => {
@@ -211,8 +227,9 @@ fn needs_nothing(ingress: &Object<Ingress>, name: &str, value: &str) -> bool {
         | "session-cookie-expires"
         | "session-cookie-max-age"
         | "temporal-redirect-code" => value.parse::<u32>().is_ok(),
-        "app-root"
-        | "auth-realm"
+        "app-root" => value.starts_with('/'),
+        "configuration-snippet" | "server-snippet" => value.is_empty(),
+        "auth-realm"
         | "auth-response-headers"
         | "auth-secret"
         | "auth-signin"
@@ -274,19 +291,20 @@ fn size_bytes(text: &str) -> Option<u64> {
     digits.parse::<u64>().ok()?.checked_mul(1 << (10 * power))
 }
 
-fn cors(ingress: &Object<Ingress>) -> Value {
+fn cors(ingress: &Object<Ingress>) -> Option<Value> {
     let list = |name: &str| {
         Some(
             get(ingress, name)
                 .filter(|it| *it != "*")?
                 .split(',')
-                .map(str::trim)
+                .map(|it| it.trim().trim_end_matches('/'))
                 .filter(|it| !it.is_empty())
                 .collect::<Vec<_>>(),
         )
     };
     let origins = list("cors-allow-origin");
-    json!({
+    origins.iter().flatten().all(|it| it.contains("://") && !it.contains('$')).then_some(())?;
+    Some(json!({
         // Browsers ignore credentials together with `*`.
         "allow_credentials": origins.is_some() && flag(ingress, "cors-allow-credentials") != Some(false),
         "allow_origins": origins.unwrap_or_else(|| vec!["*"]),
@@ -294,7 +312,7 @@ fn cors(ingress: &Object<Ingress>) -> Value {
         "allow_headers": list("cors-allow-headers"),
         "expose_headers": list("cors-expose-headers"),
         "max_age_s": get(ingress, "cors-max-age").and_then(|it| it.parse().ok()).unwrap_or(u32::MAX).min(86_400),
-    })
+    }))
 }
 
 /// To a fixed URL, or to a host followed by `$request_uri`.

@@ -113,7 +113,9 @@ fn sibling<'a>(
 }
 
 fn sign_in_url(url: &str) -> Result<String, Fault> {
-    let url = url.trim_start_matches("https://$host");
+    // A redirected browser returns with GET.
+    let url = url.trim_start_matches("https://$host").replace("$request_method", "GET");
+    let url = url.as_str();
     // The parameter at the end names the requested URL with nginx variables.
     let (start, parameter) = match url.split_once('$').map(|it| it.0.rsplit_once('=')) {
         Some(Some((start, _))) => (start, ""),

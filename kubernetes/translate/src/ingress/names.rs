@@ -15,6 +15,26 @@ pub(super) fn declared(ingress: &Object<Ingress>) -> BTreeSet<&str> {
     ingress.spec.rules.iter().map(|it| &it.host[..]).collect()
 }
 
+/// For each host, the namespace of its oldest Ingress. Only that one can restrict the whole host.
+pub(super) fn owners<'a>(ingresses: &[&'a Object<Ingress>]) -> BTreeMap<&'a str, &'a String> {
+    ingresses
+        .iter()
+        .rev()
+        .flat_map(|it| declared(it).into_iter().map(|host| (host, &it.id.namespace)))
+        .collect()
+}
+
+/// The hosts whose owner has an Ingress for them that `is_wanted` selects.
+pub(super) fn restricted<'a>(
+    ingresses: &[&'a Object<Ingress>],
+    is_wanted: impl Fn(&Object<Ingress>) -> bool,
+) -> BTreeSet<&'a str> {
+    let (owners, selected) = (owners(ingresses), ingresses.iter().filter(|it| is_wanted(it)));
+    selected
+        .flat_map(|it| declared(it).into_iter().filter(|host| *owners[host] == it.id.namespace))
+        .collect()
+}
+
 /// The valid names in `server-alias`.
 pub(super) fn aliases(ingress: &Object<Ingress>) -> impl Iterator<Item = &str> {
     get(ingress, "server-alias")

@@ -78,6 +78,10 @@ pub(super) fn rules<'a>(
     let regex_hosts: BTreeSet<_> =
         with_regex.flat_map(|it| Path::all(it)).map(|it| it.host).collect();
     let secured = Secured::new(ingresses);
+    let closed_hosts = names::restricted(ingresses, |it| {
+        get(it, "server-snippet").is_some_and(|it| !it.is_empty())
+    });
+    let closed = Options { is_closed: true, ..Options::default() };
     let (mut plain, mut secure, mut taken) = (Vec::new(), Vec::new(), BTreeSet::new());
     for ingress in mains {
         let (options, namespace) = (annotations::read(cx, ingress), &ingress.id.namespace);
@@ -92,6 +96,15 @@ pub(super) fn rules<'a>(
                 );
                 continue;
             }
+            let mut options = &options;
+            if !options.is_closed && closed_hosts.contains(path.host) {
+                let why = format!(
+                    "the server-snippet of another Ingress may restrict {}, so its requests get 403",
+                    path.host
+                );
+                cx.warn(&ingress.id, Fault("UnsupportedAnnotation", why));
+                options = &closed;
+            }
             let (conditions, rank) = condition(path, regex_hosts.contains(path.host));
             let base = Rule {
                 conditions,
@@ -99,7 +112,7 @@ pub(super) fn rules<'a>(
                 broader_condition: options.may_restrict().then(|| literal_prefix(path.text)),
                 ..Rule::new(&ingress.id, [number, 0], Some(path.host), Value::Null)
             };
-            let variants = variants(cx, path, &options, canaries.remove(&(namespace, path.key())))
+            let variants = variants(cx, path, options, canaries.remove(&(namespace, path.key())))
                 .into_iter()
                 .enumerate();
             let rules: Vec<_> = variants
@@ -151,11 +164,8 @@ impl<'a> Secured<'a> {
                 .flat_map(|tls| &tls.hosts)
                 .map(|host| (&it.id.namespace[..], &host[..]))
         });
-        let with_client_auth = ingresses
-            .iter()
-            .filter(|it| tls::client_mode(it).is_some())
-            .flat_map(|it| Path::all(it).map(|it| it.host).chain(names::declared(it)));
-        Self { with_tls: with_tls.collect(), with_client_auth: with_client_auth.collect() }
+        let with_client_auth = names::restricted(ingresses, |it| tls::client_mode(it).is_some());
+        Self { with_tls: with_tls.collect(), with_client_auth }
     }
 
     fn redirects(&self, Path { ingress, host, text, .. }: Path<'_>) -> bool {
@@ -165,6 +175,7 @@ impl<'a> Secured<'a> {
             || wildcards.any(|it| hosts::covers(it.1, host));
         !text.starts_with(ACME_PATH)
             && (self.with_client_auth.contains(host)
+                || tls::client_mode(ingress).is_some()
                 || flag(ingress, "force-ssl-redirect") == Some(true)
                 || (has_tls && flag(ingress, "ssl-redirect") != Some(false)))
     }
@@ -225,7 +236,9 @@ fn variants(
     }
     let mut all: Vec<_> =
         options.denied.iter().map(|it| (Some(it.clone()), respond(403))).collect();
-    if let Some(root) = get(path.ingress, "app-root").filter(|_| path.text.len() <= 1) {
+    if let Some(root) =
+        get(path.ingress, "app-root").filter(|it| it.starts_with('/') && path.text.len() <= 1)
+    {
         all.push((
             Some(json!({"path": {"exact": "/"}})),
             json!({"action": {"redirect": {"path": {"set": literal(root)}}}}),

@@ -24,6 +24,21 @@ pub(super) fn certificates(
     class: &Object<IngressClass>,
     ingresses: &[&Object<Ingress>],
 ) -> Vec<String> {
+    let lacks_secret =
+        |it: &&&Object<Ingress>| it.spec.tls.iter().any(|it| it.secret_name.is_empty());
+    for ingress in ingresses
+        .iter()
+        .filter(lacks_secret)
+        .filter(|_| !class.metadata.annotations.contains_key(DEFAULT))
+    {
+        cx.warn(
+            &ingress.id,
+            Fault(
+                INVALID,
+                "tls has no secretName, and the class has no default certificate".into(),
+            ),
+        );
+    }
     let mut all = Vec::new();
     let mut add = |user: &Id, secret: Id, hosts: &[&str]| match cx.certificate(
         &secret,
@@ -76,6 +91,7 @@ pub(super) fn client_auth<'a>(
     rules: &mut Vec<Rule<'a>>,
 ) -> Option<Value> {
     let (mut groups, mut taken) = (Vec::<(Value, Vec<&str>)>::new(), BTreeMap::new());
+    let owners = names::owners(ingresses);
     for (ingress, is_required) in ingresses.iter().filter_map(|it| Some((it, client_mode(it)?))) {
         let tls = ca(cx, ingress, "auth-tls-secret").and_then(|(secret, pem)| {
             let mut tls = json!({"client_auth": {"mode": "optional", "ca_pem": pem, "crl_pem": cx.secret_text(&secret, "ca.crl")}});
@@ -87,11 +103,15 @@ pub(super) fn client_auth<'a>(
             rules.iter().filter(|it| *it.source == ingress.id).filter_map(|it| it.host).collect();
         hosts.extend(names::declared(ingress));
         for host in hosts {
+            let is_owner = owners.get(host).is_none_or(|it| **it == ingress.id.namespace);
             let joined = tls.clone().and_then(|tls| {
                 let index = groups.iter().position(|it| it.0 == tls).unwrap_or(groups.len());
                 match taken.get(host) {
                     Some(older) if *older == index => return Ok(()),
                     Some(_) => return Err("an older Ingress has another CA".into()),
+                    None if !is_owner => {
+                        return Err("another namespace has an older Ingress for the host".into());
+                    }
                     None if !hosts::is_valid(host) => {
                         return Err("auth-tls-secret needs a host name".into());
                     }
@@ -107,10 +127,19 @@ pub(super) fn client_auth<'a>(
             if let Err(why) = &joined {
                 cx.warn(
                     &ingress.id,
-                    Fault("InvalidAuthentication", format!("{why}; requests for {host:?} get 403")),
+                    Fault(
+                        "InvalidAuthentication",
+                        format!("{why}; its requests for {host:?} get 403"),
+                    ),
                 );
             }
-            rules.extend(guards(&ingress.id, host, joined.is_ok().then_some(is_required)));
+            if joined.is_ok() || (is_owner && !taken.contains_key(host)) {
+                rules.extend(guards(&ingress.id, host, joined.is_ok().then_some(is_required)));
+            } else {
+                let own =
+                    rules.iter_mut().filter(|it| *it.source == ingress.id && it.host == Some(host));
+                own.for_each(|it| it.fields = respond(403));
+            }
         }
     }
     let by_name: Vec<_> =

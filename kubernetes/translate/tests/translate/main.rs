@@ -1,5 +1,7 @@
 //! The translation without an API server. `cargo xtask conformance` tests the routing with real traffic.
 
+mod mistakes;
+
 use ballast_kubernetes::{
     CONTROLLER, Cluster, Kind, List, Memory, Output, Settings, parse_range, translate,
 };
@@ -437,7 +439,10 @@ fn mistakes_in_the_annotations_of_a_class_change_nothing() {
     );
     assert_eq!(
         (&good["http"], event_count),
-        (&json!({"allow_encoded_slashes": true, "trusted_proxies": ["10.0.0.0/8"]}), 0)
+        (
+            &json!({"allow_encoded_slashes": true, "escape_non_ascii": true, "forwarded_for": "replace", "trusted_proxies": ["10.0.0.0/8"]}),
+            0
+        )
     );
     for (settings, addresses) in [
         ("{", "192.0.2"),

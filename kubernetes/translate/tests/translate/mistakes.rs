@@ -1,0 +1,124 @@
+//! A mistake costs as little traffic as possible, and none of another team's.
+
+use ballast_kubernetes::{Kind, List};
+use serde_json::{Value, json};
+
+use crate::{World, balancer, column, ingress, ingress_rules, route};
+
+#[test]
+fn the_regex_limit_is_blamed_on_the_costliest_object_and_not_the_longest() {
+    let mut world = World::new();
+    for (name, pattern, count) in [("a/long", "/[a-z]+", 9), ("a/costly", "/[a-z]{1,255}", 1)] {
+        let matches = vec![json!({"path": {"type": "RegularExpression", "value": pattern}}); count];
+        world.put(Kind::HTTPRoute, name, route("shop.test", json!({ "matches": matches })));
+    }
+    let declaration = world.run().declaration(&world.settings, None);
+    assert!(world.memory.rejections.add(&declaration, "/policies/0/spec/rules", "too large"));
+    let refused =
+        world.run().statuses.into_iter().filter(|it| it.status.to_string().contains("too large"));
+    assert!(refused.map(|it| it.id.name).eq(["costly"]));
+}
+
+#[test]
+fn only_the_namespace_that_owns_a_host_can_close_it() {
+    for (annotation, status) in
+        [("server-snippet", "/respond/status"), ("auth-tls-secret", "/redirect/status")]
+    {
+        for (name, closes) in [("b/newer", false), ("a/with-annotation", true)] {
+            let mut world = World::new();
+            world.put(Kind::Ingress, "a/shop", ingress(&[]));
+            world.put(Kind::Ingress, name, ingress(&[(annotation, "x")]));
+            assert_eq!(
+                ingress_rules(&world)[0]["action"].pointer(status).is_some(),
+                closes,
+                "{name} {annotation}"
+            );
+        }
+    }
+}
+
+#[test]
+fn harmless_annotations_leave_the_site_serving() {
+    let cases: [&[_]; 5] = [
+        &[("enable-cors", "true"), ("cors-allow-origin", "https://a.test/")],
+        &[("enable-cors", "true"), ("cors-allow-origin", "$http_origin")],
+        &[("affinity", "cookie"), ("session-cookie-max-age", "315360000")],
+        &[("app-root", "x"), ("configuration-snippet", ""), ("auth-keepalive", "5")],
+        &[("denylist-source-range", "10.0.0.0/8,")],
+    ];
+    for annotations in cases {
+        let mut world = World::new();
+        world.put(Kind::Ingress, "a/shop", ingress(annotations));
+        assert!(
+            ingress_rules(&world).as_array().unwrap().last().unwrap()["action"]["pool"].is_string(),
+            "{annotations:?}"
+        );
+    }
+}
+
+#[test]
+fn rate_limits_combine_and_a_misspelled_filter_fails_closed() {
+    let (mut world, mut shop) = (World::new(), ingress(&[("limit-rpm", "5")]));
+    world.put(
+        Kind::RouteFilter,
+        "a/f",
+        json!({"spec": {"rate_limits": [{"key": ["address"], "requests": 3, "interval_s": 60}]}}),
+    );
+    shop["metadata"]["annotations"]["ballast.lb/route-filter"] = "f".into();
+    world.put(Kind::Ingress, "a/shop", shop.clone());
+    assert_eq!(
+        column(&ingress_rules(&world)[0]["rate_limits"], "zone"),
+        json!(["a_shop_ingress_limit-rpm", "a_shop_ingress_f_0"])
+    );
+    shop["metadata"]["annotations"]["ballast.lb/route-filters"] = "f".into();
+    world.put(Kind::Ingress, "a/shop", shop);
+    assert_eq!(ingress_rules(&world)[0]["action"]["respond"]["status"], 403);
+}
+
+fn put_service(world: &mut World, name: &str, ports: &[u16], annotations: &Value) {
+    let mut service = balancer(json!({}));
+    service["metadata"]["annotations"] = annotations.clone();
+    service["spec"]["ports"] =
+        ports.iter().map(|it| json!({"port": it, "protocol": "TCP"})).collect();
+    world.put(Kind::Service, name, service);
+    world.memory.commit(&world.run());
+}
+
+#[test]
+fn a_port_on_a_shared_address_stays_with_its_first_user() {
+    let (mut world, key) = (World::new(), json!({"ballast.lb/allow-shared-ip": "k"}));
+    world.put(
+        Kind::IngressClass,
+        "/lb",
+        json!({"metadata": {"annotations": key}, "spec": {"controller": world.settings.class}}),
+    );
+    put_service(&mut world, "a/1", &[22], &key);
+    put_service(&mut world, "a/2", &[25], &key);
+    put_service(&mut world, "a/1", &[22, 25, 80], &key);
+    let shared = world.memory.servers.iter().filter(|it| it.1["addresses"] == json!(["192.0.2.2"]));
+    assert!(shared.map(|it| it.0).eq([
+        "k_a_1_service_22-tcp",
+        "k_a_2_service_25-tcp",
+        "k_lb_ingressclass_http"
+    ]));
+    assert_eq!(world.run().events.len(), 2);
+}
+
+#[test]
+fn an_impossible_mode_leaves_the_service_serving() {
+    let mut world = World::new();
+    for (mode, proxy_protocol, expected) in
+        [("nat", None, Some("nat")), ("dr", None, Some("nat")), ("nat", Some("v2"), None)]
+    {
+        put_service(
+            &mut world,
+            "a/web",
+            &[80],
+            &json!({"ballast.lb/mode": mode, "ballast.lb/proxy-protocol": proxy_protocol}),
+        );
+        assert_eq!(
+            world.spec(List::VirtualServers, "k_a_web_service_80-tcp")["mode"].as_str(),
+            expected
+        );
+    }
+}

@@ -23,7 +23,7 @@ mod watch;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ballast_kubernetes::{Kind, Problems};
+use ballast_kubernetes::Kind;
 use clap::Parser;
 use futures_util::future::OptionFuture;
 use k8s_openapi::jiff::Timestamp;
@@ -56,7 +56,7 @@ async fn main() -> Result<()> {
         health::serve(address, health.clone()).await?;
     }
     let election = options.lease.as_ref().map(|name| lease::Election::new(client.clone(), name));
-    let (observations, observed) = tokio::sync::watch::channel(Ok(Problems::default()));
+    let (observations, observed) = tokio::sync::watch::channel(Ok(observe::Observed::default()));
     let reconcile = async {
         let mut reconciler =
             reconcile::Reconciler::new(settings.clone(), client, observed, health.clone()).await;

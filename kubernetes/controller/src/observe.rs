@@ -19,8 +19,15 @@ use crate::nodes::Nodes;
 const INTERVAL_MIN: Duration = Duration::from_secs(3);
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
-/// The problems, or why Ballast cannot be used.
-pub(crate) type Observation = Result<Problems, String>;
+#[derive(Clone, Default, PartialEq)]
+pub(crate) struct Observed {
+    /// Of Ballast's configuration.
+    pub(crate) index: u64,
+    pub(crate) problems: Problems,
+}
+
+/// The error says why Ballast cannot be used.
+pub(crate) type Observation = Result<Observed, String>;
 
 pub(crate) async fn run(
     mut nodes: Nodes,
@@ -30,8 +37,9 @@ pub(crate) async fn run(
 ) -> ! {
     loop {
         let (started, before) = (Instant::now(), results.borrow().clone().unwrap_or_default());
-        let result =
-            observe(&mut nodes, settings, &before).await.map_err(|error| error.to_string());
+        let result = observe(&mut nodes, settings, &before.problems)
+            .await
+            .map_err(|error| error.to_string());
         let pause = if result.is_ok() {
             (started.elapsed() * 20).clamp(INTERVAL_MIN, INTERVAL_MAX)
         } else {
@@ -43,7 +51,7 @@ pub(crate) async fn run(
     }
 }
 
-async fn observe(nodes: &mut Nodes, settings: &Settings, before: &Problems) -> Result<Problems> {
+async fn observe(nodes: &mut Nodes, settings: &Settings, before: &Problems) -> Result<Observed> {
     let (account, label) = (
         nodes.call(async |it| it.account().await).await?,
         format!("{CONTROLLER}={}", settings.name),
@@ -54,9 +62,10 @@ async fn observe(nodes: &mut Nodes, settings: &Settings, before: &Problems) -> R
         "{} needs the role editor and the scope {label}",
         account.user
     );
-    let mut problems = read(&nodes.call(async |it| it.status().await).await?, before);
+    let status = nodes.call(async |it| it.status().await).await?;
+    let mut problems = read(&status, before);
     problems.unrouted = unrouted(nodes, settings).await.unwrap_or_else(|_| before.unrouted.clone());
-    Ok(problems)
+    Ok(Observed { index: status.index, problems })
 }
 
 fn read(status: &ClusterStatus, before: &Problems) -> Problems {

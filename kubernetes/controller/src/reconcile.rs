@@ -14,7 +14,7 @@ use crate::report::{self, Report};
 use crate::watch::Watched;
 use crate::{RETRY_INTERVAL, health, sync};
 
-/// How often edits made in Ballast are overwritten, and refused settings are tried again.
+/// How often refused settings are tried again.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) struct Reconciler {
@@ -76,8 +76,8 @@ impl Reconciler {
                 resync_at = started + RESYNC_INTERVAL;
             }
             let result = match observed {
-                Ok(problems) => ballast
-                    .sync(&self.watched.cluster, problems)
+                Ok(observed) => ballast
+                    .sync(&self.watched.cluster, observed)
                     .await
                     .map_err(|error| error.to_string()),
                 Err(why) => Err(why),

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use anyhow::{Result, bail};
 use ballast_client::{ApplyOptions, ClientError};
 use ballast_kubernetes::{
-    CONTROLLER, Cluster, Id, Memory, Output, Problems, Rejections, Settings, class_events,
-    translate,
+    CONTROLLER, Cluster, Id, Memory, Output, Rejections, Settings, class_events, translate,
 };
 use ballast_model::resource::Labels;
 use ballast_model::{CertificateSpec, VirtualServerSpec};
 use serde_json::Value;
 
 use crate::nodes::Nodes;
+use crate::observe::Observed;
 use crate::options::Options;
 use crate::report::Report;
 use crate::{health, orphans};
@@ -30,6 +30,8 @@ pub(crate) struct Ballast {
     applied: Option<Output>,
     /// Obsolete resources that others refer to.
     orphans: Vec<String>,
+    /// Changes up to this index are the controller's own, or have been overwritten.
+    known_index: u64,
     is_loaded: bool,
     may_reassign: bool,
 }
@@ -43,6 +45,7 @@ impl Ballast {
             memory: Memory::default(),
             applied: None,
             orphans: Vec::new(),
+            known_index: 0,
             is_loaded: false,
             may_reassign: options.reassign_addresses,
         })
@@ -54,12 +57,16 @@ impl Ballast {
     }
 
     /// Returns what to tell Kubernetes, now that Ballast has the configuration.
-    pub(crate) async fn sync(&mut self, cluster: &Cluster, problems: Problems) -> Result<Report> {
+    pub(crate) async fn sync(&mut self, cluster: &Cluster, observed: Observed) -> Result<Report> {
         if !self.is_loaded {
             self.load().await?;
             self.is_loaded = true;
         }
-        self.memory.problems = problems;
+        self.memory.problems = observed.problems;
+        if observed.index > self.known_index {
+            // Someone else has made a change, perhaps to the controller's resources.
+            (self.applied, self.known_index) = (None, observed.index);
+        }
         for _ in 0..ATTEMPT_MAX_COUNT {
             let mut output =
                 translate(cluster, &self.settings, &self.memory, &crate::now().to_string());
@@ -123,7 +130,16 @@ impl Ballast {
     }
 
     async fn send(&mut self, declaration: &Value, options: &ApplyOptions) -> Result<()> {
-        self.nodes.call(async |it| it.apply_as::<Value>(declaration, options).await).await.map(drop)
+        let report = self
+            .nodes
+            .call(async |it| it.apply_as::<Value>(declaration, options).await)
+            .await?
+            .value;
+        let index = report["index"].as_u64().unwrap_or_default();
+        if options.plan.prune || (report["applied"] == true && index == self.known_index + 1) {
+            self.known_index = self.known_index.max(index);
+        }
+        Ok(())
     }
 
     /// Applies a complete configuration, and deletes what it does not have.

@@ -88,3 +88,12 @@ RefusedSettingsLeaveThePreviousOnes:
     - patch: {of: Gateway, with: {metadata: {annotations: {ballast.lb/settings: '{"http": {"uri_max_bytes": "1k"}}'}}}}
     - event: {of: Gateway, reason: InvalidSettings, message: uri_max_bytes}
     - requests: *limited
+
+EditsInBallastAreOverwritten:
+  profiles: [ballast]
+  level: core
+  objects: [*service]
+  steps:
+    - requests: *served
+    - fault: deleted_server
+    - requests: *served

@@ -75,7 +75,7 @@ STEP = {
     "age": REF,
     "rollout": REF,
     "api_server": "stop|start",
-    "fault": "frozen_leader|wrong_token|port_in_use|foreign_server|none",
+    "fault": "frozen_leader|wrong_token|port_in_use|foreign_server|deleted_server|none",
     "certificates": {str: [str]},
     "start_load": [REQUEST],
     "await_load": int,

@@ -82,3 +82,10 @@ def foreign_server(lab: Lab) -> Iterator[None]:
         yield
     finally:
         lab.ballast.ctl("delete", "virtual-server", "foreign")
+
+
+@contextmanager
+def deleted_server(lab: Lab) -> Iterator[None]:
+    """Delete the virtual server of the Service `public`, which the controller must restore."""
+    lab.ballast.ctl("delete", "virtual-server", f"kubernetes_{INFRA}_public_service_{PORT}-tcp")
+    yield

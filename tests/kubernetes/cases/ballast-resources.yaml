@@ -138,3 +138,22 @@ IngressBasicAuthentication:
     - requests: [{headers: *ann, status: 401}]
     - delete: Secret/staff
     - requests: [{status: 403}]
+
+ListenerSettingsFromTheManual:
+  profiles: [ballast]
+  level: core
+  objects:
+    - kind: Gateway
+      metadata:
+        name: manual
+        annotations:
+          ballast.lb/settings: >-
+            {"http": {"trusted_proxies": ["203.0.113.0/24"], "hsts": {"max_age_s": 31536000}, "http3": true},
+            "tls": {"min_version": "1.3"}}
+      spec:
+        gatewayClassName: ballast
+        listeners: [{name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: manual}]}}]
+  steps:
+    - certificates: {manual: [shop.test]}
+    - requests:
+        - {host: shop.test, sni: shop.test, trust: Secret/manual, status: 404, response_headers: {Strict-Transport-Security: max-age=31536000}}

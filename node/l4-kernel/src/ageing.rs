@@ -77,7 +77,10 @@ impl Round {
             idle_clients: IdleClients::new(image),
             stale_macs: StaleMacs::default(),
             seen: Seen::default(),
-            tally: Tally::default(),
+            tally: Tally::new(
+                maps.counts(image.service_end())?,
+                maps.member_counts(image.member_ranges())?,
+            ),
             handshakes: Census::default(),
         })
     }

@@ -16,7 +16,7 @@ pub(crate) struct Tally {
     members: FxHashMap<u32, u64>,
     /// Other nodes' flows, by virtual server and member.
     copies: FxHashMap<(u32, u32), u64>,
-    /// The program's counters when the round had ended.
+    /// The XDP program's counters at the start of the round, and once it is closed, at its end.
     service_counts: Vec<Counts>,
     member_counts: ByMember,
 }
@@ -30,6 +30,11 @@ pub(crate) struct Open {
 }
 
 impl Tally {
+    /// Starts a round, with the XDP program's current counters.
+    pub(crate) fn new(services: Vec<Counts>, members: ByMember) -> Self {
+        Self { service_counts: services, member_counts: members, ..Self::default() }
+    }
+
     /// Counts a flow, in the client's direction.
     pub(crate) fn count(&mut self, flow: &Flow) {
         if flow.state == flow_state::CLOSED {
@@ -54,8 +59,26 @@ impl Tally {
         }
     }
 
-    /// Notes what the program had counted by then.
+    /// Ends the round, with the XDP program's current counters.
+    ///
+    /// A flow that starts during the round may be in a slot that the round has already read. The counters give a lower
+    /// bound, so that a member or virtual server with such a flow does not look idle until the next round.
     pub(crate) fn close(&mut self, services: Vec<Counts>, members: ByMember) {
+        let mut ended_count = 0;
+        for (place, now) in members.iter() {
+            let ended = self.ended_at(place, now);
+            ended_count += ended;
+            if let least @ 1.. = self.begun_at(place, now).saturating_sub(ended) {
+                let open = self.members.entry(place).or_default();
+                *open = least.max(*open);
+            }
+        }
+        for (place, now) in (0..).zip(&services) {
+            if let least @ 1.. = self.begun(place, now).saturating_sub(ended_count) {
+                let open = &mut self.services.entry(place).or_default().open;
+                *open = least.max(*open);
+            }
+        }
         (self.service_counts, self.member_counts) = (services, members);
     }
 
@@ -104,17 +127,29 @@ mod tests {
 
     #[test]
     fn open_flows_are_reckoned_between_rounds() {
-        let mut tally = Tally::default();
+        let counts = |flows, opened| Counts { flows, opened, ..Counts::default() };
+        let mut tally = Tally::new(vec![Counts::default(), counts(100, 90)], ByMember::default());
         for state in [flow_state::OPENING, flow_state::OPEN, flow_state::OPEN, flow_state::CLOSED] {
             tally.count(&Flow { service: 1, member: 2, state, ..Flow::default() });
         }
-        let counts = |flows, opened| Counts { flows, opened, ..Counts::default() };
         let member = |flows, ended| MemberCounts { flows, ended, ..MemberCounts::default() };
         tally.close(vec![Counts::default(), counts(100, 90)], ByMember::default());
         let now = tally.service(1, &counts(110, 95), 4);
         assert_eq!(now, Open { open: 9, half_open: 6 });
         assert_eq!(tally.member(2, &member(5, 1)), 7);
         assert_eq!(tally.service(9, &Counts::default(), 5), Open::default());
+    }
+
+    #[test]
+    fn a_flow_that_the_round_missed_is_counted() {
+        let service = |flows| Counts { flows, ..Counts::default() };
+        let member = |flows, ended| MemberCounts { flows, ended, ..MemberCounts::default() };
+        let members = |counts| ByMember([(0, vec![counts]), (100, Vec::new())]);
+        let mut tally = Tally::new(vec![service(7)], members(member(7, 7)));
+        tally.close(vec![service(10)], members(member(10, 9)));
+        assert_eq!(tally.member(0, &member(10, 9)), 1);
+        assert_eq!(tally.service(0, &service(10), 0).open, 1);
+        assert_eq!(tally.member(0, &member(10, 10)), 0);
     }
 
     #[test]

@@ -16,6 +16,11 @@ impl ByMember {
             halves.find_map(|(first, counts)| counts.get(place.checked_sub(*first)? as usize));
         found.copied().unwrap_or_default()
     }
+
+    /// The counts of all places that were read.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u32, &MemberCounts)> {
+        self.0.iter().flat_map(|(first, counts)| (*first..).zip(counts))
+    }
 }
 
 #[cfg(test)]

@@ -286,7 +286,7 @@ impl History {
         }
         if event.is_by_controller {
             let chain = &mut history.controllers;
-            chain.push(record.with_changes(&change.changed, None, scribe));
+            chain.push(record.with_hashes(&change.changed, (before, after), scribe));
             while chain.records.len() > HISTORY_MAX_COUNT
                 || (chain.bytes > HISTORY_MAX_BYTES / 8 && chain.records.len() > 1)
             {

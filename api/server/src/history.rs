@@ -147,6 +147,9 @@ pub(crate) async fn show(call: &Call) -> Answer {
     // In this order: the history must hold all that has led to the snapshot.
     let snapshot = call.app.snapshot();
     let history = call.app.store.history().await;
+    if let Some(record) = controller_changes(call, &history).find(|it| it.index == index) {
+        return failure::json(StatusCode::OK, &controller_detail(&history, record));
+    }
     let view = View::of(call, &snapshot, &history).await?;
     let Some(record) = view.records().find(|record| record.index == index).cloned() else {
         return Err(match history.oldest() {
@@ -165,6 +168,29 @@ pub(crate) async fn show(call: &Call) -> Answer {
         Ok::<_, NotKept>(HistoryDetail { entry: entry(&history, &record), items })
     });
     failure::json(StatusCode::OK, &detail.await?.map_err(gone)?)
+}
+
+/// The changes by controllers that the caller may see. A scoped account sees only its own.
+fn controller_changes<'a>(
+    call: &'a Call,
+    history: &'a History,
+) -> impl Iterator<Item = &'a Arc<Record>> {
+    let all = history.controller_changes();
+    all.filter(|record| call.scope().is_unlimited() || record.origin.actor == call.actor())
+}
+
+/// Has no fields, because the history keeps no documents of a controller's resources.
+fn controller_detail(history: &History, record: &Record) -> HistoryDetail {
+    let items = record.changed.iter().map(|it| {
+        let action = match (it.before, it.after) {
+            (None, _) => PlanAction::Create,
+            (_, None) => PlanAction::Delete,
+            _ => PlanAction::Update,
+        };
+        PlanItem { action, resource: it.resource.clone(), fields: Vec::new() }
+    });
+    let entry = HistoryEntry { is_restorable: false, ..entry(history, record) };
+    HistoryDetail { entry, items: items.collect() }
 }
 
 /// `GET /diff`.

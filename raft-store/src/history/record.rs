@@ -144,6 +144,24 @@ impl Record {
         self
     }
 
+    /// With the hashes of the resources that changed, but not their documents.
+    pub(super) fn with_hashes(
+        mut self,
+        changed: &[ResourceRef],
+        configs: (&Config, &Config),
+        scribe: &mut Scribe,
+    ) -> Self {
+        let hashed = changed.iter().map(|resource| {
+            let [before, after] = [configs.0, configs.1]
+                .map(|config| scribe.hash(|line| Document::write(config, resource, line)));
+            Changed { resource: resource.clone(), before, after }
+        });
+        self.changed = hashed.collect();
+        self.changed_count = changed.len();
+        self.changed_sha256 = hash_of(&self.changed);
+        self
+    }
+
     /// As the one after the record with the hash `previous`.
     pub(super) fn chained(self, previous: Digest) -> Self {
         let record = Self { previous_sha256: previous, ..self };

@@ -361,6 +361,8 @@ fn pod_churn_is_audited_without_displacing_other_changes() {
     }
     assert!(kept.iter().all(|index| log.history.record(*index).is_some()));
     assert_eq!(log.history.controller_changes().count(), HISTORY_MAX_COUNT);
+    let last = log.history.controller_changes().last().unwrap().audit_entries();
+    assert_eq!(last[0].changed[0].operation.as_deref(), Some("update"));
     log.history.verify().unwrap();
     log.roll_back(created);
     assert!(log.state.config.pools.get("pods").is_some());

@@ -34,11 +34,10 @@ pub(crate) async fn audit(call: &Call) -> Answer {
             refused.filter(|it| call.scope().is_unlimited() || it.origin.actor == call.actor());
         entries.extend(refused.filter(|entry| filter.is_of_actor(&entry.origin.actor)));
     }
-    let by_controllers = history.controller_changes().filter(|record| {
+    let by_controllers = super::controller_changes(call, &history).filter(|record| {
         filter.is_in_time(record)
             && filter.is_of_resource(record)
             && filter.is_of_actor(&record.origin.actor)
-            && (call.scope().is_unlimited() || record.origin.actor == call.actor())
     });
     entries.extend(by_controllers.flat_map(|record| record.audit_entries()));
     entries.sort_by_key(|entry| std::cmp::Reverse((entry.index, entry.at_ms)));

@@ -118,6 +118,7 @@ impl Limit {
         // The rules of a virtual server are named `policy/rule`.
         let policy = rule.split_once('/').map_or("", |(policy, _)| policy);
         let (counter, position) = match &limit.zone {
+            Some(zone) if limit.across_policies => (format!("*/{zone}").into(), u32::MAX),
             Some(zone) => (format!("{policy}/{zone}").into(), u32::MAX),
             None => (rule.into(), position as u32),
         };

@@ -30,7 +30,7 @@ fn cannot_be_followed(rule: &Value) -> bool {
     let has = |value: &Value, fields: &[&str]| fields.iter().any(|it| value.get(it).is_some());
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let has_new_limit = list(&rule["rate_limits"]).iter().any(|limit| {
-        has(limit, &["status", "zone"])
+        has(limit, &["across_policies", "status", "zone"])
             || list(&limit["key"]).iter().any(|it| has(it, &["variable"]))
     });
     let has_new_edit = [&rule["request_headers"], &rule["response_headers"]].iter().any(|edits| {

@@ -4,7 +4,7 @@ use crate::decision::{Scratch, Verdict};
 use crate::explain::Outcome;
 use crate::hash::KeyHasher;
 use crate::request::{Request, RequestView};
-use crate::testing::{Secure, get, policy};
+use crate::testing::{Secure, get, policy, regions, spec};
 
 const RULES: &str = r#"[
   {"name": "tile", "when": {"path": {"regex": "^/t/([^/]+)"}},
@@ -117,4 +117,19 @@ fn the_limits_of_a_zone_share_their_counters() {
     };
     let (one, other) = (keys("/1"), keys("/2"));
     assert!(one[0] == one[1] && one[0] != one[2] && one[0] != other[0]);
+}
+
+#[test]
+fn policies_share_a_zone_only_if_both_limits_ask_for_it() {
+    let key = |rule: &str, across_policies: bool| {
+        let limit = json!({ "requests": 1, "zone": "z", "across_policies": across_policies, "key": ["address"] });
+        let spec = spec(&json!([{ "name": rule, "rate_limits": [limit] }]).to_string());
+        let policy = crate::CompiledPolicy::compile(&spec, &regions()).unwrap();
+        let (request, mut scratch) = (get("a", "/"), Scratch::default());
+        let decision = policy.evaluate(&request, &mut scratch);
+        let limit = decision.gates().flat_map(|gate| gate.limits).next().unwrap();
+        decision.limit_key(limit, &KeyHasher::new(&[3; 16]), &mut Vec::new())
+    };
+    assert!(key("p/a", true) == key("q/b", true));
+    assert!(key("p/a", false) != key("q/b", false) && key("p/a", true) != key("p/a", false));
 }

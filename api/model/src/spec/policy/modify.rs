@@ -170,6 +170,10 @@ pub struct RateLimit {
     /// If omitted, the limit has its own counter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// Whether `zone` is shared with equal limits in all policies that also set this. Any account that knows the zone's
+    /// name can then use up its budget.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub across_policies: bool,
 }
 
 /// A component of a rate limit key, such as `"address"` or `{"header": "X-Api-Key"}`.
@@ -197,7 +201,15 @@ pub enum KeyPart {
 impl RateLimit {
     /// A limit by the client's address.
     pub fn new(requests: u32, interval_s: u32) -> Self {
-        Self { key: default_key(), requests, interval_s, burst: None, status: None, zone: None }
+        Self {
+            key: default_key(),
+            requests,
+            interval_s,
+            burst: None,
+            status: None,
+            zone: None,
+            across_policies: false,
+        }
     }
 
     /// Requests that may come at once.
@@ -232,6 +244,9 @@ impl RateLimit {
         if let Some(status) = self.status {
             errors.range("status", status, 400, 599);
         }
+        errors.require(self.zone.is_some() || !self.across_policies, "zone", "required", || {
+            message!("field.required", "is required")
+        });
         if let Some(zone) = &self.zone {
             validate::name(errors, "zone", zone);
         }

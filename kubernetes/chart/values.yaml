@@ -6,6 +6,8 @@ imagePullSecrets: []
 
 # Ballast inside Kubernetes, on the host network. Set either cluster.nodes or ballast.urls.
 cluster:
+  # TCP ports that Services and Gateways cannot use, because the nodes' own daemons listen on them on all addresses.
+  reservedPorts: [22, 2379, 2380, 6443, 7400, 7443, 10250, 10256]
   # The Kubernetes nodes that run ballastd, such as {name: worker-1, address: 192.0.2.11}. Three or more tolerate a
   # failure. An entry can have its own `config`.
   nodes: []

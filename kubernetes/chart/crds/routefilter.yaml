@@ -20,5 +20,5 @@ spec:
               type: object
               description: >-
                 Any of api_key, basic_auth, body_max_bytes, cache, challenge, compression, deny_regions, lua, persistence,
-                rate_limits, require_jwt and waf, as in a Ballast policy rule.
+                rate_limits, require_jwt, timeouts and waf, as in a Ballast policy rule.
               x-kubernetes-preserve-unknown-fields: true

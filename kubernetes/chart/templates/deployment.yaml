@@ -47,6 +47,9 @@ spec:
             {{- with .Values.sourceUrl }}
             - {{ print "--source-url=" . | quote }}
             {{- end }}
+            {{- if and .Values.cluster.nodes .Values.cluster.reservedPorts }}
+            - --reserved-ports={{ join "," .Values.cluster.reservedPorts }}
+            {{- end }}
             {{- if .Values.reassignAddresses }}
             - --reassign-addresses
             {{- end }}

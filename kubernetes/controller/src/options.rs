@@ -31,6 +31,9 @@ pub(crate) struct Options {
     /// Give new addresses to objects whose addresses are no longer in --addresses
     #[arg(long)]
     pub(crate) reassign_addresses: bool,
+    /// TCP ports to refuse, because daemons on the Ballast nodes listen on them on all addresses
+    #[arg(long, value_name = "PORT", value_delimiter = ',')]
+    reserved_ports: Vec<u16>,
     /// Prefix and label of the resources. Controllers that share a Ballast cluster need different names
     #[arg(long, default_value = "kubernetes")]
     name: String,
@@ -73,6 +76,7 @@ impl Options {
                 .into_iter()
                 .collect(),
             uses_node_ports: self.node_ports,
+            reserved_ports: self.reserved_ports.clone(),
             is_default_load_balancer: self.default_load_balancer,
             source_url: self.source_url.clone(),
         })

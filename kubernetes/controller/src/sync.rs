@@ -8,7 +8,7 @@ use ballast_kubernetes::{
     CONTROLLER, Cluster, Id, Memory, Output, Rejections, Settings, class_events, translate,
 };
 use ballast_model::resource::Labels;
-use ballast_model::{CertificateSpec, VirtualServerSpec};
+use ballast_model::{CertificateSpec, PoolSpec, VirtualServerSpec};
 use serde_json::Value;
 
 use crate::nodes::Nodes;
@@ -118,6 +118,11 @@ impl Ballast {
             }
             self.memory.servers.insert(server.name, serde_json::to_value(&server.spec)?);
             self.memory.addresses.insert(id, server.spec.addresses);
+        }
+        for pool in self.nodes.call(async |it| it.list_all::<PoolSpec>().await).await? {
+            if let Value::String(version) = serde_json::to_value(pool.spec.send_proxy_protocol)? {
+                self.memory.proxy_protocols.insert(pool.name, version);
+            }
         }
         let certificates =
             self.nodes.call(async |it| it.list_all::<CertificateSpec>().await).await?;

@@ -82,16 +82,36 @@ pub(crate) fn family(address: &IpAddr) -> &'static str {
     if address.is_ipv4() { "IPv4" } else { "IPv6" }
 }
 
-pub(crate) fn unassigned(is_requested: bool) -> Fault {
-    match is_requested {
-        true => Fault(
-            "AddressNotUsable",
-            "a requested address is invalid, in use, or not in the controller's --addresses".into(),
-        ),
-        false => Fault(
+/// Why `id` lacks an address. `requested` is `None` if its request cannot be parsed.
+pub(crate) fn unassigned(cx: &Context<'_>, id: &Id, requested: Option<&[IpAddr]>) -> Fault {
+    let obstacle = |address: &IpAddr| {
+        let mut holders = cx.out.addresses.iter().filter(|it| it.0 != id && it.1.contains(address));
+        match holders.next() {
+            Some((holder, _)) => Some(format!(
+                "{address} is in use by {holder}; only Services and IngressClasses can share one, with the same allow-shared-ip and different ports"
+            )),
+            None if !cx.settings.addresses.contains(address) => {
+                Some(format!("{address} is not in the chart's addresses"))
+            }
+            None => cx
+                .memory
+                .rejections
+                .avoids(id, address)
+                .then(|| format!("a virtual server in Ballast uses the port on {address}")),
+        }
+    };
+    match requested {
+        Some([]) => Fault(
             "AddressNotAssigned",
-            "the controller has no free address; extend its --addresses".into(),
+            "the controller has no free address; extend the chart's addresses".into(),
         ),
+        _ => {
+            let why = requested.into_iter().flatten().find_map(obstacle);
+            Fault(
+                "AddressNotUsable",
+                why.unwrap_or_else(|| "the requested addresses are invalid".into()),
+            )
+        }
     }
 }
 
@@ -101,10 +121,13 @@ struct Ledger<'c, 'a>(BTreeMap<IpAddr, Vec<&'c Claim<'a>>>);
 impl<'c, 'a> Ledger<'c, 'a> {
     fn is_available(&self, cx: &Context<'_>, claim: &Claim<'_>, address: &IpAddr) -> bool {
         // A conflict that arises later costs only the new port.
-        let has_it = cx.memory.addresses.get(claim.id).is_some_and(|it| it.contains(address));
+        let had_it = |id: &Id| cx.memory.addresses.get(id).is_some_and(|it| it.contains(address));
+        let has_it = had_it(claim.id);
         let can_share = |other: &&Claim<'_>| {
             let keys = claim.sharing.as_ref().zip(other.sharing.as_ref());
+            // Editing one object's key must not evict the other.
             other.id == claim.id
+                || (has_it && had_it(other.id))
                 || keys.is_some_and(|(a, b)| {
                     a.0 == b.0 && (has_it || !a.1.iter().any(|it| b.1.contains(it)))
                 })

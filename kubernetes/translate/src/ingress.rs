@@ -66,13 +66,11 @@ pub(crate) fn claim<'a>(cx: &Context<'_>, (class, ingresses): &Class<'a>) -> Opt
 pub(crate) fn translate<'a>(cx: &mut Context<'a>, class: &Class<'a>) {
     let addresses = cx.out.addresses.get(&class.0.id).cloned().unwrap_or_default();
     let requested = addresses::requested(class.0.metadata.annotations.get(addresses::ANNOTATION));
-    if !requested.is_some_and(|all| all.iter().all(|it| addresses.contains(it))) {
-        cx.warn(&class.0.id, addresses::unassigned(true));
+    if !requested.as_ref().is_some_and(|all| all.iter().all(|it| addresses.contains(it))) {
+        cx.warn(&class.0.id, addresses::unassigned(cx, &class.0.id, requested.as_deref()));
     }
     let fault = match addresses.is_empty() {
-        true => Some(addresses::unassigned(
-            class.0.metadata.annotations.contains_key(addresses::ANNOTATION),
-        )),
+        true => Some(addresses::unassigned(cx, &class.0.id, requested.as_deref())),
         false => serve(cx, class, &json!(addresses)),
     };
     let status: Value = addresses.iter().map(|ip| json!({ "ip": ip })).collect();

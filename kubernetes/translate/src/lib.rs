@@ -49,6 +49,8 @@ pub struct Settings {
     pub addresses: Vec<IpAddr>,
     /// Whether members are node ports instead of pods.
     pub uses_node_ports: bool,
+    /// TCP ports that daemons on the Ballast nodes listen on.
+    pub reserved_ports: Vec<u16>,
     /// Whether to serve Services without a `loadBalancerClass`.
     pub is_default_load_balancer: bool,
     /// A link to source objects, with `{plural}`, `{namespace}` and `{name}`.
@@ -66,6 +68,8 @@ pub struct Memory {
     pub chains: BTreeMap<String, String>,
     /// The virtual servers that Ballast has, by name. Their settings stay in use if an annotation becomes invalid.
     pub servers: BTreeMap<String, serde_json::Value>,
+    /// The PROXY protocol versions of the pools that Ballast has, for the same reason.
+    pub proxy_protocols: BTreeMap<String, String>,
     /// What the nodes report.
     pub problems: Problems,
 }
@@ -76,6 +80,11 @@ impl Memory {
         self.addresses.clone_from(&output.addresses);
         let servers = output.resources.iter().filter(|it| it.0.0 == List::VirtualServers);
         self.servers = servers.map(|((_, name), it)| (name.clone(), it.spec.clone())).collect();
+        let pools = output.resources.iter().filter(|it| it.0.0 == List::Pools);
+        let versions = pools.filter_map(|((_, name), it)| {
+            Some((name.clone(), it.spec["send_proxy_protocol"].as_str()?.into()))
+        });
+        self.proxy_protocols = versions.collect();
         let certificates = output.resources.iter().filter(|it| it.0.0 == List::Certificates);
         self.chains = certificates
             .filter_map(|((_, name), it)| {

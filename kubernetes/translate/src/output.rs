@@ -87,6 +87,8 @@ impl Output {
         for ((list, name), Resource { source, spec }) in changed {
             let mut labels = json!({ CONTROLLER: settings.name });
             let url = settings.source_url.as_ref().map(|url| {
+                let has_namespace = !source.namespace.is_empty();
+                let url = if has_namespace { url.clone() } else { url.replace("/{namespace}", "") };
                 url.replace("{plural}", source.kind.api()[3])
                     .replace("{namespace}", &source.namespace)
                     .replace("{name}", &source.name)

@@ -16,8 +16,8 @@ const SHARD_COUNT: u64 = 14;
 /// The fields of a RouteFilter. The others could reach another team's pools, or files on the nodes.
 const EXTENSION_FILTERS: [&str; 7] =
     ["api_key", "basic_auth", "cache", "challenge", "compression", "lua", "waf"];
-const EXTENSION_FIELDS: [&str; 5] =
-    ["body_max_bytes", "deny_regions", "persistence", "rate_limits", "require_jwt"];
+const EXTENSION_FIELDS: [&str; 6] =
+    ["body_max_bytes", "deny_regions", "persistence", "rate_limits", "require_jwt", "timeouts"];
 
 /// A policy rule before it has its place.
 #[derive(Clone)]
@@ -93,14 +93,19 @@ impl Context<'_> {
             let (fields, extra) = (rule.fields.take(), rule.extra_condition.take());
             let mut json = rule.finish(&name, fields, extra);
             if let Some(why) = self.memory.rejections.find(&name, &json) {
-                broken.push((rule.source, number, Fault("UnsupportedValue", format!("{why}; the rule responds with 500, or is skipped if its match is invalid"))));
+                let mut outcome = "the rule responds with 500";
                 json = rule.finish(&name, respond(500), None);
                 let is_refused = |json: &Value| self.memory.rejections.find(&name, json).is_some();
                 if let Some(broader) = rule.broader_condition.take().filter(|_| is_refused(&json)) {
                     rule.conditions = vec![broader];
+                    outcome = "its whole path prefix responds with 500, because the rule may restrict access";
                     json = rule.finish(&name, respond(500), None);
                 }
-                if is_refused(&json) {
+                let is_skipped = is_refused(&json);
+                let why =
+                    format!("{why}; {}", if is_skipped { "the rule is skipped" } else { outcome });
+                broken.push((rule.source, number, Fault("UnsupportedValue", why)));
+                if is_skipped {
                     continue;
                 }
             }
@@ -135,9 +140,9 @@ impl Context<'_> {
         for (key, value) in &filter.spec {
             let place = match key.as_str() {
                 "rate_limits" if value.is_array() => {
-                    let limits = items(value)
-                        .enumerate()
-                        .map(|(index, it)| with_zone(it.clone(), index, from, &id));
+                    let limits = items(value).enumerate().map(|(index, it)| {
+                        with_zone(it.clone(), index, from, (&id, &filter.metadata.uid))
+                    });
                     fields[key] = items(&fields[key]).cloned().chain(limits).collect();
                     continue;
                 }
@@ -162,19 +167,52 @@ impl Context<'_> {
 }
 
 /// Gives all rules of `user` one counter. A named zone is shared by the users of `filter`, but not with other teams.
-fn with_zone(mut limit: Value, index: usize, user: &Id, filter: &Id) -> Value {
+fn with_zone(mut limit: Value, index: usize, user: &Id, (filter, uid): (&Id, &str)) -> Value {
     let zone = limit["zone"].as_str().map_or_else(
         || local_name(user, &format!("{}_{index}", filter.name)),
         |zone| local_name(filter, zone),
     );
     if limit.is_object() {
-        limit["zone"] = unique_name(&zone).into();
+        limit["zone"] = private_zone(&zone, uid).into();
+        // The rules are spread over policies and ports.
+        limit["across_policies"] = true.into();
     }
     limit
 }
 
+/// A rate limit zone that others cannot name without reading the object with this `uid`.
+pub(crate) fn private_zone(name: &str, uid: &str) -> String {
+    unique_name(&format!("{name}_{:x}", stable_hash(uid)))
+}
+
 pub(crate) fn respond(status: u16) -> Value {
     json!({"action": {"respond": {"status": status}}})
+}
+
+/// Matches at least the paths that a regular expression does, even an unsupported one.
+pub(crate) fn literal_prefix(regex: &str) -> Value {
+    let end = regex.find(|it: char| !it.is_ascii_alphanumeric() && !"/-_".contains(it));
+    let (mut prefix, rest) = regex.split_at(end.unwrap_or(regex.len()));
+    let mut depth = 0;
+    let has_alternative = rest.chars().any(|it| {
+        depth += i32::from(it == '(') - i32::from(it == ')');
+        it == '|' && (depth <= 0 || rest.contains(['\\', '[']))
+    });
+    if has_alternative {
+        prefix = "";
+    } else if rest.starts_with(['?', '*', '{']) {
+        prefix = &prefix[..prefix.len().saturating_sub(1)];
+    }
+    json!({"path": {"regex": format!("(?i)^{prefix}")}})
+}
+
+/// Whether a rule with these fields may keep some clients out.
+pub(crate) fn may_restrict(fields: &Value) -> bool {
+    let is_harmless = |name: &String| matches!(name.as_str(), "cache" | "compression" | "cors");
+    let mut filters = fields["filters"].as_object().into_iter().flatten();
+    filters.any(|(name, _)| !is_harmless(name))
+        || ["deny_regions", "require_jwt"].iter().any(|it| !fields[it].is_null())
+        || fields["action"]["respond"].is_object()
 }
 
 /// Keeps text from being read as a template.

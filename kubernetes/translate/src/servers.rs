@@ -46,6 +46,15 @@ impl Context<'_> {
         mut spec: Value,
         unavailable: &'static str,
     ) -> Result<(), Fault> {
+        let mut reserved =
+            self.settings.reserved_ports.iter().filter(|_| spec["protocol"] != "udp");
+        if let Some(port) = reserved.find(|port| spec["ports"][0] == **port) {
+            // Ballast would take the port while the daemon restarts, and lock it out.
+            let why = format!(
+                "TCP port {port} is reserved for the nodes' own daemons; use another, or see cluster.reservedPorts in the chart"
+            );
+            return Err(Fault(unavailable, why));
+        }
         if HTTP.iter().any(|it| spec["protocol"] == *it) {
             // Otherwise one team's path rule would make these paths fail for all hosts.
             spec["http"]["allow_encoded_slashes"] = true.into();

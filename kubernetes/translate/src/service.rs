@@ -54,7 +54,14 @@ pub(crate) fn translate(cx: &mut Context<'_>, service: &Object<Service>) {
     let is_granted = addresses::requested(request(service))
         .is_some_and(|all| all.iter().all(|it| addresses.contains(it)));
     if addresses.is_empty() || !is_granted {
-        cx.warn(&service.id, addresses::unassigned(request(service).is_some()));
+        cx.warn(
+            &service.id,
+            addresses::unassigned(
+                cx,
+                &service.id,
+                addresses::requested(request(service)).as_deref(),
+            ),
+        );
     }
     warn_of_surprises(cx, service);
     let mut ports = Vec::new();
@@ -95,6 +102,14 @@ fn warn_of_surprises(cx: &mut Context<'_>, service: &Object<Service>) {
             ),
         );
     }
+    let has_no_way =
+        [MODE, PROXY_PROTOCOL].iter().all(|it| !service.metadata.annotations.contains_key(*it));
+    if service.spec.external_traffic_policy == "Local" && has_no_way {
+        let why = format!(
+            "pods see Ballast's address instead of the client's, even with externalTrafficPolicy Local; set {PROXY_PROTOCOL}, or set {MODE} to proxy to accept this"
+        );
+        cx.warn(id, Fault("ClientAddressHidden", why));
+    }
     if cx.settings.uses_node_ports && service.spec.session_affinity == "ClientIP" {
         let why = "with node ports, kube-proxy applies sessionAffinity to Ballast's address, so clients share few pods and can move at a failover";
         cx.warn(id, Fault("Degraded", why.into()));
@@ -129,6 +144,22 @@ fn is_nat(cx: &mut Context<'_>, service: &Object<Service>, name: &str) -> bool {
         );
     }
     is_wanted && !conflicts
+}
+
+/// The PROXY protocol version for the virtual server `name`. A mistake in the annotation leaves it as it is.
+fn proxy_protocol(cx: &mut Context<'_>, service: &Object<Service>, name: &str) -> Option<String> {
+    let version = service.metadata.annotations.get(PROXY_PROTOCOL)?.to_ascii_lowercase();
+    if matches!(version.as_str(), "v1" | "v2") {
+        return Some(version);
+    }
+    cx.warn(
+        &service.id,
+        Fault(
+            "UnsupportedValue",
+            format!("{PROXY_PROTOCOL} must be v1 or v2; the setting is unchanged"),
+        ),
+    );
+    cx.memory.proxy_protocols.get(cx.memory.servers.get(name)?["pool"].as_str()?).cloned()
 }
 
 /// Whether another object on a shared address has had this port first.
@@ -169,7 +200,7 @@ fn serve(
     let name = cx.name(id, &part);
     let (is_nat, mut pool) = (
         is_nat(cx, service, &name),
-        json!({"send_proxy_protocol": annotations.get(PROXY_PROTOCOL)}),
+        json!({"send_proxy_protocol": proxy_protocol(cx, service, &name)}),
     );
     if is_nat {
         // The kernel does not see failures.

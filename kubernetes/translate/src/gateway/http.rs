@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::ports::Port;
 use super::{Findings, backend_tls, filters, matches, routes};
 use crate::objects::{Match, Reference, RouteRule};
-use crate::rules::{Rule, forward, respond};
+use crate::rules::{Rule, forward, may_restrict, respond};
 use crate::{Context, Fault, Id, Kind, hosts};
 
 const DAY_MS: u64 = 86_400_000;
@@ -16,6 +16,9 @@ pub(super) fn rules<'a>(
     findings: &mut Findings<'a>,
 ) -> Vec<Rule<'a>> {
     let (mut rules, everything) = (isolation(port), [Match::default()]);
+    // As for Ingresses. Applications trust this header, so a client must not be able to set it.
+    let real_ip = json!({"request_headers": {"set": {"X-Real-IP": "${client_address}"}}});
+    rules.push(Rule::new(&port.site.gateway.id, [0, 0], None, real_ip));
     for (route, hosts) in port.routes() {
         for (number, rule) in route.spec.rules.iter().enumerate() {
             let all = if rule.matches.is_empty() { &everything[..] } else { &rule.matches };
@@ -29,6 +32,7 @@ pub(super) fn rules<'a>(
                 let rule = Rule {
                     conditions,
                     rank,
+                    broader_condition: may_restrict(&fields).then(|| matches::broader(wanted)),
                     ..Rule::new(&route.id, [number, variant], None, fields)
                 };
                 let copies = hosts.iter().zip(std::iter::repeat_n(rule, hosts.len()));
@@ -111,6 +115,15 @@ fn fields<'a>(
     if pools.iter().all(|it| it.0.is_none()) {
         return Ok(failure(route));
     }
+    for (backend, (pool, _)) in backends.iter().zip(&pools).filter(|_| pools.len() > 1) {
+        if pool.as_ref().is_some_and(|it| !cx.has_members(it)) {
+            let why = format!(
+                "backend {} has no ready pods, so its share of the requests gets 503",
+                backend.name
+            );
+            cx.warn(route, Fault("NoEndpoints", why));
+        }
+    }
     // The share of an invalid backend must fail, so it goes to an empty pool.
     let pools = pools
         .into_iter()
@@ -132,8 +145,8 @@ fn pool<'a>(
 ) -> Option<String> {
     // The route's `ResolvedRefs` has this error.
     let backend = routes::backend(cx, route, reference).ok()?;
-    let is_http2 =
-        route.kind == Kind::GRPCRoute || backend.port.app_protocol == "kubernetes.io/h2c";
+    let is_http2 = route.kind == Kind::GRPCRoute
+        || matches!(&*backend.port.app_protocol, "kubernetes.io/h2c" | "grpc");
     let pool = backend_tls::pool(
         cx,
         port.site,

@@ -46,6 +46,14 @@ pub(super) fn compile(wanted: &Match) -> (Vec<Value>, [usize; 5]) {
     )
 }
 
+/// A condition that Ballast accepts, for at least the requests that `wanted` is meant to match.
+pub(super) fn broader(wanted: &Match) -> Value {
+    let service = wanted.method["service"].as_str().map(|it| format!("/{it}"));
+    let path =
+        wanted.path.as_ref().map(|it| it.value.trim_start_matches('^').trim_end_matches('/'));
+    crate::rules::literal_prefix(service.as_deref().or(path).unwrap_or_default())
+}
+
 /// Ranked by the length of the service, then by that of the method.
 fn grpc_path(wanted: &Value) -> (Option<Value>, [usize; 2]) {
     let [service, method] = ["service", "method"].map(|it| wanted[it].as_str());

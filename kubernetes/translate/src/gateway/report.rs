@@ -35,8 +35,10 @@ pub(super) fn site(cx: &mut Context<'_>, site: &Site<'_>) {
     match claim {
         Err(fault) => conditions[0] = condition("Accepted", Some(&fault)),
         Ok(claim) if assigned.is_empty() => {
-            conditions[1] =
-                condition("Programmed", Some(&addresses::unassigned(!claim.requested.is_empty())));
+            conditions[1] = condition(
+                "Programmed",
+                Some(&addresses::unassigned(cx, &gateway.id, Some(&claim.requested))),
+            );
         }
         Ok(_) => {}
     }
@@ -129,6 +131,14 @@ pub(super) fn routes(cx: &mut Context<'_>, attached: Vec<Attached<'_>>, broken: 
             unresolved.is_none() && broken.is_empty() && parents.iter().all(|it| it.1.is_none());
         if is_valid && parents.len() == route.spec.parent_refs.len() && is_marked_valid(cx, route) {
             continue;
+        }
+        for (number, Fault(reason, why)) in &broken {
+            let filters = route.spec.rules.get(*number).into_iter().flat_map(|it| &it.filters);
+            let filters = filters.filter(|it| it.r#type == "ExtensionRef");
+            let hints: String = filters
+                .map(|it| format!("; also check RouteFilter {}", it.extension_ref.name))
+                .collect();
+            cx.warn(&route.id, Fault(reason, format!("{why}{hints}")));
         }
         let (first, is_partial) = (broken.values().next(), broken.len() < route.spec.rules.len());
         let entries = parents.iter().map(|(parent, refusal)| {

@@ -165,9 +165,9 @@ impl<'a> Options<'a> {
                 let (requests, interval_s) =
                     (number(name).filter(|it| *it > 0)?, if name == "limit-rps" { 1 } else { 60 });
                 let burst = requests * number("limit-burst-multiplier").unwrap_or(5);
-                let zone =
-                    crate::output::unique_name(&crate::output::local_name(&ingress.id, name));
-                let limit = json!({"key": ["address"], "requests": requests, "interval_s": interval_s, "burst": burst, "status": 503, "zone": zone});
+                let zone = crate::output::local_name(&ingress.id, name);
+                let zone = crate::rules::private_zone(&zone, &ingress.metadata.uid);
+                let limit = json!({"key": ["address"], "requests": requests, "interval_s": interval_s, "burst": burst, "status": 503, "zone": zone, "across_policies": true});
                 fields["rate_limits"] =
                     crate::cluster::items(&fields["rate_limits"]).cloned().chain([limit]).collect();
             }

@@ -9,7 +9,7 @@ use super::{names, tls};
 use crate::backends::Backend;
 use crate::cluster::Object;
 use crate::objects::{Ingress, IngressBackend};
-use crate::rules::{Rule, forward, literal, respond};
+use crate::rules::{Rule, forward, literal, literal_prefix, respond};
 use crate::{Context, Fault, Id, Kind, hosts};
 
 /// The `pathType` of a default backend.
@@ -201,23 +201,6 @@ fn condition(Path { text, kind, .. }: Path<'_>, is_regex: bool) -> (Vec<Value>, 
         path.into_iter().map(|it| json!({ "path": it })).collect(),
         [1 + usize::from(kind == "Exact" && !is_regex), text.len(), 0, 0, 0],
     )
-}
-
-/// Matches at least the paths that a regular expression does, even an unsupported one.
-fn literal_prefix(regex: &str) -> Value {
-    let end = regex.find(|it: char| !it.is_ascii_alphanumeric() && !"/-_".contains(it));
-    let (mut prefix, rest) = regex.split_at(end.unwrap_or(regex.len()));
-    let mut depth = 0;
-    let has_alternative = rest.chars().any(|it| {
-        depth += i32::from(it == '(') - i32::from(it == ')');
-        it == '|' && (depth <= 0 || rest.contains(['\\', '[']))
-    });
-    if has_alternative {
-        prefix = "";
-    } else if rest.starts_with(['?', '*', '{']) {
-        prefix = &prefix[..prefix.len().saturating_sub(1)];
-    }
-    json!({"path": {"regex": format!("(?i)^{prefix}")}})
 }
 
 /// The rules of one path in order, each with its additional condition.

@@ -55,9 +55,13 @@ impl World {
         self.put(Kind::EndpointSlice, "a/web-1", json!({"metadata": metadata, "ports": [{"port": 8080}], "endpoints": endpoints.collect::<Value>()}));
     }
 
+    fn run_unchecked(&self) -> Output {
+        translate(&self.cluster, &self.settings, &self.memory, "2026-01-01T00:00:00Z")
+    }
+
     /// Also checks that Ballast accepts the result.
     fn run(&self) -> Output {
-        let output = translate(&self.cluster, &self.settings, &self.memory, "2026-01-01T00:00:00Z");
+        let output = self.run_unchecked();
         let (declaration, mut edits) = (output.declaration(&self.settings, None), Vec::new());
         for kind in ballast_model::Kind::ALL.iter().copied() {
             for document in declaration[kind.field()].as_array().into_iter().flatten() {
@@ -198,12 +202,16 @@ fn a_refused_rule_or_a_forbidden_extension_fails_only_its_own_requests() {
     let declaration = world.run().declaration(&world.settings, None);
     assert!(world.memory.rejections.add(
         &declaration,
-        "/policies/0/spec/rules/0/action",
+        "/policies/0/spec/rules/1/action",
         "is wrong"
     ));
     let failure = json!({"respond": {"status": 500}});
-    let actions = column(&world.spec(List::Policies, "k_a_edge_gateway_80-0")["rules"], "action");
-    assert_eq!(actions, json!([failure, {"pool": "k_a_web_service_80-http1"}, failure]));
+    let rules = &world.spec(List::Policies, "k_a_edge_gateway_80-0")["rules"];
+    assert_eq!(rules[0]["request_headers"]["set"]["X-Real-IP"], "${client_address}");
+    assert_eq!(
+        column(rules, "action"),
+        json!([null, failure, {"pool": "k_a_web_service_80-http1"}, failure])
+    );
 }
 
 #[test]

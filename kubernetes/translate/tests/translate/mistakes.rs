@@ -66,10 +66,11 @@ fn rate_limits_combine_and_a_misspelled_filter_fails_closed() {
     );
     shop["metadata"]["annotations"]["ballast.lb/route-filter"] = "f".into();
     world.put(Kind::Ingress, "a/shop", shop.clone());
-    assert_eq!(
-        column(&ingress_rules(&world)[0]["rate_limits"], "zone"),
-        json!(["a_shop_ingress_limit-rpm", "a_shop_ingress_f_0"])
-    );
+    let limits = &ingress_rules(&world)[0]["rate_limits"];
+    assert_eq!(column(limits, "across_policies"), json!([true, true]));
+    for (index, prefix) in ["a_shop_ingress_limit-rpm_", "a_shop_ingress_f_0_"].iter().enumerate() {
+        assert!(limits[index]["zone"].as_str().unwrap().starts_with(prefix), "{limits}");
+    }
     shop["metadata"]["annotations"]["ballast.lb/route-filters"] = "f".into();
     world.put(Kind::Ingress, "a/shop", shop);
     assert_eq!(ingress_rules(&world)[0]["action"]["respond"]["status"], 403);
@@ -120,5 +121,76 @@ fn an_impossible_mode_leaves_the_service_serving() {
             world.spec(List::VirtualServers, "k_a_web_service_80-tcp")["mode"].as_str(),
             expected
         );
+    }
+}
+
+#[test]
+fn a_restricted_route_with_an_unsupported_regex_fails_closed() {
+    let mut world = World::new();
+    world.put(
+        Kind::RouteFilter,
+        "a/auth",
+        json!({"spec": {"basic_auth": {"credential_set": "staff"}}}),
+    );
+    let filter = json!({"type": "ExtensionRef", "extensionRef": {"group": "ballast.lb", "kind": "RouteFilter", "name": "auth"}});
+    let path = json!({"type": "RegularExpression", "value": "/admin/(?!health).*"});
+    world.put(
+        Kind::HTTPRoute,
+        "a/admin",
+        route("shop.test", json!({"matches": [{"path": path}], "filters": [filter]})),
+    );
+    for _attempt in 0..2 {
+        let sent = world.run_unchecked().declaration(&world.settings, None);
+        assert!(world.memory.rejections.add(
+            &sent,
+            "/policies/0/spec/rules/1/when",
+            "no lookaround"
+        ));
+    }
+    let output = world.run();
+    let rule = &output.declaration(&world.settings, None)["policies"][0]["spec"]["rules"][1];
+    assert_eq!(rule["when"]["all"][1]["path"]["regex"], "(?i)^/admin/");
+    assert_eq!(rule["action"]["respond"]["status"], 500);
+    assert!(
+        output
+            .events
+            .iter()
+            .any(|it| it.id.name == "admin" && it.message.contains("RouteFilter auth"))
+    );
+}
+
+#[test]
+fn mistakes_in_a_live_service_leave_it_and_its_neighbor_serving() {
+    let service = |protocol: &str, key: &str, version: &str| {
+        let mut service = balancer(json!({}));
+        service["metadata"]["annotations"] =
+            json!({"ballast.lb/allow-shared-ip": key, "ballast.lb/proxy-protocol": version});
+        service["spec"]["ports"][0]["protocol"] = protocol.into();
+        service
+    };
+    let mut world = World::new();
+    world.put(Kind::Service, "a/1", service("TCP", "dns", "v2"));
+    world.put(Kind::Service, "a/2", service("UDP", "dns", "v2"));
+    let before = world.run();
+    world.memory.commit(&before);
+    world.put(Kind::Service, "a/1", service("TCP", "other", "true"));
+    let after = world.run();
+    assert!(after.resources == before.resources);
+    assert!(after.events.iter().any(|it| it.message.contains("must be v1 or v2")));
+}
+
+#[test]
+fn a_reserved_port_or_a_taken_address_is_refused_by_name() {
+    let (mut world, mut git) = (World::new(), balancer(json!({})));
+    world.settings.reserved_ports = vec![22];
+    git["spec"]["ports"][0]["port"] = 22.into();
+    world.put(Kind::Service, "a/git", git);
+    world.put(Kind::Service, "a/later", balancer(json!({"loadBalancerIP": "192.0.2.3"})));
+    world.put(Kind::Service, "a/latest", balancer(json!({"loadBalancerIP": "192.0.2.3"})));
+    world.settings.addresses.push([192, 0, 2, 9].into());
+    let output = world.run();
+    assert!(!output.resources.values().any(|it| it.spec["ports"][0] == 22));
+    for text in ["port 22 is reserved", "192.0.2.3 is in use by Service a/later"] {
+        assert!(output.events.iter().any(|it| it.message.contains(text)), "{text}");
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ballast_model::{Kind, Resource, ResourceRef};
+use ballast_model::{Kind, Protocol, Resource, ResourceRef};
 use serde_json::{Value, json};
 
 use super::hosts::{is_subdomain, of_condition};
@@ -29,12 +29,12 @@ pub(crate) struct Shared {
     pub(crate) hosts: BTreeSet<String>,
 }
 
-/// The enabled virtual servers that listen on `port`.
+/// The enabled virtual servers that listen on TCP `port`.
 fn on_port(declared: &Declared, port: u16) -> impl Iterator<Item = &Resource<ServerView>> {
     declared.virtual_servers.iter().filter(move |server| {
         let spec = &server.spec;
         let in_range = spec.port_ranges.iter().any(|range| range.ports().contains(&port));
-        spec.enabled && (spec.ports.contains(&port) || in_range)
+        spec.enabled && spec.protocol != Protocol::Udp && (spec.ports.contains(&port) || in_range)
     })
 }
 

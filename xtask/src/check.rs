@@ -66,10 +66,15 @@ pub(crate) fn fix() -> Result<()> {
     process::run(cargo("fmt").arg(KERNEL_PROGRAM))?;
     crate::console::build()?;
     crate::xdp::build()?;
+    generate()?;
+    run()
+}
+
+/// Rewrites the text files that are generated from the code.
+pub(crate) fn generate() -> Result<()> {
     fs::write(workspace::root().join(OPENAPI), generate_openapi()?)?;
     collection::fix()?;
-    manual::fix()?;
-    run()
+    manual::fix()
 }
 
 /// Where clippy takes the compiler's place (`.ci/run` says so), it reads the sources while the suites are built from them.

@@ -115,11 +115,15 @@ enum Task {
     /// Read-only checks: format, lints, tidiness, licences, OpenAPI drift, dead links.
     Check,
     /// The writing twin of `check`.
-    Fix,
-    /// Measure: l4, l7, waf, kubernetes, propagation, idle, failover, saturation, scale, write, console or profile.
+    Fix {
+        /// Only rewrite the OpenAPI document, the Ansible collection and the manual.
+        #[arg(long)]
+        generated: bool,
+    },
+    /// Measure: l4, l7, waf, dns, routing, kubernetes, propagation, idle, failover, saturation, scale, write, console or profile.
     Bench {
         /// Which benchmark.
-        #[arg(value_parser = ["l4", "l7", "waf", "kubernetes", "propagation", "idle", "failover", "saturation", "scale", "write", "console", "profile"])]
+        #[arg(value_parser = ["l4", "l7", "waf", "dns", "routing", "kubernetes", "propagation", "idle", "failover", "saturation", "scale", "write", "console", "profile"])]
         name: String,
         /// How many alternated rounds (or measurements, where there is no peer).
         #[arg(long)]
@@ -211,7 +215,8 @@ fn perform(task: Task) -> Result<()> {
         Task::Containers(options) => kubernetes::containers::run(options),
         Task::Vm { kernel } => vm::run(kernel.as_deref()),
         Task::Check => check::run(),
-        Task::Fix => check::fix(),
+        Task::Fix { generated: true } => check::generate(),
+        Task::Fix { generated: false } => check::fix(),
         Task::Bench { name, rounds, json, more, .. } if name == "kubernetes" => {
             anyhow::ensure!(json.is_none(), "this benchmark has no JSON output");
             kubernetes::bench(rounds, &more)

@@ -224,6 +224,7 @@ fn Navigation() -> impl IntoView {
             {link("/map".to_owned(), Symbol::Map, either("Map", "拓扑图"))}
             <p class="nav-head">{either("Cluster", "集群")}</p>
             {link("/ha".to_owned(), Symbol::HighAvailability, t.ha.title)}
+            {link("/global-dns".to_owned(), Symbol::Regions, either("Global DNS", "全局 DNS"))}
             {link("/nodes".to_owned(), Symbol::Nodes, t.nodes)}
             {link("/changes".to_owned(), Symbol::Waiting, either("Changes", "更改"))}
             {link("/audit".to_owned(), Symbol::Audit, either("Audit trail", "审计日志"))}

@@ -27,6 +27,8 @@ pub(crate) fn begun(kind: Kind, taken: &[u8]) -> Value {
     let spec = match kind {
         Kind::Monitor => json!({ "type": "http", "http": {} }),
         Kind::Pool => json!({ "members": [{}] }),
+        Kind::DnsZone => json!({ "name_servers": [{}] }),
+        Kind::GlobalName => json!({ "targets": [{}] }),
         Kind::WafRuleSet => json!({ "files": {} }),
         Kind::Script => json!({ "source": crate::script::EXAMPLE }),
         Kind::Token | Kind::User => json!({ "role": "viewer" }),
@@ -221,6 +223,9 @@ pub(crate) fn copied(document: &Value) -> Value {
         fields.insert("name".to_owned(), Value::from(""));
     }
     // A controller deletes resources with its label that it has not created.
+    if copy["labels"].get("ballast.lb/controller").is_some() {
+        copy["description"] = "".into();
+    }
     if let Some(labels) = copy.get_mut("labels").and_then(Value::as_object_mut) {
         labels.retain(|key, _| !key.starts_with("ballast.lb/"));
     }

@@ -222,13 +222,17 @@ pub(crate) fn gap_us(item: &HaTransition) -> Option<u64> {
     item.silence_us.filter(|_| was_dead && item.to == GroupState::Active)
 }
 
-/// Each group over all traffic nodes.
+/// Each VRRP group over all traffic nodes.
 pub(crate) fn groups(
     groups: &[Resource<TrafficGroupSpec>],
     nodes: &[Resource<NodeSpec>],
     status: Option<&ClusterStatus>,
 ) -> Vec<GroupRow> {
-    groups.iter().map(|group| row(group, nodes, status)).collect()
+    groups
+        .iter()
+        .filter(|group| group.spec.bgp.is_none())
+        .map(|group| row(group, nodes, status))
+        .collect()
 }
 
 /// Each traffic node.

@@ -100,6 +100,38 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
                 "WAF 规则集包含 ModSecurity 规则，例如 OWASP 核心规则集，供虚拟服务器的 WAF 过滤器使用。",
             ],
         ),
+        Kind::BgpPeer => (
+            ["BGP peer", "BGP 对等体"],
+            ["BGP peers", "BGP 对等体"],
+            [
+                "A BGP peer is a router that the nodes announce addresses to. To use it, turn on BGP in a traffic group.",
+                "BGP 对等体是接收节点路由通告的路由器。使用前请在流量组中启用 BGP。",
+            ],
+        ),
+        Kind::DnsZone => (
+            ["DNS zone", "DNS 区域"],
+            ["DNS zones", "DNS 区域"],
+            [
+                "A DNS zone is a domain that you delegate to the nodes. It contains global names.",
+                "DNS 区域是委派给节点的域，其中包含全局域名。",
+            ],
+        ),
+        Kind::GlobalName => (
+            ["global name", "全局域名"],
+            ["Global names", "全局域名"],
+            [
+                "A global name is a DNS name that resolves to the best healthy site.",
+                "全局域名会解析到最合适的健康站点。",
+            ],
+        ),
+        Kind::GlobalSite => (
+            ["global site", "全局站点"],
+            ["Global sites", "全局站点"],
+            [
+                "A global site is a data center that global names can send clients to.",
+                "全局站点是全局域名可以将客户端引导到的数据中心。",
+            ],
+        ),
         Kind::Script => (
             ["script", "脚本"],
             ["Scripts", "脚本"],

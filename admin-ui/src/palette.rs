@@ -148,8 +148,12 @@ fn tasks(path: &str) -> &'static str {
             "历史记录\n回滚或撤销更改\n应用草稿",
         ),
         "/ha" => either(
-            "Failover and switchover\nVirtual IP addresses (VIP, VRRP)",
-            "故障切换（故障转移、主备切换、双机热备）\n浮动地址（浮动 IP、虚拟 IP、VIP、VRRP）",
+            "Failover and switchover\nVirtual IP addresses (VIP, VRRP)\nBGP, BFD, ECMP and anycast",
+            "故障切换（故障转移、主备切换、双机热备）\n浮动地址（浮动 IP、虚拟 IP、VIP、VRRP）\nBGP、BFD、ECMP 和任播",
+        ),
+        "/global-dns" => either(
+            "Global server load balancing (GSLB)\nDrain a data center",
+            "全局负载均衡（GSLB）\n排空数据中心",
         ),
         "/new-site" => either(
             "Add a domain\nSet up HTTPS with Let's Encrypt (ACME)",

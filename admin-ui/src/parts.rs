@@ -14,9 +14,9 @@ use crate::editor::{Form, Opened};
 use crate::i18n::{self, texts, words};
 use crate::live::Live;
 use crate::pages::{
-    Account, Audit, Change, Changes, Enrol, Finding, HighAvailability, Map, NewSite, Nodes,
-    Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Security, Settings, Sites,
-    Tokens, User, Users, VirtualServer, VirtualServers,
+    Account, Audit, Change, Changes, Enrol, Finding, GlobalDns, HighAvailability, Map, NewSite,
+    Nodes, Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Security, Settings,
+    Sites, Tokens, User, Users, VirtualServer, VirtualServers,
 };
 
 words! {
@@ -45,6 +45,7 @@ pub(crate) enum ClusterPage {
     Changes,
     /// Adding a second factor.
     Enrol(Callback<()>),
+    GlobalDns,
     HighAvailability,
     Map,
     Nodes,
@@ -88,6 +89,7 @@ fn cluster(page: ClusterPage) -> Drawn {
         ClusterPage::Change => view! { <Change /> }.into_any(),
         ClusterPage::Changes => view! { <Changes /> }.into_any(),
         ClusterPage::Enrol(done) => view! { <Enrol done /> }.into_any(),
+        ClusterPage::GlobalDns => view! { <GlobalDns /> }.into_any(),
         ClusterPage::HighAvailability => view! { <HighAvailability /> }.into_any(),
         ClusterPage::Map => view! { <Map /> }.into_any(),
         ClusterPage::Nodes => view! { <Nodes /> }.into_any(),

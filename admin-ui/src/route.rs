@@ -95,6 +95,7 @@ fn page_at(path: &str) -> AnyView {
         ["audit"] => Piece::Cluster(ClusterPage::Audit),
         ["changes"] => Piece::Cluster(ClusterPage::Changes),
         ["changes", _] => Piece::Cluster(ClusterPage::Change),
+        ["global-dns"] => Piece::Cluster(ClusterPage::GlobalDns),
         ["ha"] => Piece::Cluster(ClusterPage::HighAvailability),
         ["map"] => Piece::Cluster(ClusterPage::Map),
         ["measurements"] => Piece::Cluster(ClusterPage::Numbers),

@@ -6,6 +6,7 @@ action_groups:
     - acme_account
     - backup
     - ban
+    - bgp_peer
     - cache_purge
     - certificate
     - cluster_info
@@ -14,7 +15,10 @@ action_groups:
     - connection_info
     - continue_alone
     - credential_set
+    - dns_zone
     - failover
+    - global_name
+    - global_site
     - identity_provider
     - jwt_provider
     - monitor

@@ -19,6 +19,7 @@ pub mod layer4;
 pub mod ldap;
 pub mod packet;
 pub mod policy;
+pub mod routing;
 pub mod vrrp;
 pub mod waf;
 
@@ -26,9 +27,12 @@ pub mod waf;
 pub type Target = fn(&[u8]);
 
 /// Every target by the name of its corpus.
-pub const TARGETS: [(&str, Target); 21] = [
+pub const TARGETS: [(&str, Target); 24] = [
+    ("bfd", routing::bfd),
+    ("bgp", routing::bgp),
     ("client_hello", layer4::client_hello),
     ("cookies", cookies::cookies),
+    ("dns", routing::dns),
     ("http1_chunks", http1::chunks),
     ("http1_head", http1::head),
     ("http1_response", http1::response),

@@ -42,8 +42,11 @@ macro_rules! replays {
 }
 
 replays!(
+    bfd,
+    bgp,
     client_hello,
     cookies,
+    dns,
     http1_chunks,
     http1_head,
     http1_response,

@@ -32,6 +32,7 @@ use crate::leaving;
 use crate::measuring::Measuring;
 use crate::otlp::Collector;
 use crate::reopening::Reopened;
+use crate::routing::Routing;
 use crate::signals::{SignalEvent, Signals, Stop};
 use crate::tasks::TaskGroup;
 use crate::traffic::Traffic;
@@ -124,7 +125,7 @@ pub(crate) struct Node {
     pub(crate) successor: Option<Successor>,
     /// When its store was last opened again after it had failed.
     pub(crate) reopened: Option<Reopened>,
-    /// Measures, and sends spans to a collector, for as long as there is traffic.
+    /// Measures, announces routes, and sends spans to a collector, for as long as there is traffic.
     reporting: TaskGroup,
 }
 
@@ -153,16 +154,24 @@ impl Node {
             }
             None => None,
         };
+        let mut reporting = TaskGroup::default();
+        let parts = (&config, &identity, &listeners);
+        let routing = traffic
+            .as_ref()
+            .map(|it| Routing::start(parts, it, predecessor.is_some(), &mut reporting));
+        let routing = routing.transpose()?;
         let measuring = traffic.as_ref().and_then(|_| Measuring::open(&config));
         let view = Arc::new(View::new(
             &identity,
             &config.state_dir,
             traffic.clone(),
             ha.clone(),
+            routing.clone(),
             measuring.clone(),
         ));
         let tls = Arc::new(ApiTls::new(&config, &identity)?);
-        let shared = Arc::new(Shared { config, view, traffic, ha, measuring, tls, listeners });
+        let shared =
+            Arc::new(Shared { config, view, traffic, ha, routing, measuring, tls, listeners });
         let go = match &predecessor {
             Some(predecessor) => Some(predecessor.wait_for_store().await?),
             None => None,
@@ -174,7 +183,7 @@ impl Node {
             predecessor.register(traffic);
         }
         let control = ControlPlane::start(Arc::clone(&shared), identity).await?;
-        let reporting = start_otlp(&shared, control.store())?;
+        start_otlp(&shared, control.store(), &mut reporting)?;
         let (control, successor) = (Some(control), None);
         let reopened = None;
         let mut node = Self { shared, control, line, predecessor, successor, reopened, reporting };
@@ -386,8 +395,11 @@ impl Node {
         if let Some(control) = &self.control {
             control.stop_following();
         }
-        if let Some(ha) = &self.shared.ha {
-            ha.release_all(RELEASE_LIMIT.min(self.shared.config.drain_timeout)).await;
+        if let Some((ha, routing)) = self.shared.ha.as_ref().zip(self.shared.routing.as_ref()) {
+            let limit = self.shared.config.drain_timeout;
+            // Routes that are left after the limit go with their sessions.
+            let withdrawn = tokio::time::timeout(limit, routing.withdraw());
+            let ((), _late) = tokio::join!(ha.release_all(RELEASE_LIMIT.min(limit)), withdrawn);
         }
         if let Some(traffic) = &self.shared.traffic {
             let limit = self.shared.config.drain_timeout;
@@ -433,11 +445,10 @@ impl Node {
 }
 
 /// Sends spans of requests where the node's file says.
-fn start_otlp(shared: &Shared, store: &Store) -> Result<TaskGroup> {
-    let mut group = TaskGroup::default();
+fn start_otlp(shared: &Shared, store: &Store, group: &mut TaskGroup) -> Result<()> {
     let spans = shared.traffic.as_ref().and_then(|traffic| traffic.records.take_spans());
     let Some((settings, (queue, totals))) = shared.config.otlp.as_ref().zip(spans) else {
-        return Ok(group);
+        return Ok(());
     };
     let origin = otlp::Origin {
         node: shared.config.name.clone(),
@@ -446,5 +457,5 @@ fn start_otlp(shared: &Shared, store: &Store) -> Result<TaskGroup> {
     };
     let collector = Collector::new(settings, origin)?;
     group.spawn("span export", |stop| collector.follow(queue, totals, stop));
-    Ok(group)
+    Ok(())
 }

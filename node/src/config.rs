@@ -20,6 +20,7 @@ mod acme;
 mod audit;
 mod backup;
 mod filters;
+mod geoip;
 mod ha;
 mod kernel;
 mod measurements;
@@ -36,6 +37,7 @@ pub(crate) use audit::{SyslogReceiver, SyslogTransport};
 pub(crate) use backup::BackupConfig;
 use backup::BackupSection;
 pub(crate) use filters::FiltersConfig;
+use geoip::GeoipConfig;
 pub(crate) use ha::HaConfig;
 pub(crate) use kernel::KernelConfig;
 use kernel::KernelSection;
@@ -81,6 +83,8 @@ struct NodeFile {
     filters: FiltersConfig,
     #[serde(default)]
     monitors: MonitorsConfig,
+    #[serde(default)]
+    geoip: GeoipConfig,
     #[serde(default)]
     kernel: KernelSection,
     #[serde(default)]
@@ -203,6 +207,8 @@ pub(crate) struct NodeConfig {
     pub filters: FiltersConfig,
     /// The programs that external health checks may run.
     pub monitors: MonitorsConfig,
+    /// The GeoIP databases to load.
+    pub geoip_databases: Vec<PathBuf>,
     /// Where and how the kernel forwards packets of virtual servers.
     pub kernel: KernelConfig,
     /// Failover hooks.
@@ -363,6 +369,7 @@ impl NodeFile {
         faults.extend(self.filters.faults());
         faults.extend(self.filters.directory_faults(&self.state_dir));
         faults.extend(self.monitors.faults());
+        faults.extend(self.geoip.faults());
         faults.extend(self.kernel.faults());
         faults.extend(self.ha.faults());
         faults.extend(self.tracing.faults());
@@ -410,6 +417,7 @@ impl NodeFile {
             unix_socket_directories: self.data_plane.unix_socket_directories,
             filters: self.filters,
             monitors: self.monitors,
+            geoip_databases: self.geoip.databases,
             kernel: self.kernel.resolve(),
             ha: self.ha,
             log_format: self.log.format,

@@ -40,6 +40,8 @@ pub(crate) struct Shared {
     pub(crate) traffic: Option<Arc<Traffic>>,
     /// None on a witness.
     pub(crate) ha: Option<Ha>,
+    /// None on a witness.
+    pub(crate) routing: Option<crate::routing::Routing>,
     /// None where nothing is measured for charts.
     pub(crate) measuring: Option<Arc<Measuring>>,
     /// What the API is served with.

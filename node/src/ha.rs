@@ -48,7 +48,7 @@ pub(crate) fn start(
         other_advert_keys,
         is_successor,
     };
-    let view = View { traffic, watch: Mutex::new(Watch::new(Instant::now())) };
+    let view = View::new(traffic);
     let ha = Ha::start(options, Arc::new(view)).context("cannot start high availability")?;
     ha.guard_listeners(&listeners.cluster, &listeners.api, config.api_on_floating_addresses)
         .context("cannot apply api.on_floating_addresses")?;
@@ -58,9 +58,16 @@ pub(crate) fn start(
     Ok(ha)
 }
 
-struct View {
+/// The data plane, as VRRP and BGP see it.
+pub(crate) struct View {
     traffic: Arc<Traffic>,
     watch: Mutex<Watch>,
+}
+
+impl View {
+    pub(crate) fn new(traffic: Arc<Traffic>) -> Self {
+        Self { traffic, watch: Mutex::new(Watch::new(Instant::now())) }
+    }
 }
 
 /// How long the workers have been watched without a break.
@@ -91,6 +98,9 @@ impl TrafficView for View {
     }
 
     fn forwarding(&self) -> Forwarding {
+        if let Some(fault) = self.traffic.geoip.fault() {
+            return Forwarding::Dead(fault);
+        }
         let mut watch = self.watch.lock().unwrap_or_else(PoisonError::into_inner);
         let watched = watch.look(Instant::now());
         match self.traffic.plane.stalled(STALL_LIMIT) {

@@ -31,6 +31,7 @@ mod otlp;
 mod pool_metrics;
 mod reopening;
 mod revocation_metrics;
+mod routing;
 mod server_test;
 mod share;
 mod signals;

@@ -15,12 +15,14 @@ use ballast_health::{Environment, Prober, ProberOptions};
 use ballast_l4_kernel::KernelPlane;
 use ballast_l4_kernel::flows::FlowExchange;
 use ballast_model::Sealed;
+use ballast_model::Snapshot;
 use ballast_model::status::NodeStatus;
 use ballast_raft_store::{ClusterKey, Identity};
 use ballast_share::Share;
 use ballast_virtual_servers::{PressureGauge, RateLimits, Unseal};
 use ballast_workers::{AnyAddress, DataPlane, DataPlaneConfig, Inheritance};
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 
 use crate::config::NodeConfig;
 use crate::share;
@@ -29,6 +31,7 @@ pub(crate) mod attach_turn;
 pub(crate) mod failback;
 mod filter_metrics;
 mod follow;
+mod geoip;
 mod kernel;
 mod kernel_metrics;
 pub(crate) mod known;
@@ -80,6 +83,10 @@ pub(crate) struct Traffic {
     carried_elsewhere: ArcSwap<Vec<old_processes::Carried>>,
     /// Where the active members of pools without failback are stored.
     pub(crate) active_members_path: std::path::PathBuf,
+    /// The GeoIP databases.
+    pub(crate) geoip: geoip::NodeGeoip,
+    /// The configuration that the planes have applied, with its regions resolved.
+    pub(crate) snapshot: watch::Sender<Arc<Snapshot>>,
     rate_limits: Arc<RateLimits>,
     started: Instant,
     /// It was said that addresses come before all flows were heard of.
@@ -94,6 +101,7 @@ impl Traffic {
         identity: &Identity,
         inheritance: Inheritance,
     ) -> Result<Self> {
+        let geoip = geoip::NodeGeoip::open(&config.geoip_databases)?;
         // By the node's number nodes don't probe in step.
         let (keys, seed) = (identity.keys(), identity.node_id());
         let is_successor = inheritance.is_held;
@@ -145,6 +153,8 @@ impl Traffic {
             any_address: any_address(config),
             active_members_path,
             rate_limits,
+            geoip,
+            snapshot: watch::Sender::default(),
             lost_addresses: ArcSwap::default(),
             inherited_status: ArcSwapOption::empty(),
             carried_elsewhere: ArcSwap::default(),

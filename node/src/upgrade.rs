@@ -216,6 +216,7 @@ impl Node {
         // From here on the new process is the node, whatever it hears.
         talk.until = Instant::now() + DONE_LIMIT;
         let rest = async {
+            self.hand_routing_over(talk).await?;
             self.hand_sessions_over(talk).await?;
             let changes = self.pack_state(Learned::SinceThen, &mut tables).await;
             let changes: Vec<BorrowedFd<'_>> = changes.iter().map(AsFd::as_fd).collect();
@@ -232,6 +233,14 @@ impl Node {
             }
         }
         Ok(())
+    }
+
+    /// Passes on the BGP sessions and the DNS sockets. Only now, because a session could not be taken back.
+    async fn hand_routing_over(&self, talk: &mut Talk<'_>) -> Result<(), Broken> {
+        let Some(routing) = &self.shared.routing else { return Ok(()) };
+        let Some((handover, sockets)) = routing.hand_over().await else { return Ok(()) };
+        talk.pass(&sockets, false).await?;
+        talk.say(&ToNew::Routing, &[pack(&handover)?.as_fd()]).await
     }
 
     /// Gives the sessions of datagrams away. What can't be said any more ends here, and is written down as

@@ -17,6 +17,7 @@ use ballast_model::backup::KeptBackups;
 use ballast_model::cache::{CacheStats, PurgeRequest};
 use ballast_model::event::EventBody;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
+use ballast_model::gslb::{DnsExplainRequest, DnsExplanation};
 use ballast_model::ha::{HaTransition, MoveReport};
 use ballast_model::packets::connections::{Connection, ConnectionFilter};
 use ballast_model::packets::{FiveTuple, PacketSample, PacketVerdict};
@@ -39,6 +40,7 @@ use crate::logging;
 use crate::measuring::Measuring;
 use crate::metrics::{write_clock, write_node, write_state_dir};
 use crate::revocation_metrics::RevocationLists;
+use crate::routing::{self, Routing};
 use crate::server_test;
 use crate::share;
 use crate::traffic::Traffic;
@@ -75,6 +77,8 @@ pub(crate) struct View {
     traffic: Option<Arc<Traffic>>,
     /// None on a witness.
     ha: Option<Ha>,
+    /// None on a witness.
+    routing: Option<Routing>,
     /// None where nothing is measured for charts.
     measuring: Option<Arc<Measuring>>,
     /// The backups that the node makes by itself, once it has looked for them.
@@ -93,6 +97,7 @@ impl View {
         state_dir: &Path,
         traffic: Option<Arc<Traffic>>,
         ha: Option<Ha>,
+        routing: Option<Routing>,
         measuring: Option<Arc<Measuring>>,
     ) -> Self {
         Self {
@@ -106,6 +111,7 @@ impl View {
             audit_export: ExportStatus::default(),
             traffic,
             ha,
+            routing,
             measuring,
             events: broadcast::channel(EVENT_MAX_COUNT).0,
             token_uses: TokenUses::default(),
@@ -203,6 +209,9 @@ impl NodeView for View {
         NodeStatus {
             old_processes: traffic.map(Traffic::old_processes).unwrap_or_default(),
             ha: self.ha.as_ref().map(Ha::status),
+            bgp: self.routing.as_ref().and_then(Routing::bgp_status),
+            gslb: self.routing.as_ref().and_then(|it| it.gslb.status()),
+            geoip_databases: traffic.map(|it| it.geoip.databases.databases()).unwrap_or_default(),
             dns: traffic.map(|t| t.names.statuses()).unwrap_or_default(),
             jwt_providers: traffic.map(Traffic::jwt_providers).unwrap_or_default(),
             certificates: traffic.map(Traffic::certificate_statuses).unwrap_or_default(),
@@ -247,6 +256,10 @@ impl NodeView for View {
     fn check_roots(&self, roots: BTreeSet<String>) -> Vec<UnavailableRoot> {
         let Some(traffic) = &self.traffic else { return Vec::new() };
         file_roots::check(&traffic.filters.directories, roots)
+    }
+
+    fn explain_dns(&self, name: &str, request: &DnsExplainRequest) -> Option<DnsExplanation> {
+        self.routing.as_ref()?.gslb.explain(name, request)
     }
 
     fn lacks_address(&self, address: std::net::IpAddr) -> bool {
@@ -384,6 +397,7 @@ impl NodeView for View {
         if let Some(ha) = &self.ha {
             ha.write_metrics(&mut metrics);
         }
+        routing::metrics::write(&mut metrics, &status);
         write_process(&mut metrics);
         metrics.finish()
     }

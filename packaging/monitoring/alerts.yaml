@@ -470,3 +470,58 @@ groups:
           summary: "Node {{ $labels.instance }} dropped connections because of a bug in Ballast"
           description: "Please report the bug, and include the node's log."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastpanicked"
+      # A restart of the only node takes seconds.
+      - alert: BallastAddressUnannounced
+        expr: |-
+          max by (job, cluster, group, address) (ballast_bgp_route_peers) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node announces {{ $labels.address }} with BGP"
+          description: "Clients cannot reach the address at this site. `ballastctl bgp status` shows why."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastaddressunannounced"
+      # Routers can refuse a node for a minute or two after an error.
+      - alert: BallastBgpSessionDown
+        expr: |-
+          ballast_bgp_session_up == 0 or ballast_bfd_session_up == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "BGP or BFD between {{ $labels.instance }} and {{ $labels.peer }} is down"
+          description: "`ballastctl bgp status` shows the last error."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastbgpsessiondown"
+      # It outlasts a failover inside a site.
+      - alert: BallastGlobalNameDown
+        expr: |-
+          max by (job, cluster, name) (ballast_gslb_target_up) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "All sites of global name {{ $labels.name }} are down"
+          description: "`ballastctl gslb status` shows why each site is down."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastglobalnamedown"
+      # Other sites serve the clients meanwhile.
+      - alert: BallastGlobalSiteDown
+        expr: |-
+          max by (job, cluster, name, site) (ballast_gslb_target_up) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Site {{ $labels.site }} of global name {{ $labels.name }} is down"
+          description: "`ballastctl gslb status` shows why."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastglobalsitedown"
+      # A port that was just released is taken within a second.
+      - alert: BallastDnsZoneNotServed
+        expr: |-
+          ballast_gslb_zone_up == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot listen for DNS zone {{ $labels.zone }}"
+          description: "Another program probably uses the port. `ballastctl status` shows the error."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastdnszonenotserved"

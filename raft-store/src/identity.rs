@@ -426,7 +426,7 @@ impl Identity {
     }
 
     /// This node's certificate and key for mTLS.
-    pub(crate) fn node_certificate(&self) -> (&str, &str) {
+    pub fn node_certificate(&self) -> (&str, &str) {
         let used = self.0.keychain.used();
         (&used.chain_pem, &used.private_key_pem)
     }

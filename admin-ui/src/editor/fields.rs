@@ -96,7 +96,7 @@ pub(super) fn control(place: Place) -> AnyView {
         (Kind::Policy, "claims") => return claims(place),
         (Kind::WafRuleSet, "files") => return super::rule_files::rule_files(place),
         (Kind::Script, "source") => return code(place),
-        (Kind::Monitor, "use_password") => return stored_password(place),
+        (Kind::BgpPeer | Kind::Monitor, "use_password") => return stored_password(place),
         (Kind::TrafficGroup, "address")
             if place.at.with_untracked(|at| at.starts_with("/spec/addresses/")) =>
         {

@@ -2,6 +2,7 @@
 //! everything that an operator does about it.
 
 mod actions;
+mod bgp;
 mod groups;
 mod move_group;
 mod nodes;
@@ -127,7 +128,11 @@ pub(crate) fn HighAvailability() -> impl IntoView {
 fn Loaded(desk: Desk) -> impl IntoView {
     let t = texts();
     let is_empty = Memo::new(move |_| desk.groups.with(Vec::is_empty));
+    let has_bgp = Memo::new(move |_| bgp::is_used(desk.live));
     let groups = move || {
+        if is_empty.get() && has_bgp.get() {
+            return ().into_any();
+        }
         if is_empty.get() {
             return view! {
                 <section class="card">
@@ -153,6 +158,9 @@ fn Loaded(desk: Desk) -> impl IntoView {
     };
     view! {
         {groups}
+        <Show when=move || has_bgp.get()>
+            <bgp::BgpCard />
+        </Show>
         <section class="card" aria-labelledby="ha-nodes-head">
             <div class="card-head">
                 <h2 id="ha-nodes-head">{t.ha.nodes}</h2>

@@ -103,8 +103,18 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
         _ => None,
     };
     let own = (kind == Kind::Certificate).then(|| certificate_of(&name, read));
-    let problems =
-        matches!(kind, Kind::JwtProvider | Kind::Script).then(|| problems_of(kind, name.clone()));
+    let problems = matches!(
+        kind,
+        Kind::BgpPeer
+            | Kind::DnsZone
+            | Kind::GlobalName
+            | Kind::GlobalSite
+            | Kind::JwtProvider
+            | Kind::Region
+            | Kind::Script
+            | Kind::TrafficGroup
+    )
+    .then(|| problems_of(kind, name.clone()));
     let rules = (kind == Kind::Policy).then(|| view! { <PolicyRules name=name.clone() /> });
     view! {
         <BackToAll kind />
@@ -121,12 +131,19 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
 
 /// The status problems that are about this resource.
 fn problems_of(kind: Kind, name: String) -> AnyView {
+    let is_it = move |it: &Subject| it.kind == kind.singular() && it.name == name;
+    problems_where(move |it| it.resource.as_ref().is_some_and(&is_it))
+}
+
+/// The current problems for which `is_shown` holds, as notices.
+pub(super) fn problems_where(
+    is_shown: impl Fn(&Diagnostic) -> bool + Send + Sync + 'static,
+) -> AnyView {
     let live = Live::here();
     let problems = Memo::new(move |_| {
-        let is_it = |it: &Subject| it.kind == kind.singular() && it.name == name;
         live.status.with(|status| {
             let all = status.iter().flat_map(|status| &status.diagnostics);
-            all.filter(|it| it.resource.as_ref().is_some_and(is_it)).cloned().collect::<Vec<_>>()
+            all.filter(|it| is_shown(it)).cloned().collect::<Vec<_>>()
         })
     });
     let notice = |diagnostic: Diagnostic| {

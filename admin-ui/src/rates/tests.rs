@@ -29,6 +29,9 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             unavailable_roots: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),
+            bgp: None,
+            gslb: None,
+            geoip_databases: Vec::new(),
             defenses: Vec::new(),
             virtual_servers: vec![VirtualServerStatus {
                 name: "www".to_owned(),

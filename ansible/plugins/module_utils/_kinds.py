@@ -6,8 +6,12 @@ from __future__ import annotations
 
 from ._options import (
     acme_account,
+    bgp_peer,
     certificate,
     credential_set,
+    dns_zone,
+    global_name,
+    global_site,
     jwt_provider,
     monitor,
     policy,
@@ -22,8 +26,12 @@ from ._options import (
 # What the API's paths call them.
 PLURALS = {
     "acme_account": "acme-accounts",
+    "bgp_peer": "bgp-peers",
     "certificate": "certificates",
     "credential_set": "credential-sets",
+    "dns_zone": "dns-zones",
+    "global_name": "global-names",
+    "global_site": "global-sites",
     "identity_provider": "identity-providers",
     "jwt_provider": "jwt-providers",
     "monitor": "monitors",
@@ -41,8 +49,12 @@ PLURALS = {
 # Those that a declaration may hold: the list where they stand, and their settings.
 DECLARED = {
     "acme-account": ("acme_accounts", acme_account.OPTIONS),
+    "bgp-peer": ("bgp_peers", bgp_peer.OPTIONS),
     "certificate": ("certificates", certificate.OPTIONS),
     "credential-set": ("credential_sets", credential_set.OPTIONS),
+    "dns-zone": ("dns_zones", dns_zone.OPTIONS),
+    "global-name": ("global_names", global_name.OPTIONS),
+    "global-site": ("global_sites", global_site.OPTIONS),
     "jwt-provider": ("jwt_providers", jwt_provider.OPTIONS),
     "monitor": ("monitors", monitor.OPTIONS),
     "policy": ("policies", policy.OPTIONS),

@@ -10,8 +10,8 @@ module: node
 short_description: Manage nodes
 description:
   - >-
-    A machine in the cluster. The resource is created when the node joins; only C(availability), C(capacity) and
-    C(interfaces) can be edited.
+    A machine in the cluster. The resource is created when the node joins; only C(availability), C(capacity),
+    C(interfaces) and C(voter) can be edited.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:

@@ -1167,6 +1167,13 @@ options:
         type: list
         elements: dict
         suboptions:
+          across_policies:
+            description:
+              - >-
+                Whether C(zone) is shared with equal limits in all policies that also set this. Any account that knows
+                the zone's name can then use up its budget.
+              - The default is C(false).
+            type: bool
           burst:
             description:
               - Number of requests allowed in a burst (1 to 10,000,000). If omitted, it equals C(requests).

@@ -19,10 +19,27 @@ extends_documentation_fragment:
   - ballast.lb.change.provisional
   - ballast.lb.resource.replaceable
 options:
+  asns:
+    description:
+      - Autonomous system (AS) numbers whose networks belong to the region.
+    type: list
+    elements: int
   cidrs:
     description:
       - Networks in CIDR notation, such as C(192.0.2.0/24) (up to 100,000).
-      - Required unless it is already set.
+    type: list
+    elements: str
+  continents:
+    description:
+      - >-
+        Continents whose networks belong to the region: C(AF), C(AN), C(AS), C(EU), C(NA), C(OC) or C(SA).
+    type: list
+    elements: str
+  countries:
+    description:
+      - >-
+        Countries whose networks belong to the region, as ISO 3166 codes such as C(DE). Each node looks them up in its
+        GeoIP databases.
     type: list
     elements: str
   temporary:

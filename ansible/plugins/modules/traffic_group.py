@@ -11,7 +11,7 @@ short_description: Manage traffic groups
 description:
   - >-
     A set of floating IP addresses (VIPs) that fail over together. One node owns them at a time; the owner is elected
-    by VRRP (RFC 9568), never by Raft.
+    by VRRP (RFC 9568), never by Raft. With C(bgp), all healthy nodes announce them instead.
 author:
   - Ballast (@ballast-lb)
 extends_documentation_fragment:
@@ -54,6 +54,63 @@ options:
         9568 counts in centiseconds. A failed owner is replaced after about three intervals, which is under 300 ms by
         default. Increase it if the network or the hypervisor can stall a node for that long.
     type: int
+  bgp:
+    description:
+      - >-
+        Announces the addresses with BGP instead of electing an owner with VRRP. Of the other fields, only C(enabled),
+        C(addresses), C(nodes) and C(tracking.pools) then apply.
+      - >-
+        How a traffic group's addresses are announced with BGP. Every healthy node announces each address as a host
+        route, so that routers can spread traffic over the nodes (ECMP).
+    type: dict
+    suboptions:
+      communities:
+        description:
+          - Communities (up to 32), such as C(65000:100), the large community C(4200000000:1:2), or C(no-export).
+        type: list
+        elements: str
+      graceful_shutdown_s:
+        description:
+          - >-
+            How long a node announces its routes as least preferred before a planned withdrawal, in seconds (0 to 60;
+            graceful shutdown, RFC 8326).
+          - The default is C(2).
+        type: int
+      hold_down_s:
+        description:
+          - >-
+            How long a node must be healthy before it announces an address again, in seconds (0 to 300). The time
+            doubles with each repeated failure, up to eight times this value (flap damping).
+          - The default is C(10).
+        type: int
+      local_preference:
+        description:
+          - Local preference, for iBGP peers. Routers prefer the highest.
+          - The default is C(100).
+        type: int
+      med:
+        description:
+          - Multi-exit discriminator (MED). Routers prefer the lowest.
+        type: int
+      peers:
+        description:
+          - BGP peers that get the routes (up to 64). If empty, all do.
+        type: list
+        elements: str
+      prepend_count:
+        description:
+          - Additional copies of the local AS number in the AS path (0 to 10), for eBGP peers.
+          - The default is C(0).
+        type: int
+      withdraw_when:
+        description:
+          - Which failures of an address's virtual servers make a node withdraw it.
+          - The default is C(all_down).
+        type: str
+        choices:
+          - all_down
+          - any_down
+          - never
   checksum:
     description:
       - Checksum variant for outgoing IPv4 advertisements. Both variants are accepted on incoming advertisements.
@@ -208,8 +265,7 @@ options:
     description:
       - >-
         VRRP virtual router ID (VRID, 1 to 255). It must not be used by other VRRP routers on the same network
-        segment. The same ID is used for IPv4 and IPv6.
-      - Required unless it is already set.
+        segment. The same ID is used for IPv4 and IPv6. Required unless C(bgp) is set.
     type: int
 """
 

@@ -9,6 +9,14 @@
         name: "{{ item }}"
         state: absent
       loop: [site, shop, dns]
+    - name: Delete a global name
+      ballast.lb.global_name: {name: www, state: absent}
+    - name: Delete a global site
+      ballast.lb.global_site: {name: cloud, state: absent}
+    - name: Delete a DNS zone
+      ballast.lb.dns_zone: {name: gslb, state: absent}
+    - name: Delete a BGP peer
+      ballast.lb.bgp_peer: {name: tor, state: absent}
     - name: Delete a traffic group
       ballast.lb.traffic_group: {name: blue, state: absent}
     - name: Delete a certificate

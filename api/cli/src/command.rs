@@ -4,6 +4,7 @@ mod account;
 mod apply;
 mod audit;
 mod backup;
+mod bgp;
 mod cache;
 mod capture;
 mod certificate;
@@ -16,6 +17,7 @@ mod explain;
 mod export;
 mod get;
 mod graph;
+mod gslb;
 mod ha;
 mod history;
 mod identity_provider;
@@ -92,6 +94,8 @@ enum Command {
     #[command(subcommand)]
     Backup(backup::Backup),
     #[command(subcommand)]
+    Bgp(bgp::Bgp),
+    #[command(subcommand)]
     Cache(cache::Cache),
     #[command(subcommand)]
     Script(script::Script),
@@ -114,6 +118,8 @@ enum Command {
     Export(export::Export),
     Get(get::Get),
     Graph(graph::Graph),
+    #[command(subcommand)]
+    Gslb(gslb::Gslb),
     #[command(subcommand)]
     Ha(ha::Ha),
     History(history::History),
@@ -234,6 +240,8 @@ impl Cli {
             Command::Node(command) => command.run(&context).await,
             Command::Password(command) => command.run(&context).await,
             Command::Plan(command) => command.planned().run(&context).await,
+            Command::Bgp(command) => command.run(&context).await,
+            Command::Gslb(command) => command.run(&context).await,
             Command::Region(command) => command.run(&context).await,
             Command::Restore(command) => command.run(&context).await,
             Command::Rollback(command) => command.run(&context).await.map_err(history::advised),

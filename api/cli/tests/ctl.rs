@@ -71,6 +71,9 @@ impl NodeView for View {
             unavailable_roots: Vec::new(),
             scripts: Vec::new(),
             waf_rule_sets: Vec::new(),
+            bgp: None,
+            gslb: None,
+            geoip_databases: Vec::new(),
             defenses: Vec::new(),
             virtual_servers: Vec::new(),
         }

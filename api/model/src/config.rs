@@ -11,8 +11,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::resource::{Draft, Labels, Resource, ResourceRef, Spec};
 use crate::spec::acme_account::AcmeAccountSpec;
+use crate::spec::bgp_peer::BgpPeerSpec;
 use crate::spec::certificate::{CertificateSpec, Sealed};
 use crate::spec::credential_set::CredentialSetSpec;
+use crate::spec::dns_zone::DnsZoneSpec;
+use crate::spec::global_name::GlobalNameSpec;
+use crate::spec::global_site::GlobalSiteSpec;
 use crate::spec::identity_provider::IdentityProviderSpec;
 use crate::spec::jwt_provider::JwtProviderSpec;
 use crate::spec::monitor::MonitorSpec;
@@ -35,6 +39,7 @@ mod invariants;
 mod listeners;
 mod member_states;
 mod modes;
+mod routing;
 mod table;
 mod traffic_groups;
 mod unix_sockets;
@@ -345,11 +350,19 @@ kinds! {
     /// An account with an ACME certificate authority (CA), for automatic certificates.
     AcmeAccount, acme_accounts, AcmeAccountSpec, "acme-account", "acme-accounts",
         serde(skip_serializing_if = "Table::is_empty");
+    /// A router that the nodes announce addresses to.
+    BgpPeer, bgp_peers, BgpPeerSpec, "bgp-peer", "bgp-peers", serde(skip_serializing_if = "Table::is_empty");
     /// A TLS certificate and its private key.
     Certificate, certificates, CertificateSpec, "certificate", "certificates";
     /// Users and API keys for the authentication filters.
     CredentialSet, credential_sets, CredentialSetSpec, "credential-set", "credential-sets",
         serde(skip_serializing_if = "Table::is_empty");
+    /// A DNS zone for global names.
+    DnsZone, dns_zones, DnsZoneSpec, "dns-zone", "dns-zones", serde(skip_serializing_if = "Table::is_empty");
+    /// A DNS name that resolves to the best healthy site.
+    GlobalName, global_names, GlobalNameSpec, "global-name", "global-names", serde(skip_serializing_if = "Table::is_empty");
+    /// A location that global names can send clients to.
+    GlobalSite, global_sites, GlobalSiteSpec, "global-site", "global-sites", serde(skip_serializing_if = "Table::is_empty");
     /// An OIDC provider or LDAP directory for single sign-on (SSO).
     IdentityProvider, identity_providers, IdentityProviderSpec, "identity-provider", "identity-providers",
         serde(skip_serializing_if = "Table::is_empty");
@@ -412,6 +425,10 @@ impl Kind {
             Self::AcmeAccount
                 | Self::Certificate
                 | Self::CredentialSet
+                | Self::BgpPeer
+                | Self::DnsZone
+                | Self::GlobalName
+                | Self::GlobalSite
                 | Self::JwtProvider
                 | Self::Monitor
                 | Self::Policy
@@ -438,6 +455,14 @@ impl Reference {
     /// A reference at `pointer` to the `kind` called `name`.
     pub fn new(pointer: impl Into<String>, kind: Kind, name: &str) -> Self {
         Self { pointer: pointer.into(), target: ResourceRef { kind, name: name.to_owned() } }
+    }
+
+    /// The references in the list of `names` at `pointer`.
+    pub fn list(pointer: &str, kind: Kind, names: &[String]) -> impl Iterator<Item = Self> {
+        names
+            .iter()
+            .enumerate()
+            .map(move |(i, name)| Self::new(format!("{pointer}/{i}"), kind, name))
     }
 }
 

@@ -70,6 +70,7 @@ mod ha;
 mod identity;
 mod issuance;
 mod packets;
+mod routing;
 #[cfg(any(test, feature = "testing"))]
 pub mod samples;
 mod serving;
@@ -84,6 +85,7 @@ pub use ha::{HaFault, HaProblem, Hindrance, Loss, NodeHindrance};
 pub use identity::IdentityProblem;
 pub use issuance::IssuanceProblem;
 pub use packets::PacketProblem;
+pub use routing::RoutingProblem;
 pub use serving::{Clients, ServingProblem, Shortage, Withheld};
 pub use transition::{Heard, TransitionReason};
 

@@ -454,6 +454,15 @@ pub const ADDED: &[Added] = &[
         pointer: "/spec/http/allow_encoded_slashes",
         is_used: |_| true,
     },
+    Added { since: OPERATIONS, kind: Kind::BgpPeer, pointer: "/spec", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::DnsZone, pointer: "/spec", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::GlobalName, pointer: "/spec", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::GlobalSite, pointer: "/spec", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::TrafficGroup, pointer: "/spec/bgp", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::Node, pointer: "/spec/voter", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::Region, pointer: "/spec/asns", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::Region, pointer: "/spec/continents", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::Region, pointer: "/spec/countries", is_used: |_| true },
     // more ADDED
 ];
 

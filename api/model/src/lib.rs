@@ -13,8 +13,12 @@
 
 #![forbid(unsafe_code)]
 
+#[macro_use]
+mod api_enum;
+
 pub mod api;
 pub mod backup;
+pub mod bgp;
 pub mod cache;
 pub mod command;
 pub mod config;
@@ -24,6 +28,7 @@ pub mod diff;
 pub mod event;
 pub mod explain;
 pub mod format;
+pub mod gslb;
 pub mod ha;
 pub mod hex;
 pub mod history;
@@ -67,10 +72,14 @@ pub use plan::{Declaration, Plan, PlanItem, PlanOptions};
 pub use problem::Problem;
 pub use resource::{Draft, Resource, ResourceRef, Spec};
 pub use spec::acme_account::{AcmeAccountSpec, ChallengeType};
+pub use spec::bgp_peer::{BfdSettings, BgpPeerSpec};
 pub use spec::certificate::acme::AcmeSource;
 pub use spec::certificate::{CertificateSpec, Sealed};
 pub use spec::credential_set::CredentialSetSpec;
+pub use spec::dns_zone::{DnsZoneSpec, NameServer};
 pub use spec::filters::{FilterName, Filters};
+pub use spec::global_name::{GlobalMethod, GlobalNameSpec, GlobalTarget};
+pub use spec::global_site::{GlobalSiteSpec, Location};
 pub use spec::identity_provider::ldap::LdapSettings;
 pub use spec::identity_provider::oidc::OidcSettings;
 pub use spec::identity_provider::{GroupRole, IdentityProviderSpec};
@@ -116,6 +125,7 @@ pub use spec::traffic_group::{
     AdvertChecksum, AdvertTransport, Failback, Placement, Signing, TrackedGateway, TrackedNetwork,
     TrackedPool, Tracking, TrafficGroupSpec, VirtualAddress,
 };
+pub use spec::traffic_group::{Community, GroupBgp, WithdrawWhen};
 pub use spec::user::{Role, SecondFactor, UserSpec};
 pub use spec::virtual_server::{
     AcceptProxyProtocol, AccessLogSettings, Buffering, ClientAuth, ClientAuthMode, ClientHalfClose,

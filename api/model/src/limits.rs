@@ -192,6 +192,33 @@ limits! {
         pub const SIGN_IN_LIFETIME_MAX_S: u32 = 12 * 60 * 60;
     }
 
+    "BGP and global load balancing" {
+        /// Maximum BGP peers.
+        pub const BGP_PEER_MAX_COUNT: usize = 64;
+        /// Maximum length of a TCP MD5 password, in bytes.
+        pub const BGP_PASSWORD_MAX_BYTES: usize = 80;
+        /// Maximum communities per traffic group.
+        pub const BGP_COMMUNITY_MAX_COUNT: usize = 32;
+        /// Maximum DNS zones.
+        pub const DNS_ZONE_MAX_COUNT: usize = 64;
+        /// Maximum addresses that a DNS zone listens on, or that a DNS response contains.
+        pub const DNS_ADDRESS_MAX_COUNT: usize = 16;
+        /// Maximum name servers per DNS zone.
+        pub const NAME_SERVER_MAX_COUNT: usize = 8;
+        /// Maximum TTL of a DNS record, in seconds.
+        pub const DNS_TTL_MAX_S: u32 = 86_400;
+        /// Maximum global sites.
+        pub const GLOBAL_SITE_MAX_COUNT: usize = 32;
+        /// Maximum global names.
+        pub const GLOBAL_NAME_MAX_COUNT: usize = 1_000;
+        /// Maximum sites per global name.
+        pub const GLOBAL_TARGET_MAX_COUNT: usize = 16;
+        /// Maximum regions per site of a global name.
+        pub const TARGET_REGION_MAX_COUNT: usize = 16;
+        /// Maximum countries per region; the same limit applies to continents and to AS numbers.
+        pub const REGION_SELECTOR_MAX_COUNT: usize = 1_000;
+    }
+
     "Traffic groups and nodes" {
         /// Maximum floating IP addresses (VIPs) per traffic group.
         pub const VIRTUAL_ADDRESS_MAX_COUNT: usize = 64;

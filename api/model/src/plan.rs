@@ -14,8 +14,12 @@ use crate::message;
 use crate::pem::holds_private_key;
 use crate::resource::{Draft, Resource, ResourceRef};
 use crate::spec::acme_account::AcmeAccountSpec;
+use crate::spec::bgp_peer::BgpPeerSpec;
 use crate::spec::certificate::CertificateSpec;
 use crate::spec::credential_set::CredentialSetSpec;
+use crate::spec::dns_zone::DnsZoneSpec;
+use crate::spec::global_name::GlobalNameSpec;
+use crate::spec::global_site::GlobalSiteSpec;
 use crate::spec::jwt_provider::JwtProviderSpec;
 use crate::spec::monitor::MonitorSpec;
 use crate::spec::policy::{PolicySpec, RegionSpec};
@@ -36,6 +40,7 @@ mod monitors;
 mod paths;
 mod pools;
 mod quic;
+mod routing;
 mod rules;
 mod scripts;
 mod variables;
@@ -60,6 +65,18 @@ pub struct Declaration {
     /// Credential sets. Omitted when empty, for compatibility with older clients.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub credential_sets: Vec<Draft<CredentialSetSpec>>,
+    /// BGP peers. Omitted when empty, for compatibility with older clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub bgp_peers: Vec<Draft<BgpPeerSpec>>,
+    /// DNS zones. Omitted when empty, for compatibility with older clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dns_zones: Vec<Draft<DnsZoneSpec>>,
+    /// Global names. Omitted when empty, for compatibility with older clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub global_names: Vec<Draft<GlobalNameSpec>>,
+    /// Global sites. Omitted when empty, for compatibility with older clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub global_sites: Vec<Draft<GlobalSiteSpec>>,
     /// JWT providers.
     pub jwt_providers: Vec<Draft<JwtProviderSpec>>,
     /// Monitors.
@@ -145,6 +162,10 @@ impl Declaration {
             acme_accounts: drafts(&config.acme_accounts),
             certificates: config.certificates.iter().map(declared).collect(),
             credential_sets: drafts(&config.credential_sets),
+            bgp_peers: drafts(&config.bgp_peers),
+            dns_zones: drafts(&config.dns_zones),
+            global_names: drafts(&config.global_names),
+            global_sites: drafts(&config.global_sites),
             jwt_providers: drafts(&config.jwt_providers),
             monitors: drafts(&config.monitors),
             policies: drafts(&config.policies),
@@ -177,8 +198,12 @@ impl Declaration {
             .chain(list(Kind::Policy, self.policies, AnyDraft::Policy))
             .chain(list(Kind::AcmeAccount, self.acme_accounts, AnyDraft::AcmeAccount))
             .chain(list(Kind::Certificate, self.certificates, AnyDraft::Certificate))
+            .chain(list(Kind::BgpPeer, self.bgp_peers, AnyDraft::BgpPeer))
             .chain(list(Kind::TrafficGroup, self.traffic_groups, AnyDraft::TrafficGroup))
             .chain(list(Kind::VirtualServer, self.virtual_servers, AnyDraft::VirtualServer))
+            .chain(list(Kind::DnsZone, self.dns_zones, AnyDraft::DnsZone))
+            .chain(list(Kind::GlobalSite, self.global_sites, AnyDraft::GlobalSite))
+            .chain(list(Kind::GlobalName, self.global_names, AnyDraft::GlobalName))
             .collect()
     }
 }
@@ -211,6 +236,7 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
     warnings.extend(modes::warnings(config, drafts));
     warnings.extend(paths::warnings(config, drafts));
     warnings.extend(quic::warnings(config, drafts));
+    warnings.extend(routing::warnings(config, drafts));
     warnings.extend(scripts::warnings(config, drafts));
     let mut plan = Plan { index, items, ..Plan::default() };
     plan.warn(warnings);

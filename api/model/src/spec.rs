@@ -1,9 +1,13 @@
 //! The kinds of resources, one module each.
 
 pub mod acme_account;
+pub mod bgp_peer;
 pub mod certificate;
 pub mod credential_set;
+pub mod dns_zone;
 pub mod filters;
+pub mod global_name;
+pub mod global_site;
 pub mod identity_provider;
 pub mod jwt_provider;
 pub mod monitor;

@@ -130,6 +130,15 @@ pub struct NodeStatus {
     /// The high availability status. Absent on a witness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ha: Option<HaStatus>,
+    /// The BGP sessions and routes. Absent if the node has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bgp: Option<crate::bgp::BgpStatus>,
+    /// The status of global load balancing. Absent if it is not configured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gslb: Option<crate::gslb::GslbStatus>,
+    /// The GeoIP databases that the node has loaded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub geoip_databases: Vec<crate::gslb::GeoipDatabase>,
 }
 
 /// A pool that has no member available for new clients, as seen by one node.

@@ -262,6 +262,20 @@ pub fn name(errors: &mut FieldErrors, segment: &str, name: &str) {
     }
 }
 
+/// Requires a unicast address that can be used without naming an interface.
+pub(crate) fn unicast(errors: &mut FieldErrors, segment: impl Display + Copy, address: IpAddr) {
+    let is_link_local = matches!(address, IpAddr::V6(v6) if v6.is_unicast_link_local());
+    let is_valid = !address.is_multicast() && !address.is_unspecified() && !is_link_local;
+    errors.require(is_valid, segment, "invalid_address", || {
+        message!(
+            "field.not_unicast",
+            "must be a specific unicast address that is not IPv6 link-local (got {address})",
+            address
+        )
+    });
+    not_mapped(errors, segment, address);
+}
+
 /// Refuses an IPv4 address that is written as IPv6, such as `::ffff:192.0.2.10` (RFC 4291 §2.5.5.2): sockets
 /// for IPv6 speak nothing else here and can't be bound to it.
 pub fn not_mapped(errors: &mut FieldErrors, segment: impl Display, address: IpAddr) {

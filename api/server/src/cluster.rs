@@ -59,7 +59,10 @@ fn steps(state: &State, voters: &[u64], now_ms: u64) -> Vec<ClusterStep> {
         let (node, expires_at_ms) = (node.name.clone(), ticket.expires_at_ms);
         Some(ClusterStep::ReplacementAwaited { node, expires_at_ms })
     });
-    let joining = config.nodes.iter().filter(|node| !voters.contains(&node.spec.node_id));
+    let joining = config
+        .nodes
+        .iter()
+        .filter(|node| config.is_voter(&node.spec) && !voters.contains(&node.spec.node_id));
     let joining = joining.map(|node| ClusterStep::Joining { node: node.name.clone() });
     let leaving = voters.iter().filter(|voter| cluster.removed_node_ids.contains(*voter));
     let leaving = leaving.map(|node_id| ClusterStep::Leaving { node_id: *node_id });

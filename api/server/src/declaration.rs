@@ -32,7 +32,7 @@ use pruning::Pruning;
 pub(crate) use pruning::some;
 
 /// What a declaration may hold, so that what is named stands before what names it.
-const DECLARED: [Kind; 12] = [
+const DECLARED: [Kind; 16] = [
     Kind::Monitor,
     Kind::Pool,
     Kind::Region,
@@ -43,8 +43,12 @@ const DECLARED: [Kind; 12] = [
     Kind::Policy,
     Kind::AcmeAccount,
     Kind::Certificate,
+    Kind::BgpPeer,
     Kind::TrafficGroup,
     Kind::VirtualServer,
+    Kind::DnsZone,
+    Kind::GlobalSite,
+    Kind::GlobalName,
 ];
 /// How often an apply is planned anew because somebody else changed something meanwhile.
 const APPLY_ATTEMPT_COUNT: usize = 10;

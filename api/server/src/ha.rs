@@ -285,7 +285,7 @@ async fn carry_out(app: &App, config: &Config, planned: Planned) -> MoveReport {
 fn overview_of(config: &Config, reports: &[NodeReport]) -> HaOverview {
     // Groups of the same owner have the same "what if".
     let mut imagined = BTreeMap::<Vec<String>, Preview>::new();
-    let groups = config.traffic_groups.iter().map(|group| {
+    let groups = config.vrrp_groups().map(|group| {
         let name = &group.name;
         let owners = owners(reports, name);
         let preview =

@@ -29,6 +29,7 @@ mod events;
 mod explain;
 mod failure;
 mod file_roots;
+mod gslb;
 mod ha;
 mod history;
 mod identity;
@@ -157,6 +158,15 @@ pub trait NodeView: Send + Sync + 'static {
     /// Whether this is a traffic node whose kernel does not deliver packets for `address` locally.
     fn lacks_address(&self, _address: std::net::IpAddr) -> bool {
         false
+    }
+
+    /// What this node would respond for a global name; none if it does not serve the name.
+    fn explain_dns(
+        &self,
+        _name: &str,
+        _request: &ballast_model::gslb::DnsExplainRequest,
+    ) -> Option<ballast_model::gslb::DnsExplanation> {
+        None
     }
 
     /// Those of `roots` that this node cannot serve static files from. Waits only briefly for the disk.

@@ -19,6 +19,7 @@ use ballast_model::backup::BackupReport;
 use ballast_model::cache::{CacheReport, PurgeReport, PurgeRequest};
 use ballast_model::event::Event;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
+use ballast_model::gslb::{DnsExplainRequest, DnsExplanation};
 use ballast_model::ha::{FailoverReport, FailoverRequest, HaOverview, HaTimeline, Preview};
 use ballast_model::history::{
     AuditEntry, AuditReport, ConfigDiff, HistoryDetail, HistoryEntry, RollbackRequest,
@@ -43,10 +44,10 @@ use ballast_model::sign_in::{
 use ballast_model::spec::policy::{CertificateMatch, FieldMatch, PathMatch, UriMatch};
 use ballast_model::status::{ClusterStatus, NodeStatus};
 use ballast_model::{
-    AcmeAccountSpec, CertificateSpec, CredentialSetSpec, Declaration, Draft, IdentityProviderSpec,
-    JwtProviderSpec, Kind, MemberSpec, MonitorSpec, NodeSpec, Plan, PolicySpec, PoolSpec, Problem,
-    RegionSpec, Resource, ScriptSpec, TokenSpec, TrafficGroupSpec, UndoneChange, UserSpec,
-    VirtualServerSpec, WafRuleSetSpec,
+    AcmeAccountSpec, BgpPeerSpec, CertificateSpec, CredentialSetSpec, Declaration, DnsZoneSpec,
+    Draft, GlobalNameSpec, GlobalSiteSpec, IdentityProviderSpec, JwtProviderSpec, Kind, MemberSpec,
+    MonitorSpec, NodeSpec, Plan, PolicySpec, PoolSpec, Problem, RegionSpec, Resource, ScriptSpec,
+    TokenSpec, TrafficGroupSpec, UndoneChange, UserSpec, VirtualServerSpec, WafRuleSetSpec,
 };
 use serde_json::{Map, Value, json};
 use utoipa::OpenApi;
@@ -84,6 +85,10 @@ pub(crate) use text::DocumentText;
     Draft<RegionSpec>,
     Draft<ScriptSpec>,
     Draft<WafRuleSetSpec>,
+    Draft<BgpPeerSpec>,
+    Draft<DnsZoneSpec>,
+    Draft<GlobalNameSpec>,
+    Draft<GlobalSiteSpec>,
     Draft<TokenSpec>,
     Draft<UserSpec>,
     Draft<VirtualServerSpec>,
@@ -91,6 +96,8 @@ pub(crate) use text::DocumentText;
     Event,
     ExplainReport,
     ExplainRequest,
+    DnsExplainRequest,
+    DnsExplanation,
     FailoverReport,
     FailoverRequest,
     FieldMatch,
@@ -123,6 +130,10 @@ pub(crate) use text::DocumentText;
     Page<Resource<RegionSpec>>,
     Page<Resource<ScriptSpec>>,
     Page<Resource<WafRuleSetSpec>>,
+    Page<Resource<BgpPeerSpec>>,
+    Page<Resource<DnsZoneSpec>>,
+    Page<Resource<GlobalNameSpec>>,
+    Page<Resource<GlobalSiteSpec>>,
     Page<Resource<TokenSpec>>,
     Page<Resource<UserSpec>>,
     Page<Resource<VirtualServerSpec>>,
@@ -149,6 +160,10 @@ pub(crate) use text::DocumentText;
     Resource<RegionSpec>,
     Resource<ScriptSpec>,
     Resource<WafRuleSetSpec>,
+    Resource<BgpPeerSpec>,
+    Resource<DnsZoneSpec>,
+    Resource<GlobalNameSpec>,
+    Resource<GlobalSiteSpec>,
     Resource<TokenSpec>,
     Resource<UserSpec>,
     Resource<VirtualServerSpec>,
@@ -423,6 +438,10 @@ pub(crate) fn schema_of(wrapper: &str, kind: Kind) -> Value {
         Kind::Certificate => "CertificateSpec",
         Kind::Script => "ScriptSpec",
         Kind::WafRuleSet => "WafRuleSetSpec",
+        Kind::BgpPeer => "BgpPeerSpec",
+        Kind::DnsZone => "DnsZoneSpec",
+        Kind::GlobalName => "GlobalNameSpec",
+        Kind::GlobalSite => "GlobalSiteSpec",
         Kind::CredentialSet => "CredentialSetSpec",
         Kind::IdentityProvider => "IdentityProviderSpec",
         Kind::JwtProvider => "JwtProviderSpec",

@@ -94,6 +94,20 @@ pub(crate) async fn prepare(
                 errors.within("tls", |errors| authorities("ca_pem", pem, errors));
             }
         }),
+        AnyDraft::BgpPeer(draft) => {
+            // An invalid password is left for validation to report.
+            if let Some(password) =
+                draft.spec.password.take_if(|it| ballast_model::BgpPeerSpec::is_valid_password(it))
+            {
+                let stored = config
+                    .bgp_peers
+                    .get(&draft.name)
+                    .and_then(|it| it.spec.password_sealed.clone());
+                draft.spec.password_sealed =
+                    Some(crate::backup::seal_again(keys, password.0.as_bytes(), stored));
+            }
+        }
+        AnyDraft::Region(draft) => crate::gslb::check_region(app, config, draft, errors).await,
         AnyDraft::WafRuleSet(draft) => rule_sets::prepare(config, draft, errors).await,
         AnyDraft::Script(draft) => crate::scripts::prepare(app, config, draft, errors).await,
         AnyDraft::Token(draft) => {
@@ -114,7 +128,11 @@ pub(crate) async fn prepare(
             let previous = config.monitors.get(&draft.name).map(|r| &r.spec);
             in_spec(draft, errors, |spec, errors| monitor(keys, previous, spec, errors));
         }
-        AnyDraft::Node(_) | AnyDraft::Region(_) | AnyDraft::TrafficGroup(_) => {}
+        AnyDraft::DnsZone(_)
+        | AnyDraft::GlobalName(_)
+        | AnyDraft::GlobalSite(_)
+        | AnyDraft::Node(_)
+        | AnyDraft::TrafficGroup(_) => {}
     }
     Ok(None)
 }

@@ -201,6 +201,10 @@ fn pins(scope: &Scope, state: &State, draft: &AnyDraft) -> bool {
         | AnyDraft::Region(_)
         | AnyDraft::Script(_)
         | AnyDraft::WafRuleSet(_)
+        | AnyDraft::BgpPeer(_)
+        | AnyDraft::DnsZone(_)
+        | AnyDraft::GlobalName(_)
+        | AnyDraft::GlobalSite(_)
         | AnyDraft::TrafficGroup(_)
         | AnyDraft::VirtualServer(_) => false,
     }

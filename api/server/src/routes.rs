@@ -162,6 +162,16 @@ fn observation() -> Vec<Route> {
         .reads(BODY_MAX_BYTES)
         .takes(schema("ExplainRequest"))
         .answers("200", "The explanation", schema("ExplainReport")),
+        Route::new(Method::POST, "/api/v1/global-names/{name}/explain", VIEWER, async |call| crate::gslb::explain(&call))
+        .described(
+            "explain_global_name",
+            "Explains which addresses a resolver gets for a global name, without affecting counters",
+        )
+        .for_limited()
+        .without_effect()
+        .reads(BODY_MAX_BYTES)
+        .takes(schema("DnsExplainRequest"))
+        .answers("200", "The explanation", schema("DnsExplanation")),
     ]
 }
 
@@ -298,6 +308,10 @@ fn of_kind(kind: Kind) -> Vec<Route> {
         | Kind::Region
         | Kind::Script
         | Kind::WafRuleSet
+        | Kind::BgpPeer
+        | Kind::DnsZone
+        | Kind::GlobalName
+        | Kind::GlobalSite
         | Kind::TrafficGroup
         | Kind::VirtualServer => EDITOR,
         Kind::IdentityProvider | Kind::Node | Kind::Token | Kind::User => ADMIN,

@@ -96,7 +96,14 @@ pub(crate) fn owned_config<'a>(scope: &Scope, config: &'a Config) -> Cow<'a, Con
 
 /// Whether a scoped account can change resources of this kind at all.
 fn is_for_teams(kind: Kind) -> bool {
-    kind.is_declarable() && !matches!(kind, Kind::AcmeAccount | Kind::TrafficGroup)
+    kind.is_declarable()
+        && !matches!(kind, Kind::AcmeAccount | Kind::TrafficGroup)
+        && !is_routing(kind)
+}
+
+/// Whether resources of this kind decide where every team's clients go.
+fn is_routing(kind: Kind) -> bool {
+    matches!(kind, Kind::BgpPeer | Kind::DnsZone | Kind::GlobalSite)
 }
 
 /// Refuses a command that would change another team's resources or take its clients. `after` is the configuration that
@@ -204,6 +211,12 @@ fn check_before(scope: &Scope, edit: &Edit, was: Option<&AnyResource>) -> Answer
             "scope.traffic_groups",
             "scoped accounts cannot change traffic groups, because their addresses affect the \
              whole network"
+        )));
+    }
+    if is_routing(edit.kind) {
+        return Err(refused(message!(
+            "scope.routing",
+            "scoped accounts cannot change BGP peers, DNS zones or global sites"
         )));
     }
     if edit.kind == Kind::AcmeAccount {

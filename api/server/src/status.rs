@@ -35,6 +35,7 @@ mod members;
 pub(crate) mod missing_certificates;
 pub(crate) mod packets;
 mod replication;
+mod routing;
 pub(crate) mod rule_hits;
 mod server_errors;
 pub(crate) mod store;
@@ -222,6 +223,8 @@ pub(crate) fn problems(
     problems.extend(crate::security::problems(nodes));
     problems.extend(server_errors::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
+    let (routing_outages, routing_faults) = routing::problems(config, nodes);
+    problems.extend(routing_outages);
     problems.extend(certificate_problems(nodes, true));
     let now_s = i64::try_from(now_ms() / 1_000).unwrap_or(i64::MAX);
     let servers = config.virtual_servers.iter().map(AsRef::as_ref);
@@ -231,6 +234,7 @@ pub(crate) fn problems(
     problems.extend(members::problems(config, nodes));
     problems.extend(other_packets);
     problems.extend(ha::faults(config, nodes));
+    problems.extend(routing_faults);
     problems.extend(key_problems(config));
     problems.extend(directory_problems(config));
     problems.extend(jwt_problems(nodes));
@@ -491,6 +495,18 @@ impl Observed {
             })),
             AnyResource::WafRuleSet(_) => Some(per_node(
                 &|status| json!({ "rule_set": status.waf_rule_sets.iter().find(|it| it.name == name) }),
+            )),
+            AnyResource::BgpPeer(_) => Some(per_node(
+                &|status| json!({ "session": status.bgp.iter().flat_map(|it| &it.sessions).find(|it| it.peer == name) }),
+            )),
+            AnyResource::DnsZone(_) => Some(per_node(
+                &|status| json!({ "zone": status.gslb.iter().flat_map(|it| &it.zones).find(|it| it.zone == name) }),
+            )),
+            AnyResource::GlobalName(_) => Some(per_node(
+                &|status| json!({ "global_name": status.gslb.iter().flat_map(|it| &it.names).find(|it| it.name == name) }),
+            )),
+            AnyResource::GlobalSite(_) => Some(per_node(
+                &|status| json!({ "site": status.gslb.iter().flat_map(|it| &it.sites).find(|it| it.site == name) }),
             )),
             AnyResource::Script(_) => Some(per_node(
                 &|status| json!({ "script": status.scripts.iter().find(|script| script.name == name) }),

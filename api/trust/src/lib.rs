@@ -10,10 +10,12 @@
 mod client;
 mod crl;
 mod legacy;
+mod pinned_ca;
 mod server;
 mod store;
 
 pub use crl::{CrlMismatch, current_crls};
+pub use pinned_ca::pinned_ca_client_verifier;
 pub use server::{ServerChain, accept_any_server, fingerprint, server_verifier};
 pub use store::{TrustError, TrustStore};
 

@@ -180,7 +180,7 @@ pub(crate) fn judge_all(inner: &Inner) {
     next.behind_at = observed.is_behind.then(Instant::now).or(before.behind_at);
     observed.has_just_caught_up =
         !observed.is_behind && next.behind_at.is_some_and(|at| at.elapsed() < CATCH_UP_SPREAD);
-    for group in config.traffic_groups.iter() {
+    for group in config.vrrp_groups() {
         let judged = judge(config, &inner.node_name, &group.name, &observed, &eyes);
         let Some(mut judgement) = judged else { continue };
         date(&mut judgement.tracked, before.groups.get(&group.name), now_ms);

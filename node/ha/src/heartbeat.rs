@@ -225,7 +225,7 @@ impl Inner {
     /// Time between two reports.
     fn heartbeat_interval_ms(&self) -> u32 {
         let snapshot = self.snapshot.load();
-        let groups = snapshot.state.config.traffic_groups.iter().filter(|g| g.spec.enabled);
+        let groups = snapshot.state.config.vrrp_groups().filter(|g| g.spec.enabled);
         let shortest = groups.map(|group| group.spec.advert_interval_ms.max(INTERVAL_MIN_MS)).min();
         shortest.unwrap_or(IDLE_INTERVAL_MS).min(IDLE_INTERVAL_MS)
     }

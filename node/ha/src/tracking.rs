@@ -158,7 +158,7 @@ impl Seen {
         now: Instant,
     ) {
         let mut pools = BTreeMap::new();
-        let groups = config.traffic_groups.iter();
+        let groups = config.vrrp_groups();
         for tracked in groups.flat_map(|group| &group.spec.tracking.pools) {
             let Some(up_percent) = up_percent(&tracked.pool) else { continue };
             let wanted = tracked.up_min_percent;

@@ -142,7 +142,7 @@ pub(crate) fn wanted(
     }
     let floating = floating(config);
     let site = Site { node: &own.spec, devices, floating: &floating, hints };
-    let groups = config.traffic_groups.iter();
+    let groups = config.vrrp_groups();
     let ours = groups.filter(|group| group.spec.enabled && group.spec.may_run_on(node));
     ours.map(|group| WantedGroup {
         name: group.name.clone(),

@@ -111,7 +111,12 @@ impl Network {
 
     /// The interfaces on the way to everybody else.
     pub(crate) fn elsewhere(&mut self) -> Vec<u32> {
-        let routes = self.netlink.routes_to(&ELSEWHERE).unwrap_or_default().into_iter().flatten();
+        self.toward(&ELSEWHERE)
+    }
+
+    /// The interfaces on the routes to `addresses`.
+    pub(crate) fn toward(&mut self, addresses: &[IpAddr]) -> Vec<u32> {
+        let routes = self.netlink.routes_to(addresses).unwrap_or_default().into_iter().flatten();
         routes.filter(|route| !route.is_local).map(|route| route.interface).collect()
     }
 

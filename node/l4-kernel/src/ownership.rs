@@ -16,28 +16,52 @@ use rustc_hash::FxHashMap;
 /// A flow with a packet within this many seconds counts as forwarded here, whichever node holds its address.
 const RECENT_S: u32 = 2;
 
-/// For each floating address, whether this node holds it.
+/// Who holds each floating address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Ownership(FxHashMap<Address, bool>);
+pub(crate) struct Ownership(FxHashMap<Address, Holder>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Holder {
+    ThisNode,
+    Another,
+    /// All nodes announce it with BGP, so a connection belongs to the one that got its last packet.
+    All,
+}
 
 impl Ownership {
     pub(crate) fn of(config: &Config, devices: &[Device]) -> Self {
         let held = devices.iter().flat_map(|device| &device.addresses);
         let held: HashSet<IpAddr> = held.map(|it| it.address).collect();
-        let floating = config.traffic_groups.iter().flat_map(|group| &group.spec.addresses);
-        Self(floating.map(|it| (it.address.into(), held.contains(&it.address))).collect())
+        let mut holders = FxHashMap::default();
+        for group in config.traffic_groups.iter() {
+            holders.extend(group.spec.addresses.iter().map(
+                |it| match held.contains(&it.address) {
+                    _ if group.spec.bgp.is_some() => (it.address.into(), Holder::All),
+                    true => (it.address.into(), Holder::ThisNode),
+                    false => (it.address.into(), Holder::Another),
+                },
+            ));
+        }
+        Self(holders)
     }
 
     /// Whether the node holds an address that it did not hold `before`.
     pub(crate) fn has_gained(&self, before: &Self) -> bool {
-        self.0.iter().any(|(address, is_held)| *is_held && before.0.get(address) != Some(&true))
+        self.0.iter().any(|(address, holder)| {
+            *holder == Holder::ThisNode && before.0.get(address) != Some(holder)
+        })
     }
 
     /// Whether a flow, in the client's direction, is known to be another node's. A copy of a connection to a routed address
     /// is not: its next packet may come here.
     pub(crate) fn is_elsewhere(&self, key: &FlowKey, flow: &Flow, now_s: u32) -> bool {
-        (is_synced_copy(flow) || now_s.saturating_sub(flow.seen_s) > RECENT_S)
-            && self.0.get(&key.destination) == Some(&false)
+        match self.0.get(&key.destination) {
+            Some(Holder::Another) => {
+                is_synced_copy(flow) || now_s.saturating_sub(flow.seen_s) > RECENT_S
+            }
+            Some(Holder::All) => is_synced_copy(flow),
+            Some(Holder::ThisNode) | None => false,
+        }
     }
 
     /// Whether a flow is listed as a copy.
@@ -57,13 +81,19 @@ mod tests {
 
     #[test]
     fn an_idle_connection_belongs_to_the_holder_of_its_address() {
-        let [held, other, routed] = [1, 2, 3].map(Address::ipv4);
-        let ownership = Ownership([(held, true), (other, false)].into_iter().collect());
+        let [held, other, routed, anycast] = [1, 2, 3, 4].map(Address::ipv4);
+        let ownership = Ownership(
+            [(held, Holder::ThisNode), (other, Holder::Another), (anycast, Holder::All)]
+                .into_iter()
+                .collect(),
+        );
         for (destination, flags, seen_s, expected) in [
             (held, flow_flags::HEARD, 0, (false, false)),
             (other, flow_flags::HEARD, 100, (true, true)),
             (other, flow_flags::TOLD, 0, (true, true)),
             (other, flow_flags::TOLD, 100, (false, false)),
+            (anycast, flow_flags::HEARD, 100, (true, true)),
+            (anycast, flow_flags::TOLD, 0, (false, false)),
             (routed, flow_flags::HEARD, 0, (false, true)),
             (routed, flow_flags::TOLD, 0, (false, false)),
         ] {

@@ -137,6 +137,7 @@ fn node_config(
         pin_workers: false,
         any_ipv4: Some(arguments.any_ipv4),
         any_ipv6: None,
+        geoip_databases: Vec::new(),
         drain_timeout: Duration::from_secs(5),
         upgrade_timeout: Duration::from_secs(60),
         upgrade_drain_timeout: Duration::from_secs(5),

@@ -29,6 +29,7 @@ impl Traffic {
         snapshot: &Arc<Snapshot>,
         pools: &mut watch::Receiver<PoolMap>,
     ) {
+        let snapshot = &self.geoip.resolve(snapshot).await;
         self.plane.apply(Arc::clone(snapshot));
         let mut applied = self.plane.applied();
         // An error means that the plane has ended.
@@ -39,6 +40,7 @@ impl Traffic {
         self.leave_sessions(snapshot).await;
         // After the listeners: they take packets that the kernel leaves to them.
         self.kernel.apply(Arc::clone(snapshot), compiled);
+        self.snapshot.send_replace(Arc::clone(snapshot));
     }
 
     /// Has the kernel leave datagrams to the workers that have a session for them, where a virtual server turns to a mode in
@@ -62,10 +64,11 @@ impl Traffic {
     }
 
     /// Brings the pools, as they are now, to the planes that go by their members.
-    fn carry_out_pools(&self, snapshot: &Arc<Snapshot>, pools: &mut watch::Receiver<PoolMap>) {
-        let compiled = Arc::clone(&pools.borrow_and_update());
+    fn carry_out_pools(&self, pools: &mut watch::Receiver<PoolMap>) {
+        let (snapshot, compiled) =
+            (Arc::clone(&self.snapshot.borrow()), Arc::clone(&pools.borrow_and_update()));
         self.prober.apply(snapshot.index, &snapshot.state.config, Arc::clone(&compiled));
-        self.kernel.apply(Arc::clone(snapshot), compiled);
+        self.kernel.apply(snapshot, compiled);
     }
 
     /// Waits until the kernel forwards packets by the configuration of `index`, as far as it can.
@@ -164,7 +167,7 @@ pub(crate) async fn follow(
                         return;
                     },
                 }
-                traffic.carry_out_pools(&snapshot, &mut pools);
+                traffic.carry_out_pools(&mut pools);
             }
             // The takeover applied the newest snapshot, which this one must not replace.
             if was_live || !snapshots.has_changed().unwrap_or(false) {
@@ -186,7 +189,7 @@ pub(crate) async fn follow(
                     if changed.is_err() {
                         return;
                     }
-                    traffic.carry_out_pools(&snapshot, &mut pools);
+                    traffic.carry_out_pools(&mut pools);
                 }
             }
         }

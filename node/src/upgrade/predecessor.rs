@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{moved, shared_tables};
 use crate::assembly::Node;
+use crate::routing::Routing;
 use crate::traffic::Traffic;
 use crate::traffic::known::Known;
 
@@ -131,28 +132,44 @@ impl PredecessorChannel {
             }
         }
         self.say(ToOld::Owning).await?;
-        let traffic = node.shared.traffic.as_deref();
+        let (traffic, routing) = (node.shared.traffic.as_deref(), node.shared.routing.as_ref());
         if let Some(traffic) = traffic {
             // Not before: should any of the above fail, this process ends, and its connections with it. The one
             // before accepts until it is told, from the same queues.
             traffic.plane.open(Transport::Tcp).await;
         }
         // That nothing comes any more means the same as that it is done.
-        if tokio::time::timeout(DONE_LIMIT, self.take_the_rest(traffic)).await.is_err() {
+        if tokio::time::timeout(DONE_LIMIT, self.take_the_rest(traffic, routing)).await.is_err() {
             tracing::warn!("no final handover message from the old process");
         }
         if let Some(traffic) = traffic {
             traffic.records.access_log.follow(false);
             traffic.plane.open(Transport::Udp).await;
+            if let Some(routing) = routing {
+                routing.end_takeover().await;
+            }
             traffic.inherited_status.store(None);
         }
         Ok(())
     }
 
     /// Takes what the old process has kept to the end.
-    async fn take_the_rest(&self, traffic: Option<&Traffic>) {
+    async fn take_the_rest(&self, traffic: Option<&Traffic>, routing: Option<&Routing>) {
+        let mut routing_sockets = Vec::new();
         loop {
             match (self.hear().await, traffic) {
+                (Ok((ToNew::Sockets { .. }, batch)), _) => routing_sockets.extend(batch),
+                (Ok((ToNew::Routing, mut parcels)), _) => {
+                    let sockets = std::mem::take(&mut routing_sockets);
+                    match (parcels.pop().map(unpack), routing) {
+                        (Some(Ok(handover)), Some(routing)) => {
+                            routing.adopt((handover, sockets)).await;
+                        }
+                        _ => tracing::warn!(
+                            "cannot take over the BGP sessions; they will be established again"
+                        ),
+                    }
+                }
                 (Ok((ToNew::Sessions { sessions }, sockets)), Some(traffic)) => {
                     let pairs = sessions.into_iter().zip(sockets);
                     let sessions = pairs.map(|(told, socket)| moved::heard(told, socket));

@@ -98,6 +98,9 @@ pub enum ToNew {
         /// Those that are Active here.
         groups: Vec<OwnedGroup>,
     },
+    /// The BGP sessions and DNS listeners, in a parcel. Their sockets came before, as [`Self::Sockets`]. It is sent only if
+    /// there are any, and so never to a version that does not know it.
+    Routing,
     /// Sessions of datagrams, with a socket each, in their order.
     Sessions {
         /// What is known of each.

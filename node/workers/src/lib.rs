@@ -32,6 +32,7 @@ pub mod moved;
 mod plane;
 pub mod proxy_protocol;
 pub mod reconcile;
+mod rtt;
 mod scheduling;
 pub mod source;
 pub mod splice;

@@ -296,6 +296,11 @@ impl DataPlane {
         }
     }
 
+    /// Returns the clients and round-trip times, in µs, of handshakes since the last call. Sampling goes on if `wants_more`.
+    pub fn sample_rtts(&self, wants_more: bool) -> Vec<(IpAddr, u32)> {
+        self.shared.rtt_samples.collect(wants_more)
+    }
+
     /// How short the node ran when that was last measured.
     pub fn pressure(&self) -> Pressure {
         *self.pressure.borrow()

@@ -127,6 +127,7 @@ pub(crate) struct Shared {
     pub(crate) loads: Loads,
     pub(crate) events: WorkerEvents,
     pub(crate) heartbeats: Heartbeats,
+    pub(crate) rtt_samples: crate::rtt::RttSamples,
 }
 
 impl Shared {
@@ -138,6 +139,7 @@ impl Shared {
             excess_count: AtomicUsize::new(0),
             pressure: Arc::default(),
             sources: Arc::default(),
+            rtt_samples: Default::default(),
             loads: Loads::new(worker_count),
             events: WorkerEvents::default(),
             heartbeats: Heartbeats::new(worker_count),
@@ -335,6 +337,7 @@ impl Worker {
     ) -> bool {
         match accepted {
             Ok((stream, peer)) => {
+                self.shared.rtt_samples.offer(&stream, peer.ip());
                 let slot = binding.slot_of(&stream);
                 self.admit(stream, peer, local, &slot);
                 true

@@ -39,6 +39,9 @@ enum Step {
     Promote {
         node_id: u64,
     },
+    Demote {
+        node_id: u64,
+    },
     RemoveVoter {
         node_id: u64,
     },
@@ -53,6 +56,8 @@ enum Step {
 
 /// What decides on the next step.
 struct Facts<'a> {
+    /// Those of `wanted` that are to stay learners.
+    non_voters: BTreeSet<u64>,
     /// Nodes of the configuration, and where they are.
     wanted: BTreeMap<u64, &'a str>,
     removed: &'a BTreeSet<u64>,
@@ -193,8 +198,11 @@ impl Store {
             return None;
         }
         let snapshot = self.snapshot();
-        let nodes = snapshot.state.config.nodes.iter();
+        let config = &snapshot.state.config;
+        let (nodes, non_voters) =
+            (config.nodes.iter(), config.nodes.iter().filter(|it| !config.is_voter(&it.spec)));
         next_step(&Facts {
+            non_voters: non_voters.map(|node| node.spec.node_id).collect(),
             wanted: nodes
                 .map(|node| (node.spec.node_id, node.spec.cluster_address.as_str()))
                 .collect(),
@@ -221,7 +229,7 @@ impl Store {
                 let voters = BTreeSet::from([*node_id]);
                 raft.change_membership(ChangeMembers::AddVoterIds(voters), true).await
             }
-            Step::RemoveVoter { node_id } => {
+            Step::RemoveVoter { node_id } | Step::Demote { node_id } => {
                 let metrics = self.metrics();
                 let membership = metrics.membership_config.membership();
                 let voters: BTreeSet<u64> = membership.voter_ids().collect();
@@ -229,7 +237,8 @@ impl Store {
                     return Err("too few of the remaining nodes are responding".to_owned());
                 }
                 let voters = BTreeSet::from([*node_id]);
-                raft.change_membership(ChangeMembers::RemoveVoters(voters), false).await
+                let stays = matches!(step, Step::Demote { .. });
+                raft.change_membership(ChangeMembers::RemoveVoters(voters), stays).await
             }
             Step::RemoveLearner { node_id } => {
                 let nodes = BTreeSet::from([*node_id]);
@@ -264,11 +273,15 @@ fn next_step(facts: &Facts<'_>) -> Option<Step> {
         if !members.contains(&node_id) {
             return Some(Step::AddLearner { node_id, address: (*address).to_owned() });
         }
-        if !voters.contains(&node_id) && is_caught_up(facts, node_id) {
+        let is_to_vote = !facts.non_voters.contains(&node_id);
+        if is_to_vote && !voters.contains(&node_id) && is_caught_up(facts, node_id) {
             return Some(Step::Promote { node_id });
         }
     }
-    None
+    let mut demoted = facts.non_voters.intersection(voters).copied();
+    demoted
+        .find(|it| can_spare(voters, *it, facts.in_contact))
+        .map(|node_id| Step::Demote { node_id })
 }
 
 /// Whether a quorum of the voters that remain without `node_id` is in contact.

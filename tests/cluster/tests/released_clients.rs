@@ -14,8 +14,9 @@ use serde_json::Value;
 const LIMIT: Duration = Duration::from_secs(60);
 /// Resources by kind, in an order in which they can be created.
 const RESOURCES: &str = include_str!("released_clients/resources.json");
-/// Settings in `ADDED` that only the server writes.
-const SET_BY_SERVER: [&str; 5] = [
+/// Settings in `ADDED` that only the server writes, or that belong to a resource that only the server creates.
+const SET_BY_SERVER: [&str; 6] = [
+    "/spec/voter",
     "/spec/password_sealed",
     "/spec/given_states",
     "/spec/obtained",

@@ -37,6 +37,7 @@ pub mod decapsulate;
 pub mod exchange;
 pub mod flood;
 pub mod forward;
+pub mod geoip;
 pub mod http3;
 pub mod lab;
 pub mod linearizable;

@@ -297,10 +297,12 @@ impl Node {
     /// # Errors
     /// When it does not run, or runs on after `limit`.
     pub async fn stop_service(&mut self, limit: Duration) -> Result<()> {
-        let process = self.process.as_ref().context("it does not run")?;
+        let process = self.process.as_mut().context("it does not run")?;
         let main = self.heirs.last().context("it was never upgraded")?;
-        process.signal(Signal::TERM)?;
-        for heir in &self.heirs {
+        if process.ended().is_none() {
+            process.signal(Signal::TERM)?;
+        }
+        for heir in self.heirs.iter().filter(|heir| !heir.has_ended()) {
             heir.signal(Signal::TERM)?;
         }
         wait_for("the main process to end", limit, async || main.has_ended()).await?;

@@ -5,6 +5,7 @@ pub mod haproxy;
 pub mod keepalived;
 pub mod knot;
 pub mod pebble;
+pub mod router;
 pub mod slapd;
 
 pub use frr::{Frr, FrrOptions};
@@ -12,4 +13,5 @@ pub use haproxy::Haproxy;
 pub use keepalived::{Keepalived, KeepalivedOptions};
 pub use knot::Knot;
 pub use pebble::Pebble;
+pub use router::{Router, Software};
 pub use slapd::Slapd;

@@ -7,6 +7,7 @@ mod ha;
 mod identity;
 mod issuance;
 mod packets;
+mod routing;
 mod transition;
 
 use std::borrow::Cow;
@@ -54,6 +55,7 @@ fn sentence(diagnostic: &Diagnostic) -> Option<String> {
         .or_else(|| by(diagnostic, issuance::problem))
         .or_else(|| identity::problem(&diagnostic.read()?))
         .or_else(|| by(diagnostic, audit::problem))
+        .or_else(|| by(diagnostic, routing::problem))
         .or_else(|| Some(check::failure(&diagnostic.read()?, diagnostic.request())))
         .or_else(|| by(diagnostic, check::member))
         .or_else(|| by(diagnostic, ha::problem))

@@ -403,6 +403,7 @@ OPTIONS = {
                 "type": "list",
                 "elements": "dict",
                 "options": {
+                    "across_policies": {"type": "bool"},
                     "burst": {"type": "int"},
                     "interval_s": {"type": "int"},
                     "key": {

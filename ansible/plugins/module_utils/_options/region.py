@@ -5,7 +5,10 @@
 from __future__ import annotations
 
 OPTIONS = {
+    "asns": {"type": "list", "elements": "int"},
     "cidrs": {"type": "list", "elements": "str"},
+    "continents": {"type": "list", "elements": "str"},
+    "countries": {"type": "list", "elements": "str"},
     "temporary": {
         "type": "list",
         "elements": "dict",

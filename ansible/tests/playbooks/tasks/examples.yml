@@ -33,6 +33,18 @@
 - name: Manage virtual servers
   ansible.builtin.import_tasks: ../../../tools/examples/virtual_server.yml
 
+- name: Manage BGP peers
+  ansible.builtin.import_tasks: ../../../tools/examples/bgp_peer.yml
+
+- name: Manage DNS zones
+  ansible.builtin.import_tasks: ../../../tools/examples/dns_zone.yml
+
+- name: Manage global sites
+  ansible.builtin.import_tasks: ../../../tools/examples/global_site.yml
+
+- name: Manage global names
+  ansible.builtin.import_tasks: ../../../tools/examples/global_name.yml
+
 - name: Manage identity providers
   ansible.builtin.import_tasks: ../../../tools/examples/identity_provider.yml
 

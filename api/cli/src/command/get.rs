@@ -7,10 +7,9 @@ use ballast_client::{ClientError, ListQuery, Method, Request, tolerant};
 use ballast_model::status::{CertificateState, DnsStatus, MemberStatus};
 use ballast_model::words::counted;
 use ballast_model::{
-    AcmeAccountSpec, CertificateSpec, CredentialSetSpec, DnsMember, Failback, IdentityProviderSpec,
+    AcmeAccountSpec, CertificateSpec, CredentialSetSpec, DnsMember, IdentityProviderSpec,
     JwtProviderSpec, Kind, MonitorKind, MonitorSpec, NodeSpec, OnScriptError, PolicySpec, PoolSpec,
-    RegionSpec, Resource, ScriptSpec, Spec, TokenSpec, TrafficGroupSpec, UserSpec,
-    VirtualServerSpec,
+    RegionSpec, Resource, ScriptSpec, Spec, TokenSpec, UserSpec, VirtualServerSpec,
 };
 use clap::Args;
 use serde::Deserialize;
@@ -22,6 +21,8 @@ use super::{Context, kind, label};
 use crate::failure::Failure;
 use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
+
+mod routing;
 
 mod credentials;
 mod packets;
@@ -173,12 +174,24 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
         Kind::Policy => rows(values, &["RULES", "POOLS"], policy),
         Kind::Pool => rows(values, &["ALGORITHM", "MEMBERS", "MONITORS"], pool),
         Kind::Region => rows(values, &["NETWORKS"], region),
+        Kind::BgpPeer => {
+            rows(values, &["ADDRESS", "AS", "LOCAL AS", "NODES", "BFD", "STATE"], routing::bgp_peer)
+        }
+        Kind::DnsZone => {
+            rows(values, &["DOMAIN", "LISTENS ON", "NAME SERVERS", "STATE"], routing::dns_zone)
+        }
+        Kind::GlobalName => {
+            rows(values, &["DOMAIN", "METHOD", "SITES", "TTL"], routing::global_name)
+        }
+        Kind::GlobalSite => {
+            rows(values, &["HOSTS", "LOCATION", "CAPACITY", "STATE"], routing::global_site)
+        }
         Kind::WafRuleSet => rows(values, &["FILES", "SIZE"], super::waf::row),
         Kind::Script => rows(values, &["LINES", "ON ERROR", "POOLS"], script),
         Kind::Token => tokens(values),
         Kind::TrafficGroup => {
             let headings = &["VRID", "ADDRESSES", "HA ORDER", "ADVERTS", "FAILBACK", "STATE"];
-            rows(values, headings, traffic_group)
+            rows(values, headings, routing::traffic_group)
         }
         Kind::User => rows(values, &["ROLE", "SCOPE", "2FA", "STATE"], user),
         Kind::VirtualServer => {
@@ -330,6 +343,11 @@ fn region(spec: &RegionSpec) -> Vec<Field> {
     if !spec.temporary.is_empty() {
         count += &format!(" (+{} temporary)", spec.temporary.len());
     }
+    let asns = spec.asns.iter().map(|asn| format!("AS{asn}"));
+    let continents = spec.continents.iter().map(|code| format!("continent {code}"));
+    count.extend(
+        spec.countries.iter().cloned().chain(continents).chain(asns).map(|it| format!(" + {it}")),
+    );
     vec![count.into()]
 }
 
@@ -382,24 +400,6 @@ fn node(spec: &NodeSpec) -> Vec<Field> {
         spec.role.as_str().into(),
         spec.cluster_address.as_str().into(),
         spec.api_addresses.join(" ").into(),
-    ]
-}
-
-fn traffic_group(spec: &TrafficGroupSpec) -> Vec<Field> {
-    let addresses: Vec<_> = spec.addresses.iter().map(|a| a.address.to_string()).collect();
-    let order =
-        if spec.nodes.is_empty() { "all traffic nodes".to_owned() } else { spec.nodes.join(" ") };
-    let failback = match spec.failback {
-        Failback { enabled: true, delay_s } => format!("after {delay_s} s"),
-        Failback { enabled: false, .. } => "off".to_owned(),
-    };
-    vec![
-        u64::from(spec.virtual_router_id).into(),
-        addresses.join(" ").into(),
-        order.into(),
-        format!("{} ms", spec.advert_interval_ms).into(),
-        failback.into(),
-        if spec.enabled { "enabled" } else { "disabled" }.into(),
     ]
 }
 

@@ -367,6 +367,9 @@ fn cluster_status() -> ClusterStatus {
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
+        bgp: None,
+        gslb: None,
+        geoip_databases: Vec::new(),
         defenses: Vec::new(),
         virtual_servers: vec![],
     };

@@ -167,11 +167,16 @@ impl Config {
                     AnyDraft::VirtualServer(draft) => {
                         let owners = owners.get_or_insert_with(|| self.listener_owners());
                         listeners::check(draft, owners, errors);
+                        self.check_dns_listeners(&draft.spec, errors);
                         if is_proposed {
                             self.check_mode(draft, errors);
                             self.check_udp_pools(&draft.spec, errors);
                         }
                     }
+                    AnyDraft::BgpPeer(draft) => self.check_bgp_peer(draft, errors),
+                    AnyDraft::DnsZone(draft) => self.check_dns_zone(draft, errors),
+                    AnyDraft::GlobalName(draft) => self.check_global_name(draft, errors),
+                    AnyDraft::GlobalSite(draft) => self.check_global_site(draft, errors),
                     AnyDraft::TrafficGroup(draft) => {
                         self.check_traffic_group(draft, errors);
                         if is_proposed {

@@ -20,7 +20,9 @@ impl Config {
         broken.extend(self.shared_listeners());
         let (mut vrids, mut floating) = (BTreeMap::new(), BTreeMap::new());
         for group in self.traffic_groups.iter() {
-            if let Some(other) = vrids.insert(group.spec.virtual_router_id, &group.name) {
+            if group.spec.bgp.is_none()
+                && let Some(other) = vrids.insert(group.spec.virtual_router_id, &group.name)
+            {
                 broken.push(format!("{other} and {} have the same VRID", group.name));
             }
             for address in &group.spec.addresses {

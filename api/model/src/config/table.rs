@@ -45,6 +45,13 @@ impl<S> Table<S> {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
+    /// A copy in which `resource` replaces the one of its name. For a node's own use; it is never stored.
+    #[must_use]
+    pub fn with(mut self, resource: Arc<Resource<S>>) -> Self {
+        Arc::make_mut(&mut self.0).insert(resource.name.clone(), resource);
+        self
+    }
+
     /// The same with only those resources whose labels are as wished.
     pub(super) fn filtered(&self, is_wished: impl Fn(&Labels) -> bool) -> Self {
         let wished = self.0.iter().filter(|(_, resource)| is_wished(&resource.labels));

@@ -32,6 +32,15 @@ impl Config {
                 changed.push(group.name.clone());
             }
         }
+        for peer in
+            self.bgp_peers.iter().filter(|it| it.spec.nodes.iter().any(|it| names.contains(it)))
+        {
+            let mut draft = peer.to_draft();
+            draft.spec.nodes.retain(|node| !names.contains(node));
+            // An empty list means all nodes.
+            draft.spec.enabled &= !draft.spec.nodes.is_empty();
+            next.bgp_peers.put(draft, Stamp { index, at_ms, uid: &peer.uid });
+        }
         for name in names {
             next.nodes.remove(name);
         }
@@ -47,7 +56,8 @@ impl Config {
     ) {
         let spec = &draft.spec;
         for other in self.traffic_groups.iter().filter(|other| other.name != draft.name) {
-            if other.spec.virtual_router_id == spec.virtual_router_id {
+            let use_vrrp = spec.bgp.is_none() && other.spec.bgp.is_none();
+            if use_vrrp && other.spec.virtual_router_id == spec.virtual_router_id {
                 errors.at("/spec/virtual_router_id", "vrid_conflict", || {
                     message!(
                         "traffic_group.vrid_conflict",

@@ -170,7 +170,7 @@ impl fmt::Display for PacketProblem {
             }
             Self::ServedByWorkers { virtual_servers, nodes, error } => write!(
                 f,
-                "virtual server{} {}: served in user space instead of the kernel{}, which uses more CPU: {error}",
+                "virtual server{} {}: served in user space instead of the kernel{}, which uses more CPU and hides client addresses from members: {error}",
                 plural(virtual_servers),
                 some_of(virtual_servers),
                 named(" on ", nodes)

@@ -11,6 +11,8 @@ use super::{
 };
 use crate::ha::TrackedKind;
 
+mod routing;
+
 /// One problem of each code; none of its parameters is empty where the sentence would leave it out then.
 pub fn all() -> Vec<Diagnostic> {
     let mut all = Vec::new();
@@ -25,6 +27,7 @@ pub fn all() -> Vec<Diagnostic> {
     all.extend(issuances().map(Diagnostic::from));
     all.extend(identities().map(Diagnostic::from));
     all.extend(audits().map(Diagnostic::from));
+    all.extend(routing::all().map(Diagnostic::from));
     all.extend(checks().map(Diagnostic::from));
     all.extend(members().map(Diagnostic::from));
     all.extend(groups().map(Diagnostic::from));
@@ -47,6 +50,7 @@ pub fn english(diagnostic: &Diagnostic) -> Option<String> {
         of::<IssuanceProblem>,
         of::<super::IdentityProblem>,
         of::<AuditProblem>,
+        of::<super::RoutingProblem>,
         of::<CheckFailure>,
         of::<MemberProblem>,
         of::<HaProblem>,

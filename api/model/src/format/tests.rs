@@ -87,9 +87,18 @@ fn what_uses_nothing_new_is_written_as_ever() {
         (Kind::AcmeAccount, json!({ "directory_url": "https://ca.example.com/directory" })),
     ];
     // Those nodes are never sent these kinds.
-    let mut kinds = Kind::ALL
-        .iter()
-        .filter(|kind| !matches!(kind, Kind::CredentialSet | Kind::Script | Kind::WafRuleSet));
+    let mut kinds = Kind::ALL.iter().filter(|kind| {
+        !matches!(
+            kind,
+            Kind::BgpPeer
+                | Kind::CredentialSet
+                | Kind::DnsZone
+                | Kind::GlobalName
+                | Kind::GlobalSite
+                | Kind::Script
+                | Kind::WafRuleSet
+        )
+    });
     assert!(kinds.all(|kind| documents.iter().any(|(listed, _)| listed == kind)));
     insta::assert_json_snapshot!(documents.map(|(kind, spec)| put(kind, "a", &spec)));
 }

@@ -114,7 +114,7 @@ pub fn preview(situation: &Situation<'_>) -> Preview {
     // Groups that stay count before those that move, so that load-aware placement sees them.
     let mut then: BTreeMap<&str, &str> =
         owners.iter().filter(|(_, node)| !situation.is_down(node)).map(|(g, n)| (*g, *n)).collect();
-    for group in config.traffic_groups.iter().filter(|group| group.spec.enabled) {
+    for group in config.vrrp_groups().filter(|group| group.spec.enabled) {
         let name = group.name.as_str();
         if then.contains_key(name) {
             continue;

@@ -11,8 +11,8 @@ use crate::message;
 use crate::resource::Spec;
 use crate::validate::{self, FieldErrors};
 
-/// A machine in the cluster. The resource is created when the node joins; only `availability`, `capacity` and
-/// `interfaces` can be edited.
+/// A machine in the cluster. The resource is created when the node joins; only `availability`, `capacity`,
+/// `interfaces` and `voter` can be edited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -37,6 +37,10 @@ pub struct NodeSpec {
     /// is detected from the subnets of the node's addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interfaces: Vec<NodeInterface>,
+    /// Whether the node votes in Raft. A node that does not vote still gets the configuration and serves traffic, but
+    /// writes do not wait for it and the quorum does not depend on it.
+    #[serde(default = "super::yes", skip_serializing_if = "Clone::clone")]
+    pub voter: bool,
 }
 
 /// Whether a node can own floating IP addresses (VIPs).
@@ -123,6 +127,7 @@ impl NodeSpec {
             availability: Availability::default(),
             capacity: default_capacity(),
             interfaces: Vec::new(),
+            voter: true,
         }
     }
 
@@ -167,6 +172,17 @@ impl Spec for NodeSpec {
         errors.require(!self.cluster_address.is_empty(), "cluster_address", "required", || {
             message!("field.required", "is required")
         });
+        errors.require(
+            self.voter || self.role == NodeRole::Traffic,
+            "voter",
+            "not_allowed",
+            || {
+                message!(
+                    "node.witness_must_vote",
+                    "must be true for a witness, which exists to vote"
+                )
+            },
+        );
         errors.range("capacity", self.capacity, 1, 100_000);
         errors.count("interfaces", self.interfaces.len(), 0, INTERFACE_MAX_COUNT);
         let mut networks = BTreeSet::new();

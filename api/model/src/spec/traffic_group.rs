@@ -16,8 +16,12 @@ use crate::message;
 use crate::resource::Spec;
 use crate::validate::{self, FieldErrors};
 
+mod bgp;
+
+pub use bgp::{Community, GroupBgp, WithdrawWhen};
+
 /// A set of floating IP addresses (VIPs) that fail over together. One node owns them at a time; the owner is elected by
-/// VRRP (RFC 9568), never by Raft.
+/// VRRP (RFC 9568), never by Raft. With `bgp`, all healthy nodes announce them instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -26,8 +30,8 @@ pub struct TrafficGroupSpec {
     #[serde(default = "yes")]
     pub enabled: bool,
     /// VRRP virtual router ID (VRID, 1 to 255). It must not be used by other VRRP routers on the same network segment.
-    /// The same ID is used for IPv4 and IPv6.
-    #[cfg_attr(feature = "openapi", schema(minimum = 1))]
+    /// The same ID is used for IPv4 and IPv6. Required unless `bgp` is set.
+    #[serde(default)]
     pub virtual_router_id: u8,
     /// Floating IP addresses (VIPs), IPv4 or IPv6 (1 to 64). They can be on different interfaces or VLANs and still
     /// fail over together.
@@ -76,6 +80,10 @@ pub struct TrafficGroupSpec {
     /// macvlan interface.
     #[serde(default = "no")]
     pub virtual_mac: bool,
+    /// Announces the addresses with BGP instead of electing an owner with VRRP. Of the other fields, only `enabled`,
+    /// `addresses`, `nodes` and `tracking.pools` then apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bgp: Option<GroupBgp>,
 }
 
 /// A floating IP address (VIP).
@@ -253,6 +261,7 @@ impl TrafficGroupSpec {
             failback: Failback::default(),
             tracking: Tracking::default(),
             virtual_mac: false,
+            bgp: None,
         }
     }
 
@@ -294,7 +303,10 @@ impl Spec for TrafficGroupSpec {
     const KIND: Kind = Kind::TrafficGroup;
 
     fn validate(&self, errors: &mut FieldErrors) {
-        errors.range("virtual_router_id", self.virtual_router_id, 1, 255);
+        match &self.bgp {
+            Some(bgp) => bgp.validate(self, errors),
+            None => errors.range("virtual_router_id", self.virtual_router_id, 1, 255),
+        }
         self.validate_addresses(errors);
         errors.count("nodes", self.nodes.len(), 0, GROUP_NODE_MAX_COUNT);
         without_repeats(errors, "nodes", &self.nodes);
@@ -339,7 +351,11 @@ impl Spec for TrafficGroupSpec {
             let pointer = format!("/spec/tracking/pools/{i}/pool");
             Reference::new(pointer, Kind::Pool, &tracked.pool)
         });
-        nodes.chain(pools).collect()
+        let peers = self
+            .bgp
+            .iter()
+            .flat_map(|it| Reference::list("/spec/bgp/peers", Kind::BgpPeer, &it.peers));
+        nodes.chain(pools).chain(peers).collect()
     }
 }
 
@@ -407,7 +423,7 @@ impl Tracking {
     }
 }
 
-fn without_repeats<T: Ord>(errors: &mut FieldErrors, segment: &str, list: &[T]) {
+pub(super) fn without_repeats<T: Ord>(errors: &mut FieldErrors, segment: &str, list: &[T]) {
     let mut seen = BTreeSet::new();
     errors.within(segment, |errors| {
         for (i, item) in list.iter().enumerate() {

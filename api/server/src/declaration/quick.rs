@@ -44,6 +44,14 @@ struct Lists<'a> {
     traffic_groups: List<'a>,
     #[serde(borrow)]
     virtual_servers: List<'a>,
+    #[serde(borrow)]
+    bgp_peers: List<'a>,
+    #[serde(borrow)]
+    dns_zones: List<'a>,
+    #[serde(borrow)]
+    global_sites: List<'a>,
+    #[serde(borrow)]
+    global_names: List<'a>,
 }
 
 /// The resources of each kind that a declaration names; none where it has to be read as a whole.
@@ -64,8 +72,12 @@ pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
         (Kind::Policy, lists.policies),
         (Kind::AcmeAccount, lists.acme_accounts),
         (Kind::Certificate, lists.certificates),
+        (Kind::BgpPeer, lists.bgp_peers),
         (Kind::TrafficGroup, lists.traffic_groups),
         (Kind::VirtualServer, lists.virtual_servers),
+        (Kind::DnsZone, lists.dns_zones),
+        (Kind::GlobalSite, lists.global_sites),
+        (Kind::GlobalName, lists.global_names),
     ];
     let count: usize = named.iter().filter_map(|(_, list)| list.as_ref()).map(Vec::len).sum();
     if count > EDIT_MAX_COUNT {

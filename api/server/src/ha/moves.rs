@@ -31,6 +31,13 @@ pub(super) fn plan(
     let Some(resource) = config.traffic_groups.get(group) else {
         return Err(Failure::missing(Kind::TrafficGroup, group));
     };
+    if resource.spec.bgp.is_some() {
+        return Err(not_able(message!(
+            "api.group_uses_bgp",
+            "traffic group {group} uses BGP and has no owner; to move traffic off a node, put it into maintenance",
+            group
+        )));
+    }
     if !resource.spec.enabled {
         return Err(not_able(message!(
             "api.group_disabled",

@@ -24,7 +24,7 @@ pub(crate) fn problems(config: &Config, reports: &[NodeReport]) -> Vec<Diagnosti
 
 /// Groups whose addresses nobody has.
 pub(crate) fn outages(config: &Config, reports: &[NodeReport]) -> Vec<Diagnostic> {
-    let groups = config.traffic_groups.iter().filter(|group| group.spec.enabled);
+    let groups = config.vrrp_groups().filter(|group| group.spec.enabled);
     groups
         .filter(|group| owners(reports, &group.name).is_empty())
         .filter(|group| silent_owner(&group.name, reports).is_none())
@@ -35,7 +35,7 @@ pub(crate) fn outages(config: &Config, reports: &[NodeReport]) -> Vec<Diagnostic
 /// Everything else that is not as it should be.
 pub(crate) fn faults(config: &Config, reports: &[NodeReport]) -> Vec<Diagnostic> {
     let mut problems = Vec::new();
-    for group in config.traffic_groups.iter().filter(|group| group.spec.enabled) {
+    for group in config.vrrp_groups().filter(|group| group.spec.enabled) {
         let name = &group.name;
         let owners = owners(reports, name);
         match owners.as_slice() {

@@ -62,6 +62,9 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
+        bgp: None,
+        gslb: None,
+        geoip_databases: Vec::new(),
         defenses: Vec::new(),
         virtual_servers: Vec::new(),
     };

@@ -64,6 +64,12 @@ fn status_of(kind: Kind) -> Option<Value> {
             per_node(json!({ "members": list("MemberStatus"), "dns": list("DnsStatus") }))
         }
         Kind::WafRuleSet => per_node(json!({ "rule_set": nullable(schema("WafRuleSetStatus")) })),
+        Kind::BgpPeer => per_node(json!({ "session": nullable(schema("BgpSessionStatus")) })),
+        Kind::DnsZone => per_node(json!({ "zone": nullable(schema("DnsZoneStatus")) })),
+        Kind::GlobalName => {
+            per_node(json!({ "global_name": nullable(schema("GlobalNameStatus")) }))
+        }
+        Kind::GlobalSite => per_node(json!({ "site": nullable(schema("GlobalSiteStatus")) })),
         Kind::Script => per_node(json!({ "script": nullable(schema("ScriptStatus")) })),
         Kind::Token => per_node(json!({
             "answers": { "type": "boolean", "description": "Whether the node responded." },

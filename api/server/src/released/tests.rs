@@ -78,6 +78,23 @@ fn every_setting_since_the_last_release_has_a_line_in_added() {
     assert_eq!(missing, [""; 0], "add them to ADDED in api/model/src/format.rs");
 }
 
+/// Fields that requests may omit now, and that every response still has.
+const ALWAYS_RETURNED: [(Kind, &str); 2] =
+    [(Kind::Region, "cidrs"), (Kind::TrafficGroup, "virtual_router_id")];
+
+#[test]
+fn fields_that_became_optional_are_always_returned() {
+    let specs = [
+        json!({"countries": ["DE"]}),
+        json!({"addresses": [{"address": "192.0.2.1"}], "bgp": {"peers": ["tor"]}}),
+    ];
+    for ((kind, field), spec) in ALWAYS_RETURNED.into_iter().zip(specs) {
+        let draft =
+            ballast_model::AnyDraft::from_value(kind, json!({"name": "a", "spec": spec})).unwrap();
+        assert!(serde_json::to_string(&draft).unwrap().contains(&format!("\"{field}\":")));
+    }
+}
+
 /// A value of a schema. `pick` chooses among enum values and alternatives; `is_full` also gives optional fields.
 struct Sample<'a> {
     schemas: &'a Map<String, Value>,
@@ -111,6 +128,7 @@ impl Sample<'_> {
             Some("object") => {
                 let is_required = |name: &str| {
                     schema["required"].as_array().is_some_and(|it| it.contains(&name.into()))
+                        || ALWAYS_RETURNED.iter().any(|it| it.1 == name)
                 };
                 let fields = schema["properties"].as_object().into_iter().flatten();
                 let fields =

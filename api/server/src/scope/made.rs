@@ -73,6 +73,10 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
         | Kind::Region
         | Kind::Script
         | Kind::WafRuleSet
+        | Kind::BgpPeer
+        | Kind::DnsZone
+        | Kind::GlobalName
+        | Kind::GlobalSite
         | Kind::TrafficGroup
         | Kind::VirtualServer => None,
     }

@@ -72,6 +72,19 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
         kernel.tables.retain(|it| sees(Kind::Pool, &it.pool));
         kernel.flow_peers.clear();
     }
+    if let Some(bgp) = &mut status.bgp {
+        bgp.routes.retain(|it| sees(Kind::TrafficGroup, &it.group));
+        bgp.sessions.retain(|it| sees(Kind::BgpPeer, &it.peer));
+        for session in &mut bgp.sessions {
+            session.announced.retain(|address| bgp.routes.iter().any(|it| it.address == *address));
+        }
+    }
+    if let Some(gslb) = &mut status.gslb {
+        gslb.zones.retain(|it| sees(Kind::DnsZone, &it.zone));
+        gslb.sites.retain(|it| sees(Kind::GlobalSite, &it.site));
+        gslb.names.retain(|it| sees(Kind::GlobalName, &it.name));
+        gslb.rejected_total.clear();
+    }
     status.share_peers.clear();
     status.raft.copies.clear();
     status.raft.pending_members.retain(|it| sees(Kind::Pool, &it.pool));
@@ -126,7 +139,8 @@ fn per_server(scope: &Scope, config: &Config, diagnostic: Diagnostic) -> Vec<Dia
             };
             return names.into_iter().flatten().filter_map(one).collect();
         }
-        "group_unowned" => {
+        "group_unowned" | "bgp_address_unannounced" => {
+            let only = diagnostic.parameters.get("address").and_then(Value::as_str);
             let group =
                 diagnostic.resource.as_ref().and_then(|it| config.traffic_groups.get(&it.name));
             let Some(group) = group.filter(|it| !scope.sees(&it.labels)) else {
@@ -138,6 +152,7 @@ fn per_server(scope: &Scope, config: &Config, diagnostic: Diagnostic) -> Vec<Dia
                         .spec
                         .addresses
                         .iter()
+                        .filter(|it| only.is_none_or(|only| it.address.to_string() == only))
                         .any(|it| server.spec.addresses.contains(&it.address))
             });
             servers.map(|it| it.name.as_str()).collect()

@@ -73,7 +73,7 @@ pub(crate) fn dropped(state: &State) -> Vec<Diagnostic> {
     let mut problems: Vec<Diagnostic> =
         nodes.map(|node| ClusterProblem::NodeDropped { node }.into()).collect();
     let Some(survivor) = state.sole_survivor() else { return problems };
-    for group in state.config.traffic_groups.iter() {
+    for group in state.config.vrrp_groups() {
         // A foreign router may be the standby.
         if group.spec.enabled && group.spec.foreign_routers.is_empty() {
             let (group, owner) = (group.name.clone(), survivor.to_owned());

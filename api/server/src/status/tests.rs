@@ -40,6 +40,9 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         unavailable_roots: Vec::new(),
         scripts: Vec::new(),
         waf_rule_sets: Vec::new(),
+        bgp: None,
+        gslb: None,
+        geoip_databases: Vec::new(),
         defenses: Vec::new(),
         virtual_servers: Vec::new(),
     };

@@ -48,7 +48,7 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             _,
             "acme-accounts" | "certificates" | "jwt-providers" | "monitors" | "policies" | "pools"
             | "credential-sets" | "regions" | "scripts" | "waf-rule-sets" | "traffic-groups"
-            | "virtual-servers",
+            | "virtual-servers" | "bgp-peers" | "dns-zones" | "global-names" | "global-sites",
         ) => Some(Role::Editor),
         _ => Some(Role::Admin),
     }

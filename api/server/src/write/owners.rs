@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ballast_model::bgp::BgpStatus;
 use ballast_model::ha::{GroupState, GroupStatus};
 use ballast_model::status::{NodeReport, NodeStatus};
 use ballast_model::{Config, Kind, Resource, ResourceRef, TrafficGroupSpec, message};
@@ -89,7 +90,10 @@ fn part<'a>(node: &'a NodeStatus, group: &Group) -> Option<&'a GroupStatus> {
 }
 
 fn owns(node: &NodeStatus, group: &Group) -> bool {
+    let announces =
+        |bgp: &BgpStatus| group.spec.addresses.iter().any(|it| bgp.announces(it.address));
     part(node, group).is_some_and(|part| part.state == GroupState::Active)
+        || node.bgp.as_ref().is_some_and(announces)
 }
 
 /// The node that `node` hears advertising the group: its name, or its address if advertisements are not signed.

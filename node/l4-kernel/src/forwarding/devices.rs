@@ -35,7 +35,10 @@ impl Forwarding {
     /// Attaches the XDP program where it should be.
     pub(super) fn attach(&mut self, order: Order<'_>) {
         let (Order { options, snapshot, turn, .. }, began) = (order, Instant::now());
-        let (used, elsewhere) = (self.network.used(), self.network.elsewhere());
+        let (mut used, elsewhere) = (self.network.used(), self.network.elsewhere());
+        // Announced addresses are on the loopback interface, but their packets come from the routers.
+        let peers = snapshot.state.config.bgp_peers.iter().filter(|it| it.spec.enabled);
+        used.extend(self.network.toward(&peers.map(|it| it.spec.address).collect::<Vec<_>>()));
         let servers = snapshot.state.config.virtual_servers.iter();
         let served = servers.filter(|it| it.spec.enabled && it.spec.mode.forwards_packets());
         let served: Vec<IpAddr> = served.flat_map(|it| it.spec.addresses.iter().copied()).collect();

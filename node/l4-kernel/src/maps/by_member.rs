@@ -6,7 +6,7 @@ use ballast_l4_packet::layout::MemberCounts;
 
 /// For each half its first place, and the counts from there on.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ByMember(pub(super) [(u32, Vec<MemberCounts>); 2]);
+pub(crate) struct ByMember(pub(crate) [(u32, Vec<MemberCounts>); 2]);
 
 impl ByMember {
     /// The counts of a place in `MEMBERS`; all 0 where it was not read.

@@ -424,6 +424,44 @@ families! {
         HA_DEVICE_LOOKUPS_TOTAL = Counter "ballast_ha_device_lookups_total" [];
     }
 
+    "BGP" {
+        /// 1 while the session with the peer is established.
+        BGP_SESSION_UP = Gauge "ballast_bgp_session_up" ["peer"];
+        /// Times that the session was established.
+        BGP_ESTABLISHED_TOTAL = Counter "ballast_bgp_established_total" ["peer"];
+        /// 1 while the BFD session with the peer is up.
+        BFD_SESSION_UP = Gauge "ballast_bfd_session_up" ["peer"];
+        /// Peers that this node announces the address to. Addresses that nothing uses have no series.
+        BGP_ROUTE_PEERS = Gauge "ballast_bgp_route_peers" ["group", "address"];
+        /// 1 while the route is announced as least preferred.
+        BGP_ROUTE_DRAINING = Gauge "ballast_bgp_route_draining" ["group", "address"];
+        /// Withdrawals of the route.
+        BGP_WITHDRAWALS_TOTAL = Counter "ballast_bgp_withdrawals_total" ["group", "address"];
+    }
+
+    "Global load balancing" {
+        /// 1 unless the node cannot listen on one of the zone's addresses.
+        GSLB_ZONE_UP = Gauge "ballast_gslb_zone_up" ["zone"];
+        /// DNS responses, by result: `answer`, `nodata`, `nxdomain` or `servfail`.
+        GSLB_RESPONSES_TOTAL = Counter "ballast_gslb_responses_total" ["zone", "result"];
+        /// Queries without a regular response, by reason: `malformed`, `rate_limited`, `refused` or `too_many_connections`.
+        GSLB_REJECTED_TOTAL = Counter "ballast_gslb_rejected_total" ["reason"];
+        /// Nodes of the site that report to this node.
+        GSLB_SITE_REPORTING_NODES = Gauge "ballast_gslb_site_reporting_nodes" ["site"];
+        /// Open client connections that the site reports.
+        GSLB_SITE_CONNECTIONS = Gauge "ballast_gslb_site_connections" ["site"];
+        /// 1 while the site is drained.
+        GSLB_SITE_DRAINED = Gauge "ballast_gslb_site_drained" ["site"];
+        /// 1 while the site is healthy for the global name.
+        GSLB_TARGET_UP = Gauge "ballast_gslb_target_up" ["name", "site"];
+        /// Responses that selected the site.
+        GSLB_SELECTIONS_TOTAL = Counter "ballast_gslb_selections_total" ["name", "site"];
+        /// Responses sent while all sites of the global name were down.
+        GSLB_FALLBACKS_TOTAL = Counter "ballast_gslb_fallbacks_total" ["name"];
+        /// When a loaded GeoIP database was built, in seconds since the Unix epoch.
+        GEOIP_BUILD_TIME = Gauge "ballast_geoip_build_timestamp_seconds" ["position", "type"];
+    }
+
     "Cluster" {
         /// 1 while the cluster has a quorum (a majority of nodes responds) and the configuration can be changed,
         /// otherwise 0.

@@ -436,3 +436,36 @@ tests:
         eval_time: 15m
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastPanicked", alertstate="firing", severity="warning", job="lb", cluster="a", instance="a1"}', value: 1 }
+
+  - name: BGP and global load balancing
+    interval: 15s
+    input_series:
+      - { series: 'ballast_bgp_route_peers{job="lb", cluster="a", instance="a1", group="g", address="192.0.2.1"}', values: "0x40" }
+      - { series: 'ballast_bgp_route_peers{job="lb", cluster="a", instance="a1", group="g", address="192.0.2.2"}', values: "0x40" }
+      - { series: 'ballast_bgp_route_peers{job="lb", cluster="a", instance="a2", group="g", address="192.0.2.2"}', values: "1x40" }
+      - { series: 'ballast_bgp_session_up{job="lb", cluster="a", instance="a1", peer="tor"}', values: "1x40" }
+      - { series: 'ballast_bfd_session_up{job="lb", cluster="a", instance="a1", peer="tor"}', values: "0x40" }
+      - { series: 'ballast_gslb_target_up{job="lb", cluster="a", instance="a1", name="www", site="fra"}', values: "0x40" }
+      - { series: 'ballast_gslb_target_up{job="lb", cluster="a", instance="a1", name="api", site="iad"}', values: "1x40" }
+      - { series: 'ballast_gslb_zone_up{job="lb", cluster="a", instance="a1", zone="g"}', values: "0x40" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="BallastAddressUnannounced", alertstate="firing"}'
+        eval_time: 6m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastAddressUnannounced", alertstate="firing", severity="critical", job="lb", cluster="a", group="g", address="192.0.2.1"}', value: 1 }
+      - expr: 'ALERTS{alertname="BallastBgpSessionDown", alertstate="firing"}'
+        eval_time: 6m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastBgpSessionDown", alertstate="firing", severity="warning", job="lb", cluster="a", instance="a1", peer="tor"}', value: 1 }
+      - expr: 'ALERTS{alertname="BallastGlobalNameDown", alertstate="firing"}'
+        eval_time: 6m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastGlobalNameDown", alertstate="firing", severity="critical", job="lb", cluster="a", name="www"}', value: 1 }
+      - expr: 'ALERTS{alertname="BallastGlobalSiteDown", alertstate="firing"}'
+        eval_time: 6m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastGlobalSiteDown", alertstate="firing", severity="warning", job="lb", cluster="a", name="www", site="fra"}', value: 1 }
+      - expr: 'ALERTS{alertname="BallastDnsZoneNotServed", alertstate="firing"}'
+        eval_time: 6m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastDnsZoneNotServed", alertstate="firing", severity="critical", job="lb", cluster="a", instance="a1", zone="g"}', value: 1 }

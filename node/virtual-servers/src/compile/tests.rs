@@ -99,7 +99,7 @@ fn policies_are_compiled_anew_when_a_network_leaves_its_region() {
     let policy = PolicySpec::new(vec![rule]);
     let cidr = "192.0.2.0/24".parse().unwrap();
     let temporary = vec![TemporaryNetwork { cidr, until_ms: 1_000 }];
-    let region = RegionSpec { cidrs: Vec::new(), temporary };
+    let region = RegionSpec { temporary, ..RegionSpec::default() };
     bench.edit(&[
         Edit::put(AnyDraft::Region(Draft::new("bots", region)), "bots-uid"),
         Edit::put(AnyDraft::Policy(Draft::new("guard", policy)), "guard-uid"),

@@ -4,6 +4,7 @@ const LAST: u64 = 1_000;
 
 struct Case {
     wanted: &'static [u64],
+    non_voters: &'static [u64],
     removed: &'static [u64],
     configs: &'static [&'static [u64]],
     learners: &'static [u64],
@@ -14,6 +15,7 @@ struct Case {
 
 const SINGLE: Case = Case {
     wanted: &[1],
+    non_voters: &[],
     removed: &[],
     configs: &[&[1]],
     learners: &[],
@@ -31,6 +33,7 @@ fn step(case: &Case) -> Option<Step> {
         (*id, Some(LogId::new(openraft::CommittedLeaderId::new(1, 1), *index)))
     };
     next_step(&Facts {
+        non_voters: set(case.non_voters),
         wanted: case.wanted.iter().map(|id| (*id, "somewhere:7443")).collect(),
         removed: &set(case.removed),
         membership: &Membership::new(configs, nodes),
@@ -43,6 +46,16 @@ fn step(case: &Case) -> Option<Step> {
 #[test]
 fn nothing_is_done_where_all_is_as_it_should_be() {
     assert_eq!(step(&SINGLE), None);
+}
+
+#[test]
+fn non_voter_is_demoted_only_while_the_other_voters_have_a_quorum() {
+    let matched = &[(1, LAST), (2, LAST), (3, LAST)];
+    let three =
+        Case { wanted: &[1, 2, 3], non_voters: &[3], configs: &[&[1, 2, 3]], matched, ..SINGLE };
+    assert_eq!(step(&three), Some(Step::Demote { node_id: 3 }));
+    assert_eq!(step(&Case { silent: &[2], ..three }), None);
+    assert_eq!(step(&Case { configs: &[&[1, 2]], learners: &[3], ..three }), None);
 }
 
 #[test]

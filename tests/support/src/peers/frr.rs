@@ -175,7 +175,7 @@ impl Frr {
     }
 }
 
-fn daemon(host: &Host, dir: &std::path::Path, name: &str) -> Result<Process> {
+pub(super) fn daemon(host: &Host, dir: &std::path::Path, name: &str) -> Result<Process> {
     let mut command = host.command(format!("{FOLDER}/{name}"));
     command.arg("-f").arg(dir.join(format!("{name}.conf")));
     command.arg("-i").arg(dir.join(format!("{name}.pid")));

@@ -64,7 +64,7 @@ pub(super) fn problem(problem: &PacketProblem) -> String {
             format!("节点 {node} 正在丢包：{error}")
         }
         PacketProblem::ServedByWorkers { virtual_servers, nodes, error } => format!(
-            "虚拟服务器 {} 在用户态而非内核中处理{}，会占用更多 CPU：{error}",
+            "虚拟服务器 {} 在用户态而非内核中处理{}，会占用更多 CPU，且成员看不到客户端地址：{error}",
             some_of(virtual_servers),
             on(nodes)
         ),

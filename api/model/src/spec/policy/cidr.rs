@@ -7,12 +7,27 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::config::Kind;
+use crate::gslb::GeoipDatabase;
 use crate::json;
 use crate::limits::REGION_CIDR_MAX_COUNT;
+use crate::limits::REGION_SELECTOR_MAX_COUNT;
 use crate::message;
 use crate::message::Message;
 use crate::resource::Spec;
 use crate::validate::FieldErrors;
+
+/// ISO 3166-1 alpha-2, and XK, which GeoIP databases use for Kosovo. A misspelled code in a deny list would match nothing.
+const COUNTRIES: &str = "\
+    AD AE AF AG AI AL AM AO AQ AR AS AT AU AW AX AZ BA BB BD BE BF BG BH BI BJ BL BM BN BO BQ BR \
+    BS BT BV BW BY BZ CA CC CD CF CG CH CI CK CL CM CN CO CR CU CV CW CX CY CZ DE DJ DK DM DO DZ \
+    EC EE EG EH ER ES ET FI FJ FK FM FO FR GA GB GD GE GF GG GH GI GL GM GN GP GQ GR GS GT GU GW \
+    GY HK HM HN HR HT HU ID IE IL IM IN IO IQ IR IS IT JE JM JO JP KE KG KH KI KM KN KP KR KW KY \
+    KZ LA LB LC LI LK LR LS LT LU LV LY MA MC MD ME MF MG MH MK ML MM MN MO MP MQ MR MS MT MU MV \
+    MW MX MY MZ NA NC NE NF NG NI NL NO NP NR NU NZ OM PA PE PF PG PH PK PL PM PN PR PS PT PW PY \
+    QA RE RO RS RU RW SA SB SC SD SE SG SH SI SJ SK SL SM SN SO SR SS ST SV SX SY SZ TC TD TF TG \
+    TH TJ TK TL TM TN TO TR TT TV TW TZ UA UG UM US UY UZ VA VC VE VG VI VN VU WF WS XK YE YT ZA \
+    ZM ZW";
+const CONTINENTS: &str = "AF AN AS EU NA OC SA";
 
 /// A network, written `192.0.2.0/24` or `2001:db8::/32`; an address alone means a network of that
 /// one. An IPv6-mapped IPv4 address is the IPv4 address.
@@ -151,11 +166,22 @@ impl<'de> Deserialize<'de> for Cidr {
 #[serde(deny_unknown_fields)]
 pub struct RegionSpec {
     /// Networks in CIDR notation, such as `192.0.2.0/24` (up to 100,000).
+    #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
     pub cidrs: Vec<Cidr>,
     /// Networks that expire automatically (up to 100,000). See `ballastctl region add`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub temporary: Vec<TemporaryNetwork>,
+    /// Countries whose networks belong to the region, as ISO 3166 codes such as `DE`. Each node looks them up in its
+    /// GeoIP databases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub countries: Vec<String>,
+    /// Continents whose networks belong to the region: `AF`, `AN`, `AS`, `EU`, `NA`, `OC` or `SA`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub continents: Vec<String>,
+    /// Autonomous system (AS) numbers whose networks belong to the region.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub asns: Vec<u32>,
 }
 
 /// A network that belongs to a region until it expires.
@@ -173,7 +199,19 @@ pub struct TemporaryNetwork {
 impl RegionSpec {
     /// A region of networks that stay.
     pub fn new(cidrs: Vec<Cidr>) -> Self {
-        Self { cidrs, temporary: Vec::new() }
+        Self { cidrs, ..Self::default() }
+    }
+
+    /// Whether the region needs a GeoIP database.
+    pub fn uses_geoip(&self) -> bool {
+        !(self.countries.is_empty() && self.continents.is_empty() && self.asns.is_empty())
+    }
+
+    /// Whether `databases` have all the kinds of data that the region uses.
+    pub fn is_resolved_by(&self, databases: &[GeoipDatabase]) -> bool {
+        (self.countries.is_empty() || databases.iter().any(|it| it.has_countries))
+            && (self.continents.is_empty() || databases.iter().any(|it| it.has_continents))
+            && (self.asns.is_empty() || databases.iter().any(|it| it.has_asns))
     }
 
     /// Its networks at a time, in ms since the Unix epoch. One may stand there twice.
@@ -213,7 +251,35 @@ impl RegionSpec {
 impl Spec for RegionSpec {
     const KIND: Kind = Kind::Region;
 
+    fn tidy(&mut self) {
+        for code in self.countries.iter_mut().chain(&mut self.continents) {
+            *code = code.trim().to_ascii_uppercase();
+        }
+    }
+
     fn validate(&self, errors: &mut FieldErrors) {
+        for (field, codes, known) in [
+            ("countries", &self.countries, COUNTRIES),
+            ("continents", &self.continents, CONTINENTS),
+        ] {
+            errors.count(field, codes.len(), 0, REGION_SELECTOR_MAX_COUNT);
+            errors.within(field, |errors| {
+                for (i, code) in codes.iter().enumerate() {
+                    let is_known = known.split(' ').any(|it| it.eq_ignore_ascii_case(code.trim()));
+                    errors.require(is_known, i, "invalid_value", || match field {
+                        "countries" => message!(
+                            "region.unknown_country",
+                            "must be a two-letter ISO 3166 country code, such as DE, GB or US"
+                        ),
+                        _ => message!(
+                            "region.unknown_continent",
+                            "must be AF, AN, AS, EU, NA, OC or SA"
+                        ),
+                    });
+                }
+            });
+        }
+        errors.count("asns", self.asns.len(), 0, REGION_SELECTOR_MAX_COUNT);
         errors.count("cidrs", self.cidrs.len(), 0, REGION_CIDR_MAX_COUNT);
         errors.count("temporary", self.temporary.len(), 0, REGION_CIDR_MAX_COUNT);
     }

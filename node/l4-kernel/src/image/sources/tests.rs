@@ -14,6 +14,7 @@ fn shares(ids: &[u64]) -> Vec<PortShare> {
             availability: ballast_model::Availability::default(),
             capacity: 100,
             interfaces: Vec::new(),
+            voter: true,
         };
         Edit::put(AnyDraft::Node(Draft::new(format!("lb{id}"), spec)), format!("uid{id}"))
     });

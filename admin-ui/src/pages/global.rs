@@ -1,0 +1,215 @@
+//! The Global DNS page: the health and load of each site, and where each global name sends its clients.
+
+mod explain;
+
+use ballast_model::Kind;
+use ballast_model::gslb::{
+    GlobalNameStatus, GlobalSiteStatus, GlobalTargetStatus, GslbSummary, SiteLink, TargetState,
+};
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+
+use super::{NewButton, name_page, problems_where};
+use crate::components::{Badge, Button, Empty, Loading, Symbol, Table, Toasts, Tone};
+use crate::editor::Editor;
+use crate::i18n::either;
+use crate::live::Live;
+use crate::session::{self, Session};
+use crate::writing::Writer;
+use crate::{format, kind, routing};
+
+const KINDS: [Kind; 3] = [Kind::DnsZone, Kind::GlobalSite, Kind::GlobalName];
+
+#[component]
+pub(crate) fn GlobalDns() -> impl IntoView {
+    let (title, live) = (either("Global DNS", "全局 DNS"), Live::here());
+    name_page(title);
+    let summary = Memo::new(move |_| live.status.with(|it| it.as_ref().map(GslbSummary::of)));
+    let is_empty = Memo::new(move |_| {
+        summary.with(|it| it.as_ref().map(|it| it.sites.is_empty() && it.names.is_empty()))
+    });
+    let body = move || match is_empty.get() {
+        None => view! { <Loading /> }.into_any(),
+        Some(true) => {
+            let hint = either(
+                "Send each client to the best healthy data center. Create a DNS zone, a global site and a pool for each data center, and then a global name.",
+                "将每个客户端引导到最合适的健康数据中心。请先创建 DNS 区域，再为每个数据中心创建全局站点和服务器池，最后创建全局域名。",
+            );
+            let title = either("No global sites yet", "还没有全局站点");
+            view! { <section class="card"><Empty symbol=Symbol::Regions title hint /></section> }
+                .into_any()
+        }
+        Some(false) => cards(Memo::new(move |_| summary.get().unwrap_or_default())),
+    };
+    let link = |kind| view! { <a href=kind::list_path(kind)>{kind::many(kind)}</a> };
+    view! {
+        <header class="page-head">
+            <h1>{title}</h1>
+            <div class="global-row">{KINDS.map(|kind| view! { <NewButton kind is_second={kind != Kind::GlobalName} /> }).collect_view()}</div>
+        </header>
+        <p class="global-row">{KINDS.map(link).collect_view()}</p>
+        {problems_where(|it| it.resource.as_ref().and_then(|it| Kind::from_noun(&it.kind)).is_some_and(|it| KINDS.contains(&it)))}
+        {body}
+    }
+}
+
+fn cards(summary: Memo<GslbSummary>) -> AnyView {
+    let sites = Memo::new(move |_| {
+        summary.with(|it| it.sites.iter().map(|it| it.site.clone()).collect::<Vec<_>>())
+    });
+    let names = Memo::new(move |_| {
+        summary.with(|it| it.names.iter().map(|it| it.name.clone()).collect::<Vec<_>>())
+    });
+    let site_rows =
+        move || sites.get().into_iter().map(|name| site_row(name, summary)).collect_view();
+    let name_rows = move || summary.with(|it| it.names.iter().flat_map(name_rows).collect_view());
+    let site_heads = vec![
+        (either("Site", "站点"), ""),
+        (either("State", "状态"), ""),
+        (either("Reporting nodes", "已报告的节点"), "number"),
+        (either("Connections", "连接数"), "number"),
+        (either("Spillover", "溢出比例"), "number"),
+        ("", ""),
+    ];
+    let name_heads = vec![
+        (either("Global name", "全局域名"), ""),
+        (either("Site", "站点"), ""),
+        (either("State", "状态"), ""),
+        (either("Addresses", "地址"), ""),
+        (either("Share of recent responses", "近期响应占比"), ""),
+    ];
+    let (sites_title, names_title) =
+        (kind::many(Kind::GlobalSite), either("Traffic share", "流量占比"));
+    view! {
+        <section class="card stack" aria-label=sites_title>
+            <h2>{sites_title}</h2>
+            <Table caption=sites_title heads=site_heads>{site_rows}</Table>
+        </section>
+        <section class="card stack" aria-label=names_title>
+            <h2>{names_title}</h2>
+            <Table caption=names_title heads=name_heads>{name_rows}</Table>
+        </section>
+        {move || Some(names.get()).filter(|it| !it.is_empty()).map(explain::card)}
+    }
+    .into_any()
+}
+
+/// The button outlives updates of the figures, so that a click is not lost.
+fn site_row(name: String, summary: Memo<GslbSummary>) -> AnyView {
+    let (path, name) = (kind::path(Kind::GlobalSite, &name), StoredValue::new(name));
+    let site = Memo::new(move |_| {
+        summary.with(|it| {
+            it.sites.iter().find(|it| it.site == *name.read_value()).cloned().unwrap_or_default()
+        })
+    });
+    let is_drained = Memo::new(move |_| site.with(|it| it.drained));
+    let figure = move |text: fn(&GlobalSiteStatus) -> String| {
+        view! { <td class="number">{move || site.with(|it| if it.link == SiteLink::ThirdParty { "–".to_owned() } else { text(it) })}</td> }
+    };
+    let (editor, writer, session, toasts) =
+        (Editor::here(), Writer::here(), Session::here(), Toasts::here());
+    let button = move || {
+        let drains = !is_drained.get();
+        let text = if drains { either("Drain", "排空") } else { either("Enable", "启用") };
+        let press = move || {
+            let name = name.get_value();
+            spawn_local(async move {
+                if let Err(problem) = set_drained(session, writer, &name, drains).await {
+                    toasts.bad(kind::title(Kind::GlobalSite, &name), &problem);
+                }
+            });
+        };
+        editor.may_write(Kind::GlobalSite).then(|| view! { <Button text press /> })
+    };
+    view! {
+        <tr>
+            <th scope="row"><a href=path>{name.get_value()}</a></th>
+            <td>{move || site.with(site_badges)}</td>
+            {figure(|it| format!("{} / {}", it.reporting_count, it.node_count))}
+            {figure(|it| format::count(it.connections))}
+            {figure(|it| format!("{}%", it.spill_percent))}
+            <td>{button}</td>
+        </tr>
+    }
+    .into_any()
+}
+
+async fn set_drained(
+    session: Session,
+    writer: Writer,
+    name: &str,
+    drained: bool,
+) -> Result<(), ballast_model::Problem> {
+    let mut site = session
+        .client()
+        .get_value(Kind::GlobalSite, name)
+        .await
+        .map_err(|it| session::explain(&it))?;
+    if !drained && site["spec"]["drained"] != true {
+        let detail = either(
+            "The site is drained in its own cluster. Enable it there.",
+            "该站点是在其自身集群中排空的，请在该集群中启用。",
+        );
+        return Err(ballast_model::Problem::new(
+            0,
+            "drained_elsewhere",
+            either("Cannot enable the site", "无法启用站点"),
+            detail,
+        ));
+    }
+    site["spec"]["drained"] = drained.into();
+    writer.put(Kind::GlobalSite, &site, site["revision"].as_u64()).await.map(drop)
+}
+
+fn site_badges(site: &GlobalSiteStatus) -> AnyView {
+    let (tone, text) = match site.link {
+        SiteLink::Connected => (Tone::Good, either("Connected", "已连接")),
+        SiteLink::Connecting => (Tone::Neutral, either("Connecting", "正在连接")),
+        SiteLink::Local => (Tone::Good, either("This cluster", "本集群")),
+        SiteLink::ThirdParty => (Tone::Neutral, either("Third party", "第三方")),
+        SiteLink::Unreachable => (Tone::Bad, either("Unreachable", "无法访问")),
+    };
+    let drained = site.drained.then(|| state_badge(TargetState::Drained));
+    view! { <Badge tone text /> " " {drained} }.into_any()
+}
+
+fn name_rows(name: &GlobalNameStatus) -> Vec<AnyView> {
+    let row = |(at, target): (usize, &GlobalTargetStatus)| {
+        let head = (at == 0).then(|| {
+            let (path, text) = (kind::path(Kind::GlobalName, &name.name), name.name.clone());
+            view! { <th scope="rowgroup" rowspan=name.targets.len().to_string()><a href=path>{text}</a></th> }
+        });
+        let addresses: Vec<_> = target.addresses.iter().map(ToString::to_string).collect();
+        view! {
+            <tr>
+                {head}
+                <td>{target.site.clone()}</td>
+                <td>{state_badge(target.state)}</td>
+                <td>{addresses.join(", ")}</td>
+                <td>{name.share_percent(target).map(share_bar)}</td>
+            </tr>
+        }
+        .into_any()
+    };
+    name.targets.iter().enumerate().map(row).collect()
+}
+
+fn state_badge(state: TargetState) -> AnyView {
+    let (tone, text) = match state {
+        TargetState::Up => (Tone::Good, either("Up", "正常")),
+        TargetState::Drained => (Tone::Warning, either("Drained", "已排空")),
+        _ => (Tone::Bad, either("Down", "不可用")),
+    };
+    let why = (!state.is_healthy()).then(|| routing::target_state(state));
+    view! { <Badge tone text /> " " <span class="quiet">{why}</span> }.into_any()
+}
+
+fn share_bar(percent: u64) -> AnyView {
+    view! {
+        <span class="global-share">
+            <progress max="100" value=percent.to_string() aria-hidden="true"></progress>
+            {format!("{percent}%")}
+        </span>
+    }
+    .into_any()
+}

@@ -1,0 +1,7 @@
+---
+- name: Define a cloud region as a site
+  ballast.lb.global_site:
+    name: cloud
+    location:
+      latitude: 39.0
+      longitude: -77.5

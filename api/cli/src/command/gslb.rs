@@ -1,0 +1,202 @@
+//! `ballastctl gslb`: sites, global names, and why a resolver gets its response.
+
+use std::net::IpAddr;
+
+use ballast_model::gslb::{DnsExplainRequest, DnsExplanation, GslbSummary, SiteLink, TargetState};
+use ballast_model::{Cidr, GlobalSiteSpec};
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use super::{Context, print_written, write_options};
+use crate::failure::Failure;
+use crate::output::{Field, Table, Tone};
+
+/// Inspect global load balancing, and drain sites
+#[derive(Debug, Subcommand)]
+pub(crate) enum Gslb {
+    /// Show the health and load of each site, and its share of each global name
+    Status,
+    /// Show which addresses a resolver gets for a global name, and why
+    Explain(Explain),
+    /// Send a site's new clients elsewhere. Run it at the site itself, and all other sites follow
+    Drain(Site),
+    /// End the drain of a site
+    Enable(Site),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Explain {
+    /// Name of the global name resource
+    name: String,
+    /// Address of the resolver, or the client subnet that it sends
+    #[arg(long, value_name = "ADDRESS")]
+    source: Cidr,
+    /// Query AAAA instead of A records
+    #[arg(long)]
+    ipv6: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Site {
+    /// Name of the global site
+    site: String,
+    /// Wait until every live node has applied the change
+    #[arg(long)]
+    wait: bool,
+}
+
+impl Gslb {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (client, output) = (context.client()?, context.output);
+        let drained = matches!(self, Self::Drain(_));
+        match self {
+            Self::Status => {
+                let status = client.status().await?;
+                let summary = GslbSummary::of(&status);
+                if output.is_json() {
+                    return output.json(&summary);
+                }
+                let text = match summary.sites.is_empty() {
+                    true => "No global site is configured.\n".to_owned(),
+                    false => format!(
+                        "{}\n{}",
+                        sites(&summary).render(output.colours()),
+                        names(&summary).render(output.colours())
+                    ),
+                };
+                output.print(
+                    &(text
+                        + &super::bgp::problems(
+                            &status,
+                            &["dns_zone_", "geoip_", "global_", "site_"],
+                        )),
+                )
+            }
+            Self::Explain(Explain { name, source, ipv6 }) => {
+                let explanation = client
+                    .explain_dns(&name, &DnsExplainRequest { source: source.address(), ipv6 })
+                    .await?;
+                if output.is_json() {
+                    return output.json(&explanation);
+                }
+                output.print(&format!(
+                    "{}\n{}",
+                    verdict(&explanation),
+                    ranking(&explanation).render(output.colours())
+                ))
+            }
+            Self::Drain(Site { site, wait }) | Self::Enable(Site { site, wait }) => {
+                let written = client
+                    .patch::<GlobalSiteSpec>(
+                        &site,
+                        &json!({ "spec": { "drained": drained } }),
+                        &write_options(wait),
+                    )
+                    .await?;
+                let outcome = if drained {
+                    "drained; clients leave as their cached responses expire"
+                } else {
+                    "enabled"
+                };
+                print_written(output, &written, &format!("global site {site} {outcome}"))
+            }
+        }
+    }
+}
+
+fn sites(summary: &GslbSummary) -> Table {
+    let mut table = Table::new(&[
+        "SITE",
+        "LINK",
+        "NODES",
+        "CONNECTIONS",
+        "SPILLOVER",
+        "MEASURED NETWORKS",
+        "STATE",
+    ]);
+    for site in &summary.sites {
+        let reported = |text: String| {
+            if site.link == SiteLink::ThirdParty { "-".into() } else { Field::from(text) }
+        };
+        let tone = match site.link {
+            SiteLink::Unreachable => Tone::Bad,
+            _ if site.reporting_count < site.node_count => Tone::Between,
+            _ => Tone::Good,
+        };
+        table.row(vec![
+            site.site.as_str().into(),
+            Field::toned(site.link.as_str(), tone),
+            reported(format!("{}/{}", site.reporting_count, site.node_count)),
+            reported(site.connections.to_string()),
+            reported(format!("{}%", site.spill_percent)),
+            reported(site.measured_network_count.to_string()),
+            if site.drained { Field::toned("drained", Tone::Between) } else { "enabled".into() },
+        ]);
+    }
+    table
+}
+
+fn names(summary: &GslbSummary) -> Table {
+    let mut table =
+        Table::new(&["GLOBAL NAME", "SITE", "STATE", "ADDRESSES", "RESPONSES", "RECENT SHARE"]);
+    for name in &summary.names {
+        for target in &name.targets {
+            table.row(vec![
+                name.name.as_str().into(),
+                target.site.as_str().into(),
+                state(target.state),
+                list(&target.addresses).into(),
+                target.responses_total.into(),
+                name.share_percent(target).map_or("-".into(), |it| format!("{it}%").into()),
+            ]);
+        }
+    }
+    table
+}
+
+fn verdict(explanation: &DnsExplanation) -> String {
+    let (addresses, reason) = (list(&explanation.addresses), explanation.reason.describe());
+    let location = explanation.location.map(|it| {
+        format!("Client:   latitude {:.2}, longitude {:.2}\n", it.latitude, it.longitude)
+    });
+    let why = explanation
+        .site
+        .as_ref()
+        .map_or_else(|| format!("none: {reason}"), |site| format!("{site}, because {reason}"));
+    format!(
+        "Response: {addresses}\nSite:     {why}\nMethod:   {}\n{}",
+        explanation.method.as_str(),
+        location.unwrap_or_default()
+    )
+}
+
+fn ranking(explanation: &DnsExplanation) -> Table {
+    let mut table = Table::new(&["SITE", "STATE", "REGION", "DISTANCE", "RTT", "SHARE"]);
+    for target in &explanation.targets {
+        table.row(vec![
+            target.site.as_str().into(),
+            state(target.state),
+            target.region.as_deref().unwrap_or("-").into(),
+            target.distance_km.map_or("-".into(), |it| format!("{it} km").into()),
+            target
+                .rtt_us
+                .map_or("-".into(), |it| format!("{:.1} ms", f64::from(it) / 1_000.0).into()),
+            format!("{}%", target.share_percent).into(),
+        ]);
+    }
+    table
+}
+
+fn state(state: TargetState) -> Field {
+    let tone = match state {
+        TargetState::Up => Tone::Good,
+        TargetState::Drained => Tone::Between,
+        _ => Tone::Bad,
+    };
+    Field::toned(state.as_str(), tone)
+}
+
+fn list(addresses: &[IpAddr]) -> String {
+    let texts: Vec<_> = addresses.iter().map(IpAddr::to_string).collect();
+    if texts.is_empty() { "-".to_owned() } else { texts.join(" ") }
+}

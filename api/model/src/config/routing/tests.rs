@@ -1,0 +1,85 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::command::{Edit, Rejection};
+use crate::config::AnyDraft;
+use crate::testing;
+
+fn put(kind: Kind, name: &str, spec: &Value) -> Edit {
+    let mut draft = AnyDraft::from_value(kind, json!({ "name": name, "spec": spec })).unwrap();
+    draft.tidy();
+    Edit::put(draft, format!("uid-{name}"))
+}
+
+fn zone(name: &str, domain: &str) -> Edit {
+    let servers = json!([{ "host": "ns.other.test" }]);
+    put(
+        Kind::DnsZone,
+        name,
+        &json!({ "domain": domain, "addresses": ["192.0.2.53"], "name_servers": servers }),
+    )
+}
+
+fn global_name(name: &str, domain: &str, method: &str) -> Edit {
+    let targets = json!([{ "site": "cloud", "pool": "p" }]);
+    put(
+        Kind::GlobalName,
+        name,
+        &json!({ "zone": "z", "domain": domain, "method": method, "targets": targets }),
+    )
+}
+
+fn group(name: &str, address: &str, bgp: &Value) -> Edit {
+    put(Kind::TrafficGroup, name, &json!({ "addresses": [{ "address": address }], "bgp": bgp }))
+}
+
+#[test]
+fn mistakes_are_refused_at_the_field_that_has_them() {
+    let config = testing::config([
+        put(Kind::Pool, "p", &json!({ "members": [] })),
+        put(Kind::GlobalSite, "cloud", &json!({})),
+        zone("z", "G.test."),
+        global_name("www", "WWW.g.test.", "failover"),
+        group("one", "192.0.2.1", &json!({})),
+        group(
+            "two",
+            "192.0.2.2",
+            &json!({ "communities": ["no-export", "65000:1", "4200000000:1:2"] }),
+        ),
+    ]);
+    let server = json!({ "protocol": "udp", "addresses": ["0.0.0.0"], "ports": [53], "pool": "p" });
+    for (edit, expected) in [
+        (zone("below", "x.g.test"), "/spec/domain"),
+        (zone("z", "h.test"), "/spec/domain"),
+        (zone("idn", "bücher.test"), "/spec/domain"),
+        (zone("glue", "other.test"), "/spec/name_servers/0/addresses"),
+        (global_name("twice", "www.g.test", "failover"), "/spec/domain"),
+        (global_name("outside", "wwwg.test", "failover"), "/spec/domain"),
+        (global_name("near", "near.g.test", "distance"), "/spec/targets/0/site"),
+        (put(Kind::VirtualServer, "dns", &server), "/spec/ports"),
+        (group("three", "192.0.2.3", &Value::Null), "/spec/virtual_router_id"),
+        (
+            group("three", "192.0.2.3", &json!({ "communities": ["65536:1"] })),
+            "/spec/bgp/communities/0",
+        ),
+        (
+            put(Kind::GlobalSite, "s", &json!({ "ca_fingerprints": ["ab".repeat(32)] })),
+            "/spec/hosts",
+        ),
+        (put(Kind::Region, "r", &json!({ "countries": ["de", "UK"] })), "/spec/countries/1"),
+        (
+            put(Kind::BgpPeer, "r", &json!({ "address": "fe80::1", "asn": 1, "local_asn": 1 })),
+            "/spec/address",
+        ),
+    ] {
+        let edits = [edit];
+        let Err(Rejection::Invalid { errors }) = config.edited(&edits, 2, 2) else {
+            panic!("accepted: {edits:?}")
+        };
+        assert_eq!(
+            errors.iter().map(|it| it.pointer.as_str()).collect::<Vec<_>>(),
+            [expected],
+            "{edits:?}"
+        );
+    }
+}

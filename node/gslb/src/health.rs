@@ -1,0 +1,99 @@
+//! Combines a site's own reports with this node's probes of it.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ballast_balance::Pool;
+use ballast_model::GlobalTarget;
+use ballast_model::gslb::{GlobalSiteStatus, SiteLink, TargetState};
+use ballast_model::limits::DNS_ADDRESS_MAX_COUNT;
+
+use crate::rtt::SharedRtts;
+
+/// Spillover starts at this percentage of a site's capacity, and is complete at 100.
+const SPILL_FROM_PERCENT: u64 = 80;
+
+/// What is known about a site.
+#[derive(Clone, Default)]
+pub(crate) struct SiteView {
+    pub(crate) status: GlobalSiteStatus,
+    /// For each virtual server that the site has, whether one of its nodes can serve it.
+    pub(crate) virtual_servers: BTreeMap<String, bool>,
+    pub(crate) rtts: SharedRtts,
+}
+
+/// What the selection needs to know about a target.
+#[derive(Clone)]
+pub(crate) struct TargetHealth {
+    pub(crate) state: TargetState,
+    /// The addresses that are up.
+    pub(crate) addresses: Vec<IpAddr>,
+    /// The addresses for when all sites are down.
+    pub(crate) all_addresses: Vec<IpAddr>,
+    pub(crate) spill_percent: u8,
+    pub(crate) rtts: SharedRtts,
+}
+
+impl TargetHealth {
+    pub(crate) fn of(
+        target: &GlobalTarget,
+        site: &SiteView,
+        pool: Option<&Pool>,
+        now_ms: u64,
+    ) -> Self {
+        let members = || pool.into_iter().flat_map(Pool::members).filter(|it| it.socket.is_none());
+        let up = members().filter(|it| it.state.admin.takes_new() && it.state.is_available(now_ms));
+        let addresses = distinct(up.map(|it| it.address.ip()));
+        let is_monitored = pool.is_some_and(|it| !it.spec().monitors.is_empty());
+        Self {
+            state: state(target, site, !addresses.is_empty(), is_monitored),
+            addresses,
+            all_addresses: distinct(members().map(|it| it.address.ip())),
+            spill_percent: site.status.spill_percent,
+            rtts: site.rtts.clone(),
+        }
+    }
+}
+
+/// The share of its clients that a site gives away. A ramp, because a switch would oscillate with the TTL.
+pub(crate) fn spill_percent(connections: u64, capacity: Option<u32>) -> u8 {
+    let Some(capacity) = capacity else { return 0 };
+    let load_percent = (connections.saturating_mul(100) / u64::from(capacity.max(1))).min(100);
+    (load_percent.saturating_sub(SPILL_FROM_PERCENT) * 100 / (100 - SPILL_FROM_PERCENT)) as u8
+}
+
+fn state(
+    target: &GlobalTarget,
+    site: &SiteView,
+    has_address: bool,
+    is_monitored: bool,
+) -> TargetState {
+    let is_reporting = site.status.reporting_count > 0;
+    match target
+        .virtual_server
+        .as_ref()
+        .filter(|_| is_reporting)
+        .map(|name| site.virtual_servers.get(name))
+    {
+        Some(None) => TargetState::UnknownVirtualServer,
+        Some(Some(false)) => TargetState::ReportedDown,
+        _ if !has_address => TargetState::PoolDown,
+        // A broken link alone proves nothing while probes reach the site.
+        _ if site.status.link == SiteLink::Unreachable && !is_monitored => TargetState::Unreachable,
+        _ if site.status.drained => TargetState::Drained,
+        _ => TargetState::Up,
+    }
+}
+
+/// Up to a response's worth of each address family.
+fn distinct(addresses: impl Iterator<Item = IpAddr>) -> Vec<IpAddr> {
+    let (mut list, mut counts) = (Vec::new(), [0; 2]);
+    for address in addresses {
+        let count = &mut counts[usize::from(address.is_ipv6())];
+        if *count < DNS_ADDRESS_MAX_COUNT && !list.contains(&address) {
+            *count += 1;
+            list.push(address);
+        }
+    }
+    list
+}

@@ -1,0 +1,109 @@
+//! The link between sites. Every node polls every node of every site over mTLS, and each reports only on itself.
+//!
+//! ```text
+//! client ── Request: virtual servers of interest ──► server      JSON after a four-byte length,
+//!        ◄─ Report: health, load, round-trip times ─             twice a second
+//! ```
+//! Invariant: a site is trusted by the fingerprint of its CA, and can only read this state. Unknown fields are ignored, so
+//! sites can run different versions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+
+mod client;
+mod server;
+
+pub(crate) use client::{Link, LinkSettings};
+pub(crate) use server::{Reporter, Server};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A report is used for this long, which covers a reconnection.
+const REPORT_LIFETIME: Duration = Duration::from_secs(2);
+const FRAME_MAX_BYTES: u32 = 1024 * 1024;
+const ALPN: &[u8] = b"ballast-site/1";
+
+/// What the node that runs the responder says about itself.
+pub trait LocalNode: Send + Sync + 'static {
+    /// Whether the node can serve a virtual server's clients now. None if there is no such virtual server.
+    fn serves(&self, virtual_server: &str) -> Option<bool>;
+
+    /// The number of open client connections.
+    fn connection_count(&self) -> u64;
+
+    /// Turns the sampling of handshakes on or off, and returns the clients and round-trip times in µs since the last call.
+    fn sample_rtts(&self, is_wanted: bool) -> Vec<(IpAddr, u32)>;
+}
+
+/// The node's certificate for mTLS.
+pub struct Credentials {
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    provider: Arc<CryptoProvider>,
+    /// The fingerprint of the cluster's CA.
+    pub(crate) ca_fingerprint: String,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Request {
+    pub(crate) virtual_servers: BTreeSet<String>,
+    pub(crate) wants_rtts: bool,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Report {
+    /// Distinguishes nodes that are listed under several hosts.
+    pub(crate) node_id: u64,
+    /// Those of the requested virtual servers that exist, and whether the node serves them.
+    pub(crate) virtual_servers: BTreeMap<String, bool>,
+    pub(crate) connections: u64,
+    pub(crate) drained: bool,
+    rtts: Vec<(u64, u32)>,
+}
+
+impl Credentials {
+    /// Reads a chain that ends with the cluster's CA, and its key.
+    ///
+    /// # Errors
+    /// They are not in PEM format.
+    pub fn new(chain_pem: &str, key_pem: &str, ca_fingerprint: &str) -> io::Result<Self> {
+        let chain = CertificateDer::pem_slice_iter(chain_pem.as_bytes()).collect::<Result<_, _>>();
+        Ok(Self {
+            chain: chain.map_err(io::Error::other)?,
+            key: PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).map_err(io::Error::other)?,
+            provider: Arc::new(aws_lc_rs::default_provider()),
+            ca_fingerprint: ca_fingerprint.to_owned(),
+        })
+    }
+}
+
+async fn write_frame(
+    stream: &mut (impl AsyncWrite + Unpin),
+    message: &impl Serialize,
+) -> io::Result<()> {
+    let body = serde_json::to_vec(message)?;
+    let length = u32::try_from(body.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&length.to_be_bytes()[..], &body].concat()).await?;
+    stream.flush().await
+}
+
+async fn read_frame<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
+    let length = stream.read_u32().await?;
+    if length > FRAME_MAX_BYTES {
+        return Err(io::Error::other("the message is too long"));
+    }
+    let mut body = vec![0; length as usize];
+    stream.read_exact(&mut body).await?;
+    Ok(serde_json::from_slice(&body)?)
+}

@@ -1,0 +1,238 @@
+//! Polls the nodes of one site.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ballast_model::GlobalSiteSpec;
+use ballast_model::gslb::{GlobalSiteStatus, SiteLink};
+use rustls::{AlertDescription, CertificateError, ClientConfig, Error};
+use rustls_pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_rustls::TlsConnector;
+
+use super::{
+    ALPN, Credentials, POLL_INTERVAL, REPORT_LIFETIME, Report, Request, read_frame, write_frame,
+};
+use crate::health::{SiteView, spill_percent};
+use crate::rtt::SharedRtts;
+
+/// For the TCP and TLS handshakes together, across an ocean.
+const CONNECT_LIMIT: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// Failures in a row after which the attempts slow down to one in two seconds.
+const FAST_RETRY_COUNT: u32 = 20;
+
+/// Where a site's nodes are. Changing any of it reconnects.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct LinkSettings {
+    pub(crate) hosts: Vec<String>,
+    pub(crate) port: u16,
+    pub(crate) ca_fingerprints: Vec<String>,
+}
+
+/// The connections to a site, which last until this is dropped.
+pub(crate) struct Link {
+    pub(crate) settings: LinkSettings,
+    request: watch::Sender<Arc<Request>>,
+    hosts: Vec<watch::Receiver<HostState>>,
+    rtts: SharedRtts,
+    started: Instant,
+    /// A drain outlasts the link, so that shutting a drained site down cannot bring it clients.
+    was_drained: bool,
+    _tasks: JoinSet<()>,
+}
+
+#[derive(Default)]
+struct HostState {
+    /// The last report, with its time and the request that it responds to.
+    report: Option<(Instant, Arc<Request>, Report)>,
+    error: Option<String>,
+}
+
+struct Poller {
+    host: String,
+    port: u16,
+    request: watch::Receiver<Arc<Request>>,
+    state: watch::Sender<HostState>,
+    rtts: SharedRtts,
+}
+
+impl Link {
+    /// Needs a tokio runtime. `previous` is the link that this one replaces.
+    pub(crate) fn start(
+        settings: LinkSettings,
+        credentials: &Credentials,
+        previous: Option<&Self>,
+    ) -> Self {
+        let request = watch::Sender::new(
+            previous.map(|it| Arc::clone(&it.request.borrow())).unwrap_or_default(),
+        );
+        let (rtts, mut tasks) =
+            (previous.map(|it| it.rtts.clone()).unwrap_or_default(), JoinSet::new());
+        let connector = connector(credentials, settings.ca_fingerprints.clone());
+        let hosts = settings.hosts.iter().map(|host| {
+            let (state, receiver) = watch::channel(HostState::default());
+            let poller = Poller {
+                host: host.clone(),
+                port: settings.port,
+                request: request.subscribe(),
+                state,
+                rtts: rtts.clone(),
+            };
+            tasks.spawn(poller.run(connector.clone()));
+            receiver
+        });
+        let (hosts, was_drained) = (hosts.collect(), previous.is_some_and(|it| it.was_drained));
+        Self { settings, request, hosts, rtts, started: Instant::now(), was_drained, _tasks: tasks }
+    }
+
+    pub(crate) fn set_request(&self, request: Request) {
+        self.request.send_if_modified(|current| {
+            **current != request && {
+                *current = Arc::new(request);
+                true
+            }
+        });
+    }
+
+    /// Sums up the current reports.
+    pub(crate) fn view(&mut self, spec: &GlobalSiteSpec) -> SiteView {
+        let mut view = SiteView { rtts: self.rtts.clone(), ..SiteView::default() };
+        let (status, request) = (&mut view.status, self.request.borrow());
+        let (mut nodes, mut is_drained) = (BTreeSet::new(), false);
+        let is_new = self.started.elapsed() < CONNECT_LIMIT;
+        for (host, state) in self.settings.hosts.iter().zip(&self.hosts) {
+            let state = state.borrow();
+            let Some((_, asked, report)) =
+                state.report.as_ref().filter(|it| it.0.elapsed() < REPORT_LIFETIME)
+            else {
+                let error = state.error.as_deref().unwrap_or("no response");
+                status.error =
+                    status.error.take().or_else(|| (!is_new).then(|| format!("{host}: {error}")));
+                continue;
+            };
+            status.reporting_count += 1;
+            if nodes.insert(report.node_id) {
+                status.connections = status.connections.saturating_add(report.connections);
+            }
+            is_drained |= report.drained;
+            for name in &request.virtual_servers {
+                // One that the node has not been asked about yet is left to the probes.
+                let serves = report
+                    .virtual_servers
+                    .get(name)
+                    .copied()
+                    .or((!asked.virtual_servers.contains(name)).then_some(true));
+                if let Some(serves) = serves {
+                    *view.virtual_servers.entry(name.clone()).or_default() |= serves;
+                }
+            }
+        }
+        if status.reporting_count > 0 {
+            self.was_drained = is_drained;
+        }
+        self.rtts.write().expire(ballast_clock::since_epoch().as_secs());
+        *status = GlobalSiteStatus {
+            link: match (status.reporting_count, is_new) {
+                (0, true) => SiteLink::Connecting,
+                (0, false) => SiteLink::Unreachable,
+                _ => SiteLink::Connected,
+            },
+            node_count: self.hosts.len() as u32,
+            spill_percent: spill_percent(status.connections, spec.connection_capacity),
+            drained: self.was_drained,
+            measured_network_count: self.rtts.read().len() as u32,
+            ..std::mem::take(status)
+        };
+        view
+    }
+}
+
+impl Poller {
+    async fn run(mut self, connector: Result<TlsConnector, Error>) {
+        let mut failure_count = 0_u32;
+        loop {
+            let started = Instant::now();
+            let Err(error) = self.poll(&connector).await;
+            self.state.send_modify(|state| state.error = Some(describe(&error, self.port)));
+            let has_reported =
+                self.state.borrow().report.as_ref().is_some_and(|it| it.0 >= started);
+            failure_count = if has_reported { 0 } else { failure_count.saturating_add(1) };
+            sleep(if failure_count < FAST_RETRY_COUNT {
+                RETRY_INTERVAL
+            } else {
+                8 * RETRY_INTERVAL
+            })
+            .await;
+        }
+    }
+
+    async fn poll(&mut self, connector: &Result<TlsConnector, Error>) -> io::Result<Infallible> {
+        let connector = connector.as_ref().map_err(|error| io::Error::other(error.clone()))?;
+        let connecting = async {
+            let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
+            stream.set_nodelay(true)?;
+            connector.connect(ServerName::from(stream.peer_addr()?.ip()), stream).await
+        };
+        let mut stream = timeout(CONNECT_LIMIT, connecting).await??;
+        loop {
+            let (request, next) =
+                (Arc::clone(&self.request.borrow_and_update()), Instant::now() + POLL_INTERVAL);
+            let exchange = async {
+                write_frame(&mut stream, &*request).await?;
+                read_frame::<Report>(&mut stream).await
+            };
+            let mut report = timeout(REPORT_LIFETIME, exchange).await??;
+            let now_s = ballast_clock::since_epoch().as_secs();
+            for (network, rtt_us) in std::mem::take(&mut report.rtts) {
+                self.rtts.write().set(network, rtt_us, now_s);
+            }
+            self.state.send_replace(HostState {
+                report: Some((Instant::now(), request, report)),
+                error: None,
+            });
+            let _due = tokio::time::timeout_at(next, self.request.changed()).await;
+        }
+    }
+}
+
+fn connector(
+    credentials: &Credentials,
+    ca_fingerprints: Vec<String>,
+) -> Result<TlsConnector, Error> {
+    let verifier = ballast_trust::server_verifier(&credentials.provider, move |chain| {
+        let results = ca_fingerprints.iter().map(|it| chain.verify_issuer_fingerprint(it));
+        results
+            .reduce(|first, second| first.or(second))
+            .unwrap_or(Err(CertificateError::UnknownIssuer.into()))
+    });
+    let mut config = ClientConfig::builder_with_provider(Arc::clone(&credentials.provider))
+        .with_protocol_versions(&[&rustls::version::TLS13])?
+        .dangerous()
+        .with_custom_certificate_verifier(verifier)
+        .with_client_auth_cert(credentials.chain.clone(), credentials.key.clone_key())?;
+    config.alpn_protocols = vec![ALPN.to_vec()];
+    Ok(Arc::new(config).into())
+}
+
+fn describe(error: &io::Error, port: u16) -> String {
+    match (error.get_ref().and_then(|it| it.downcast_ref()), error.kind()) {
+        (Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)), _) => {
+            "its CA does not match ca_fingerprints; compare with `ballastctl cluster status` at that site".to_owned()
+        }
+        (Some(Error::AlertReceived(AlertDescription::UnknownCA)), _) => {
+            "it does not trust this cluster; add a global site with this cluster's CA fingerprint there".to_owned()
+        }
+        (_, io::ErrorKind::ConnectionRefused) => {
+            format!("connection to port {port} refused; a running cluster listens once it has a global site with its own CA fingerprint")
+        }
+        (_, io::ErrorKind::TimedOut) => format!("no response on port {port}"),
+        _ => error.to_string(),
+    }
+}

@@ -1,0 +1,351 @@
+//! Keeps the catalog, the listeners and the links in line with the configuration, and the health of the targets current.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use ballast_balance::PoolMap;
+use ballast_geoip::Geoip;
+use ballast_model::gslb::{
+    DnsExplainRequest, DnsExplanation, DnsZoneStatus, GlobalNameStatus, GlobalSiteStatus,
+    GlobalTargetStatus, GslbStatus, SiteLink,
+};
+use ballast_model::{Config, GlobalMethod, GlobalSiteSpec, NodeRole};
+
+use crate::catalog::{Catalog, GlobalName, Zone};
+use crate::health::{SiteView, TargetHealth};
+use crate::link::{Credentials, Link, LinkSettings, LocalNode, Reporter, Request, Server};
+use crate::listen::{Inherited, Listener};
+
+/// More threads than this gain little on one socket.
+const THREAD_MAX_COUNT: usize = 4;
+const WINDOW: Duration = Duration::from_secs(60);
+
+/// What global load balancing is started with.
+pub struct GslbOptions {
+    /// This node's ID in its cluster.
+    pub node_id: u64,
+    /// The node's certificate.
+    pub credentials: Credentials,
+    /// Where other sites are accepted.
+    pub link_address: IpAddr,
+    /// The number of data plane workers. It limits the UDP threads per address.
+    pub worker_count: usize,
+    /// Locates clients.
+    pub geoip: Arc<Geoip>,
+}
+
+/// Global load balancing on one node. Without sites and zones, it has no socket, task or thread.
+pub struct Gslb {
+    options: GslbOptions,
+    reporter: Arc<Reporter>,
+    config: Config,
+    view: GslbView,
+    links: BTreeMap<String, Link>,
+    server: Option<Server>,
+    wanted_listeners: BTreeMap<SocketAddr, u32>,
+    listeners: BTreeMap<SocketAddr, Listener>,
+    /// None while the previous process has the sockets.
+    inherited: Option<Inherited>,
+    /// Set once the health of all sites has been known, so that the first responses are not guesses.
+    is_warm: bool,
+    window_started: Instant,
+}
+
+/// Reads the state from any thread. Cloning is cheap.
+#[derive(Clone)]
+pub struct GslbView {
+    catalog: Arc<ArcSwap<Catalog>>,
+    observed: Arc<ArcSwap<Observed>>,
+}
+
+#[derive(Default)]
+struct Observed {
+    sites: Vec<GlobalSiteStatus>,
+    listener_errors: BTreeMap<SocketAddr, String>,
+}
+
+impl Gslb {
+    /// A successor opens no sockets before [`Self::inherit`].
+    pub fn new(options: GslbOptions, node: Arc<dyn LocalNode>, is_successor: bool) -> Self {
+        let catalog = Arc::new(ArcSwap::from_pointee(Catalog::new(Arc::clone(&options.geoip))));
+        Self {
+            reporter: Arc::new(Reporter::new(node, options.node_id)),
+            options,
+            config: Config::default(),
+            view: GslbView { catalog, observed: Arc::default() },
+            links: BTreeMap::new(),
+            server: None,
+            wanted_listeners: BTreeMap::new(),
+            listeners: BTreeMap::new(),
+            inherited: (!is_successor).then(Inherited::default),
+            is_warm: false,
+            window_started: Instant::now(),
+        }
+    }
+
+    /// Whether `config` needs [`Self::update`] to be called periodically.
+    pub fn is_used(config: &Config) -> bool {
+        !config.global_sites.is_empty() || !config.dns_zones.is_empty()
+    }
+
+    /// A reader of the state.
+    pub fn view(&self) -> GslbView {
+        self.view.clone()
+    }
+
+    /// Whether DNS queries to `address` get responses.
+    pub fn listens_on(&self, address: IpAddr) -> bool {
+        self.listeners.keys().any(|it| it.ip() == address)
+    }
+
+    /// Follows the configuration and the health of the sites. `is_ready` says that the first probes are done. Needs a tokio
+    /// runtime.
+    pub fn update(&mut self, config: &Config, pools: &PoolMap, is_ready: bool, now_ms: u64) {
+        let catalog = match self.is_changed(config) {
+            true => self.configure(config),
+            false => self.view.catalog.load_full(),
+        };
+        self.reporter.collect_rtts(Self::is_used(config));
+        let mut sites = self.site_views();
+        let is_new_window = self.window_started.elapsed() >= WINDOW;
+        if is_new_window {
+            self.window_started = Instant::now();
+        }
+        for name in catalog.names.values() {
+            let unknown = SiteView::default();
+            let targets = name.resource.spec.targets.iter().map(|target| {
+                let site = sites.get(&target.site).unwrap_or(&unknown);
+                TargetHealth::of(target, site, pools.get(&target.pool).map(AsRef::as_ref), now_ms)
+            });
+            name.health.store(Arc::new(targets.collect()));
+            name.targets.iter().filter(|_| is_new_window).for_each(|it| it.responses.rotate());
+        }
+        self.view.catalog.store(catalog);
+        self.is_warm |= is_ready && sites.values().all(|it| it.status.link != SiteLink::Connecting);
+        let (link_error, listener_errors) = (self.accept_sites().err(), self.listen());
+        if let Some((site, error)) =
+            link_error.and_then(|(name, error)| Some((sites.get_mut(&name)?, error)))
+        {
+            site.status.error = Some(error);
+        }
+        if let Some(unused) = &mut self.inherited {
+            unused.0.clear();
+        }
+        let sites = sites.into_values().map(|it| it.status).collect();
+        self.view.observed.store(Arc::new(Observed { sites, listener_errors }));
+    }
+
+    /// Takes the sockets of the previous process. The next update uses them.
+    pub fn inherit(&mut self, sockets: Vec<OwnedFd>) {
+        self.is_warm |= !sockets.is_empty();
+        self.inherited = Some(Inherited(sockets.into_iter().map(Into::into).collect()));
+    }
+
+    /// The listening sockets, for the next process. This one keeps responding to DNS queries until it is dropped.
+    pub fn hand_over(&mut self) -> Vec<OwnedFd> {
+        self.inherited = None;
+        self.listeners
+            .values()
+            .flat_map(Listener::share)
+            .chain(self.server.take().map(Server::into_socket))
+            .collect()
+    }
+
+    fn is_changed(&self, config: &Config) -> bool {
+        let known = &self.config;
+        !(known.dns_zones.is_same(&config.dns_zones)
+            && known.global_names.is_same(&config.global_names)
+            && known.global_sites.is_same(&config.global_sites)
+            && known.regions.is_same(&config.regions)
+            && known.nodes.is_same(&config.nodes))
+    }
+
+    fn configure(&mut self, config: &Config) -> Arc<Catalog> {
+        let Config { dns_zones, global_names, global_sites, regions, nodes, .. } = config.clone();
+        self.config =
+            Config { dns_zones, global_names, global_sites, regions, nodes, ..Config::default() };
+        let mut before = std::mem::take(&mut self.links);
+        for site in config.global_sites.iter().filter(|it| it.spec.is_cluster()) {
+            let settings = self.link_settings(&site.spec);
+            let link = match before.remove(&site.name) {
+                Some(link) if link.settings == settings => link,
+                previous => Link::start(settings, &self.options.credentials, previous.as_ref()),
+            };
+            let mut request = Request::default();
+            for name in config.global_names.iter() {
+                let Some(target) = name.spec.targets.iter().find(|it| it.site == site.name) else {
+                    continue;
+                };
+                request.virtual_servers.extend(target.virtual_server.clone());
+                request.wants_rtts |= name.spec.method == GlobalMethod::Latency;
+            }
+            link.set_request(request);
+            self.links.insert(site.name.clone(), link);
+        }
+        let is_drained =
+            config.global_sites.iter().any(|it| self.is_local(&it.spec) && it.spec.drained);
+        self.reporter.is_drained.store(is_drained, Relaxed);
+        let catalog = self.view.catalog.load().compile(config);
+        self.wanted_listeners = catalog.listeners();
+        Arc::new(catalog)
+    }
+
+    fn is_local(&self, site: &GlobalSiteSpec) -> bool {
+        site.ca_fingerprints.contains(&self.options.credentials.ca_fingerprint)
+    }
+
+    fn link_settings(&self, site: &GlobalSiteSpec) -> LinkSettings {
+        // A site's public addresses often cannot be reached from inside it.
+        let own =
+            self.config.nodes.iter().filter(|it| it.spec.role == NodeRole::Traffic).filter_map(
+                |node| {
+                    Some(
+                        node.spec
+                            .cluster_address
+                            .rsplit_once(':')?
+                            .0
+                            .trim_matches(['[', ']'])
+                            .to_owned(),
+                    )
+                },
+            );
+        let hosts = if self.is_local(site) { own.collect() } else { site.hosts.clone() };
+        LinkSettings { hosts, port: site.port, ca_fingerprints: site.ca_fingerprints.clone() }
+    }
+
+    fn site_views(&mut self) -> BTreeMap<String, SiteView> {
+        let mut views = BTreeMap::new();
+        for site in self.config.global_sites.iter() {
+            let mut view =
+                self.links.get_mut(&site.name).map(|it| it.view(&site.spec)).unwrap_or_default();
+            view.status.site.clone_from(&site.name);
+            view.status.drained |= site.spec.drained;
+            if self.is_local(&site.spec) && view.status.link == SiteLink::Connected {
+                view.status.link = SiteLink::Local;
+            }
+            views.insert(site.name.clone(), view);
+        }
+        views
+    }
+
+    /// The error comes with the name of the local site.
+    fn accept_sites(&mut self) -> Result<(), (String, String)> {
+        let local = self.config.global_sites.iter().find(|it| self.is_local(&it.spec)).cloned();
+        let (Some(local), Some(inherited)) = (local, &mut self.inherited) else {
+            self.server = None;
+            return Ok(());
+        };
+        let address = SocketAddr::new(self.options.link_address, local.spec.port);
+        let failed = |error| {
+            (local.name.clone(), format!("cannot listen on port {}: {error}", address.port()))
+        };
+        let server = match self.server.take().filter(|it| it.address == address) {
+            Some(server) => server,
+            None => Server::bind(address, inherited).map_err(failed)?,
+        };
+        let trusted =
+            self.config.global_sites.iter().flat_map(|it| it.spec.ca_fingerprints.clone());
+        self.server
+            .insert(server)
+            .trust(trusted.collect(), &self.options.credentials, &self.reporter)
+            .map_err(failed)
+    }
+
+    fn listen(&mut self) -> BTreeMap<SocketAddr, String> {
+        let mut errors = BTreeMap::new();
+        let Some(inherited) = self.inherited.as_mut().filter(|_| self.is_warm) else {
+            return errors;
+        };
+        self.listeners.retain(|address, _| self.wanted_listeners.contains_key(address));
+        let thread_count = self.options.worker_count.clamp(1, THREAD_MAX_COUNT);
+        for (address, limit_per_s) in &self.wanted_listeners {
+            if let Some(listener) = self.listeners.get(address) {
+                listener.set_limit(*limit_per_s);
+                continue;
+            }
+            match Listener::start(
+                *address,
+                inherited,
+                &self.view.catalog,
+                (thread_count, *limit_per_s),
+            ) {
+                Ok(listener) => _ = self.listeners.insert(*address, listener),
+                Err(error) => {
+                    _ = errors.insert(*address, format!("cannot listen on {address}: {error}"));
+                }
+            }
+        }
+        errors
+    }
+}
+
+impl GslbView {
+    /// The status for the API; none if nothing is configured.
+    pub fn status(&self) -> Option<GslbStatus> {
+        let (catalog, observed) = (self.catalog.load(), self.observed.load());
+        let rejected = &catalog.rejected;
+        (!observed.sites.is_empty() || !catalog.zones.is_empty()).then(|| GslbStatus {
+            zones: catalog.zones.iter().map(|it| zone_status(it, &observed)).collect(),
+            sites: observed.sites.clone(),
+            names: catalog.names.values().map(|it| name_status(it)).collect(),
+            rejected_total: counts([
+                ("malformed", &rejected.malformed),
+                ("rate_limited", &rejected.rate_limited),
+                ("refused", &rejected.refused),
+                ("too_many_connections", &rejected.too_many_connections),
+            ]),
+        })
+    }
+
+    /// What this node would respond for a global name, without counting it. None if it does not know the name.
+    pub fn explain(&self, name: &str, request: &DnsExplainRequest) -> Option<DnsExplanation> {
+        let catalog = self.catalog.load();
+        Some(catalog.names.get(name)?.explain(
+            &catalog.geoip,
+            request.source.to_canonical(),
+            request.ipv6,
+        ))
+    }
+}
+
+fn zone_status(zone: &Zone, observed: &Observed) -> DnsZoneStatus {
+    let (spec, responses) = (&zone.resource.spec, &zone.responses);
+    let error =
+        |address: &IpAddr| observed.listener_errors.get(&SocketAddr::new(*address, spec.port));
+    DnsZoneStatus {
+        zone: zone.resource.name.clone(),
+        error: spec.addresses.iter().find_map(error).cloned(),
+        responses_total: counts([
+            ("answer", &responses.answer),
+            ("nodata", &responses.nodata),
+            ("nxdomain", &responses.nxdomain),
+            ("servfail", &responses.servfail),
+        ]),
+    }
+}
+
+fn name_status(name: &GlobalName) -> GlobalNameStatus {
+    let health = name.health.load();
+    let targets = name.resource.spec.targets.iter().zip(&name.targets).zip(health.iter());
+    let targets = targets.map(|((spec, target), health)| GlobalTargetStatus {
+        site: spec.site.clone(),
+        state: health.state,
+        addresses: health.addresses.clone(),
+        responses_total: target.responses.total.load(Relaxed),
+        recent_response_count: target.responses.recent(),
+    });
+    GlobalNameStatus {
+        name: name.resource.name.clone(),
+        targets: targets.collect(),
+        fallback_total: name.fallbacks.load(Relaxed),
+    }
+}
+
+fn counts(counters: [(&str, &AtomicU64); 4]) -> BTreeMap<String, u64> {
+    counters.into_iter().map(|(name, counter)| (name.to_owned(), counter.load(Relaxed))).collect()
+}

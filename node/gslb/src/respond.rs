@@ -1,0 +1,287 @@
+//! Turns a DNS query into its response (RFC 1035, RFC 2308, RFC 6891, RFC 7871).
+//!
+//! Invariant: a response is never sent for a response, and an error is never longer than its query.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use ballast_model::Cidr;
+use hickory_proto::op::{Edns, Message, Metadata, OpCode, ResponseCode, emit_message_parts};
+use hickory_proto::rr::rdata::opt::{ClientSubnet, EdnsCode, EdnsOption};
+use hickory_proto::rr::{DNSClass, RData, Record, RecordType};
+use hickory_proto::serialize::binary::BinEncoder;
+use smallvec::SmallVec;
+
+use crate::catalog::{Catalog, GlobalName, Node, ZONE_TTL_S, Zone, key};
+
+const HEADER_BYTES: usize = 12;
+const RESPONSE_BIT: u8 = 0x80;
+/// The opcode and the RD bit, in the header's third byte.
+const ECHOED_BITS: u8 = 0x79;
+const OPCODE_BITS: u8 = 0x78;
+/// The largest UDP response. It avoids fragmentation on common paths.
+const UDP_MAX_BYTES: u16 = 1_232;
+
+/// A query, and how it arrived.
+#[derive(Clone, Copy, Debug)]
+pub struct Query<'a> {
+    /// The message.
+    pub bytes: &'a [u8],
+    /// The resolver.
+    pub source: IpAddr,
+    /// The address that it was sent to.
+    pub listener: SocketAddr,
+    /// Whether it arrived over UDP.
+    pub is_udp: bool,
+    /// Whether the source has exceeded its rate limit, and gets a truncated response.
+    pub is_limited: bool,
+    /// Decides between sites that share the traffic.
+    pub random: u64,
+}
+
+struct Response<'a> {
+    metadata: Metadata,
+    answers: SmallVec<[Record; 1]>,
+    authority: Option<&'a Record>,
+    additionals: &'a [Record],
+    is_client_specific: bool,
+}
+
+impl Catalog {
+    /// Replaces `output` with the response. It is empty if the query gets none.
+    pub fn respond(&self, query: &Query<'_>, output: &mut Vec<u8>) {
+        output.clear();
+        let Some(header) =
+            query.bytes.first_chunk::<HEADER_BYTES>().filter(|it| it[2] & RESPONSE_BIT == 0)
+        else {
+            return count(&self.rejected.malformed);
+        };
+        let Some(request) = parse(header, query.bytes) else {
+            count(&self.rejected.malformed);
+            let code = if header[2] & OPCODE_BITS == 0 {
+                ResponseCode::FormErr
+            } else {
+                ResponseCode::NotImp
+            };
+            output.extend([
+                header[0],
+                header[1],
+                RESPONSE_BIT | header[2] & ECHOED_BITS,
+                code.low(),
+            ]);
+            return output.resize(HEADER_BYTES, 0);
+        };
+        let mut response = Response {
+            metadata: Metadata::response_from_request(&request.metadata),
+            answers: SmallVec::new(),
+            authority: None,
+            additionals: &[],
+            is_client_specific: false,
+        };
+        let subnet = client_subnet(&request);
+        match check(&request, subnet) {
+            Err(code) => {
+                count(&self.rejected.malformed);
+                response.metadata.response_code = code;
+            }
+            Ok(()) if query.is_limited => response.metadata.truncation = true,
+            Ok(()) => {
+                // RFC 7871 §7.1.2: a source prefix of 0 hides the client.
+                let client = subnet
+                    .filter(|it| it.source_prefix() > 0)
+                    .map_or(query.source, ClientSubnet::addr);
+                self.look_up(&request, query, client.to_canonical(), &mut response);
+            }
+        }
+        encode(&request, response, query.is_udp, output);
+    }
+
+    fn look_up<'a>(
+        &'a self,
+        request: &Message,
+        query: &Query<'_>,
+        client: IpAddr,
+        response: &mut Response<'a>,
+    ) {
+        let question = &request.queries[0];
+        let is_supported = question.query_class == DNSClass::IN
+            && !matches!(question.query_type, RecordType::AXFR | RecordType::IXFR);
+        let found = self.closest(&key(question.name.iter())).filter(|(node, _)| {
+            let spec = &self.zones[node.zone].resource.spec;
+            is_supported
+                && spec.port == query.listener.port()
+                && spec.addresses.contains(&query.listener.ip())
+        });
+        let Some((node, is_exact)) = found else {
+            response.metadata.response_code = ResponseCode::Refused;
+            return count(&self.rejected.refused);
+        };
+        let zone = &self.zones[node.zone];
+        let name = if is_exact { &node.name } else { &node.wildcard };
+        // RFC 8482 §4.1: ANY gets a single record set.
+        let kind = match question.query_type {
+            RecordType::ANY if is_exact && node.is_apex => RecordType::SOA,
+            RecordType::ANY => RecordType::A,
+            kind => kind,
+        };
+        let record = |ttl_s, address: IpAddr| {
+            Record::from_rdata(question.name.clone(), ttl_s, RData::from(address))
+        };
+        let ipv6 = kind == RecordType::AAAA;
+        match (kind, name) {
+            (RecordType::A | RecordType::AAAA, Some(name)) => {
+                let Some(addresses) = self.select(name, client, ipv6, query.random) else {
+                    response.metadata.response_code = ResponseCode::ServFail;
+                    return count(&zone.responses.servfail);
+                };
+                response
+                    .answers
+                    .extend(addresses.into_iter().map(|it| record(name.resource.spec.ttl_s, it)));
+                response.is_client_specific =
+                    name.depends_on_client() && !response.answers.is_empty();
+            }
+            (_, None) if !is_exact => response.metadata.response_code = ResponseCode::NXDomain,
+            (RecordType::A | RecordType::AAAA, None) => {
+                let addresses = node.addresses.iter().filter(|it| it.is_ipv6() == ipv6);
+                response.answers.extend(addresses.map(|it| record(ZONE_TTL_S, *it)));
+            }
+            (RecordType::SOA, _) if is_exact && node.is_apex => {
+                response.answers.push(zone.soa.clone());
+            }
+            (RecordType::NS, _) if is_exact && node.is_apex => {
+                response.answers.extend(zone.name_servers.iter().cloned());
+                response.additionals = &zone.glue;
+            }
+            _ => {}
+        }
+        response.finish(zone);
+    }
+
+    /// The longest existing domain that contains a name, and whether it is that name.
+    fn closest(&self, key: &[u8]) -> Option<(&Node, bool)> {
+        let mut rest = key;
+        loop {
+            if let Some(node) = self.nodes.get(rest) {
+                return Some((node, rest.len() == key.len()));
+            }
+            rest = rest.get(1 + usize::from(*rest.first()?)..)?;
+        }
+    }
+
+    /// None if the name has no address at all, so that resolvers try another server instead of caching that.
+    fn select(
+        &self,
+        name: &GlobalName,
+        client: IpAddr,
+        ipv6: bool,
+        random: u64,
+    ) -> Option<SmallVec<[IpAddr; 4]>> {
+        let mut choice = name.choose(&self.geoip, client, ipv6, random);
+        match (choice.target, choice.addresses.len()) {
+            (_, 0)
+                if choice.is_all_down
+                    && name.choose(&self.geoip, client, !ipv6, random).addresses.is_empty() =>
+            {
+                return None;
+            }
+            (_, 0) => return Some(choice.addresses),
+            (Some(target), _) => count(&name.targets[target].responses.total),
+            (None, _) => count(&name.fallbacks),
+        }
+        let first = (random >> 32) as usize % choice.addresses.len();
+        choice.addresses.rotate_left(first);
+        Some(choice.addresses)
+    }
+}
+
+impl<'a> Response<'a> {
+    fn finish(&mut self, zone: &'a Zone) {
+        self.metadata.authoritative = true;
+        self.authority = self.answers.is_empty().then_some(&zone.soa);
+        count(match (self.metadata.response_code, self.answers.is_empty()) {
+            (ResponseCode::NXDomain, _) => &zone.responses.nxdomain,
+            (_, true) => &zone.responses.nodata,
+            (_, false) => &zone.responses.answer,
+        });
+    }
+}
+
+/// Parses a message whose record counts are those of a query. The parser reserves memory by these counts.
+fn parse(header: &[u8; HEADER_BYTES], bytes: &[u8]) -> Option<Message> {
+    let counts = header[4..].chunks_exact(2).map(|it| u16::from_be_bytes([it[0], it[1]]));
+    let is_plausible = counts.zip([1, 1, 1, 2]).all(|(count, max)| count <= max);
+    is_plausible.then(|| Message::from_vec(bytes).ok()).flatten()
+}
+
+fn check(request: &Message, subnet: Option<&ClientSubnet>) -> Result<(), ResponseCode> {
+    if request.version() > 0 {
+        return Err(ResponseCode::BADVERS);
+    }
+    if request.metadata.op_code != OpCode::Query {
+        return Err(ResponseCode::NotImp);
+    }
+    // RFC 7871 §6: the bits beyond the source prefix must be 0.
+    let is_subnet_valid = subnet.is_none_or(|it| {
+        it.addr().to_canonical() != it.addr() || Cidr::new(it.addr(), it.source_prefix()).is_ok()
+    });
+    if request.queries.len() == 1 && is_subnet_valid { Ok(()) } else { Err(ResponseCode::FormErr) }
+}
+
+fn client_subnet(request: &Message) -> Option<&ClientSubnet> {
+    match request.edns.as_ref()?.option(EdnsCode::Subnet)? {
+        EdnsOption::Subnet(subnet) => Some(subnet),
+        _ => None,
+    }
+}
+
+fn encode(request: &Message, mut response: Response<'_>, is_udp: bool, output: &mut Vec<u8>) {
+    let code = response.metadata.response_code;
+    let edns = request.edns.as_ref().map(|asked| {
+        let mut edns = Edns::new();
+        edns.set_max_payload(UDP_MAX_BYTES)
+            .set_dnssec_ok(asked.flags().dnssec_ok)
+            .set_rcode_high(code.high());
+        if let Some(subnet) = client_subnet(request)
+            .filter(|_| !matches!(code, ResponseCode::BADVERS | ResponseCode::FormErr))
+        {
+            let scope = if response.is_client_specific { subnet.source_prefix() } else { 0 };
+            edns.options_mut().insert(EdnsOption::Subnet(ClientSubnet::new(
+                subnet.addr(),
+                subnet.source_prefix(),
+                scope,
+            )));
+        }
+        edns
+    });
+    let max_bytes = if is_udp { request.max_payload().min(UDP_MAX_BYTES) } else { u16::MAX };
+    loop {
+        output.clear();
+        let encoded = emit_message_parts(
+            &response.metadata,
+            &mut request.queries.iter(),
+            &mut response.answers.iter(),
+            &mut response.authority.into_iter(),
+            &mut response.additionals.iter(),
+            edns.as_ref(),
+            None,
+            &mut BinEncoder::new(output),
+        );
+        match encoded {
+            Ok(_) if output.len() <= usize::from(max_bytes) => return,
+            // RFC 2181 §9: dropping additional records is not truncation.
+            Ok(_) if !response.additionals.is_empty() => response.additionals = &[],
+            Ok(_) if !response.metadata.truncation => {
+                response.answers.clear();
+                (response.authority, response.metadata.truncation) = (None, true);
+            }
+            _ => return output.clear(),
+        }
+    }
+}
+
+fn count(counter: &AtomicU64) {
+    counter.fetch_add(1, Relaxed);
+}
+
+#[cfg(test)]
+mod tests;

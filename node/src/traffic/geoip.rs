@@ -1,0 +1,54 @@
+//! Gives the planes a configuration in which countries, continents and AS numbers have become networks.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use anyhow::{Context, Result};
+use arc_swap::ArcSwapOption;
+use ballast_geoip::{Geoip, RegionResolver};
+use ballast_model::Snapshot;
+
+pub(crate) struct NodeGeoip {
+    pub(crate) databases: Arc<Geoip>,
+    resolver: Arc<Mutex<RegionResolver>>,
+    /// A region that the databases cannot resolve.
+    unresolved: ArcSwapOption<String>,
+}
+
+impl NodeGeoip {
+    pub(crate) fn open(paths: &[PathBuf]) -> Result<Self> {
+        let databases = Arc::new(Geoip::open(paths).context("cannot load geoip.databases")?);
+        let resolver = Arc::new(Mutex::new(RegionResolver::new(Arc::clone(&databases))));
+        Ok(Self { databases, resolver, unresolved: ArcSwapOption::empty() })
+    }
+
+    /// `snapshot` with its regions resolved.
+    pub(super) async fn resolve(&self, snapshot: &Arc<Snapshot>) -> Arc<Snapshot> {
+        let (regions, databases) =
+            (snapshot.state.config.regions.clone(), self.databases.databases());
+        let unresolved = regions.iter().find(|it| !it.spec.is_resolved_by(&databases));
+        self.unresolved.store(unresolved.map(|it| Arc::new(it.name.clone())));
+        let mut resolved = Arc::clone(snapshot);
+        if regions.iter().any(|it| it.spec.uses_geoip()) {
+            let (resolver, name) = (
+                Arc::clone(&self.resolver),
+                regions.iter().find(|it| it.spec.uses_geoip()).map(|it| it.name.clone()),
+            );
+            let resolving =
+                move || resolver.lock().unwrap_or_else(PoisonError::into_inner).resolve(&regions);
+            match tokio::task::spawn_blocking(resolving).await {
+                Ok(regions) => Arc::make_mut(&mut resolved).state.config.regions = regions,
+                Err(_) => self.unresolved.store(name.map(Arc::new)),
+            }
+        }
+        resolved
+    }
+
+    /// Why the node must not attract traffic: an incomplete deny list would let clients in.
+    pub(crate) fn fault(&self) -> Option<String> {
+        self.unresolved
+            .load()
+            .as_ref()
+            .map(|name| format!("geoip.databases in node.toml cannot resolve region {name}"))
+    }
+}

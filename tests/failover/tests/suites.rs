@@ -1,10 +1,12 @@
 //! Every suite that moves addresses between nodes, in one program: linked one by one they take minutes.
 
 mod active_active;
+mod bgp;
 mod check_network;
 mod clients;
 mod disk;
 mod examples;
+mod global_dns;
 mod hooks;
 mod http3;
 mod interop;

@@ -12,6 +12,7 @@ use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 
 mod console;
+mod dns;
 mod document;
 mod driver;
 mod failover;
@@ -22,6 +23,7 @@ mod procfs;
 mod profile;
 mod propagation;
 mod report;
+mod routing;
 mod saturation;
 mod scale;
 mod statistics;
@@ -58,6 +60,10 @@ enum Bench {
     L4(l4::L4Options),
     /// The WAF with CRS, beside nginx with libmodsecurity.
     Waf(Options),
+    /// The DNS responder beside Knot with its geoip module.
+    Dns(Options),
+    /// How long routers and DNS take to notice a dead node or site.
+    Routing(Options),
     /// From a write to its effect on three nodes.
     Propagation(Options),
     /// What a node costs that has nothing to do.
@@ -127,6 +133,10 @@ async fn measure(bench: Bench) -> Result<bool> {
             (options.clone(), propagation::run(options.rounds.unwrap_or(300)).await?)
         }
         Bench::Waf(options) => (options.clone(), l7::waf::run(options.rounds.unwrap_or(6)).await?),
+        Bench::Dns(options) => (options.clone(), dns::run(options.rounds.unwrap_or(10)).await?),
+        Bench::Routing(options) => {
+            (options.clone(), routing::run(options.rounds.unwrap_or(10)).await?)
+        }
         Bench::Idle(options) => (options.clone(), idle::run(options.rounds.unwrap_or(1)).await?),
         Bench::Failover(options) => {
             let rounds = options.common.rounds.unwrap_or(50);

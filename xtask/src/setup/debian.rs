@@ -116,6 +116,20 @@ const PACKAGES: &[Package] = &[
     },
     program("pebble", Purpose::Test, "pebble"),
     program("knot", Purpose::Test, "knotd"),
+    program("bird2", Purpose::Test, "bird"),
+    program("unbound", Purpose::Test, "unbound"),
+    program("bind9-dnsutils", Purpose::Test, "dig"),
+    Package {
+        name: "libmaxmind-db-writer-perl",
+        purpose: Purpose::Test,
+        probe: Probe::File("/var/lib/dpkg/info/libmaxmind-db-writer-perl.list"),
+    },
+    program("dnsperf", Purpose::Bench, "dnsperf"),
+    Package {
+        name: "knot-module-geoip",
+        purpose: Purpose::Bench,
+        probe: Probe::File("/var/lib/dpkg/info/knot-module-geoip.list"),
+    },
     // The proxy without its service.
     program("tinyproxy-bin", Purpose::Test, "tinyproxy"),
     program("dpkg-dev", Purpose::Test, "dpkg-shlibdeps"),
@@ -163,6 +177,8 @@ const SERVICES: &[Service] = &[
     Service { package: "postgresql", name: "postgresql", process: "postgres" },
     Service { package: "redis-server", name: "redis-server", process: "redis-server" },
     Service { package: "knot", name: "knot", process: "knotd" },
+    Service { package: "bird2", name: "bird", process: "bird" },
+    Service { package: "unbound", name: "unbound", process: "unbound" },
     Service { package: "prometheus", name: "prometheus", process: "prometheus" },
     // zebra and the others are started by it, and again when they end.
     Service { package: "frr", name: "frr", process: "watchfrr" },

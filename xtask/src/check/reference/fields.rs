@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 /// The kinds in the order of the page: their schema's name, and their heading.
-const KINDS: [(&str, &str); 16] = [
+const KINDS: [(&str, &str); 20] = [
     ("VirtualServer", "Virtual server"),
     ("Pool", "Pool"),
     ("Monitor", "Monitor"),
@@ -21,6 +21,10 @@ const KINDS: [(&str, &str); 16] = [
     ("Script", "Script"),
     ("WafRuleSet", "WAF rule set"),
     ("TrafficGroup", "Traffic group"),
+    ("BgpPeer", "BGP peer"),
+    ("DnsZone", "DNS zone"),
+    ("GlobalSite", "Global site"),
+    ("GlobalName", "Global name"),
     ("Node", "Node"),
     ("User", "User"),
     ("Token", "Token"),

@@ -1,0 +1,58 @@
+// A global name is created in the console, explained, and moved by draining a site. BGP shows its sessions.
+
+import { expect, test } from "@playwright/test";
+
+import { type Api, Appliance, freePort } from "./support/appliance";
+import { expectAccessible } from "./support/axe";
+import { editor, shot, signIn } from "./support/console";
+
+let appliance: Appliance;
+let api: Api;
+
+test.beforeAll(async () => {
+  appliance = await Appliance.start();
+  api = await appliance.setUp();
+});
+
+test.afterAll(async () => {
+  await appliance?.stop();
+});
+
+test("draining a site changes the explained response", async ({ page }) => {
+  const servers = [{ host: "ns.other.test" }];
+  await api.put("dns-zones/gslb", { spec: { domain: "g.test", addresses: ["127.0.0.1"], port: await freePort(), name_servers: servers } });
+  await api.put("global-sites/iad", { spec: {} });
+  await api.put("pools/fra", { spec: { members: [{ address: "192.0.2.80", port: 443 }] } });
+  await api.put("pools/iad", { spec: { members: [{ address: "198.51.100.80", port: 443 }] } });
+  await signIn(page, `${appliance.url}/global-dns`);
+  await page.getByRole("button", { name: "New global site" }).click();
+  const dialog = await editor(page, "New global site");
+  await dialog.getByLabel("Name", { exact: true }).fill("fra");
+  await dialog.getByRole("button", { name: "Create" }).click();
+  await expect(dialog).toBeHidden();
+  const targets = ["fra", "iad"].map((site) => ({ site, pool: site }));
+  await api.put("global-names/www", { spec: { zone: "gslb", domain: "www.g.test", targets } });
+
+  await page.goto(`${appliance.url}/global-dns`);
+  const explanation = page.getByRole("region", { name: "Explain a response" });
+  await explanation.getByLabel("Resolver or client subnet").fill("203.0.113.0/24");
+  await explanation.getByRole("button", { name: "Explain" }).click();
+  await expect(explanation).toContainText("gets 192.0.2.80 at site fra");
+  const site = page.getByRole("region", { name: "Global sites" }).getByRole("row", { name: /fra/ });
+  await site.getByRole("button", { name: "Drain" }).click();
+  await expect(site).toContainText("Drained");
+  await explanation.getByRole("button", { name: "Explain" }).click();
+  await expect(explanation).toContainText("gets 198.51.100.80 at site iad");
+  await expectAccessible(page);
+  await shot(page, "global-dns");
+});
+
+test("a BGP session that is down is shown with its cause", async ({ page }) => {
+  await api.put("bgp-peers/tor", { spec: { address: "127.0.0.1", port: await freePort(), asn: 65000, local_asn: 65001 } });
+  await signIn(page, `${appliance.url}/ha`);
+  const card = page.getByRole("region", { name: "BGP", exact: true });
+  await expect(card.getByRole("row", { name: /tor/ })).toContainText("Down");
+  await expect(card).toContainText("Connection refused");
+  await expectAccessible(page);
+  await shot(page, "bgp");
+});

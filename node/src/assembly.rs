@@ -158,6 +158,7 @@ impl Node {
         let parts = (&config, &identity, &listeners);
         let routing = traffic
             .as_ref()
+            .zip(ha.as_ref())
             .map(|it| Routing::start(parts, it, predecessor.is_some(), &mut reporting));
         let routing = routing.transpose()?;
         let measuring = traffic.as_ref().and_then(|_| Measuring::open(&config));

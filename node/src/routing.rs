@@ -14,6 +14,7 @@ use anyhow::{Context, Result};
 use arc_swap::ArcSwapOption;
 use ballast_clock::now_ms;
 use ballast_gslb::{Credentials, Gslb, GslbOptions, GslbView};
+use ballast_ha::Ha;
 use ballast_model::bgp::BgpStatus;
 use ballast_raft_store::Identity;
 use tokio::sync::{mpsc, oneshot};
@@ -59,6 +60,7 @@ enum Command {
 struct Task {
     traffic: Arc<Traffic>,
     serving: Arc<Serving>,
+    ha: Ha,
     announcer: Announcer,
     gslb: Gslb,
     bgp: Arc<ArcSwapOption<BgpStatus>>,
@@ -72,7 +74,7 @@ impl Routing {
     /// Starts the task in `tasks`. A successor waits for [`Self::adopt`].
     pub(crate) fn start(
         (config, identity, listeners): (&NodeConfig, &Identity, &Listeners),
-        traffic: &Arc<Traffic>,
+        (traffic, ha): (&Arc<Traffic>, &Ha),
         is_successor: bool,
         tasks: &mut TaskGroup,
     ) -> Result<Self> {
@@ -91,6 +93,7 @@ impl Routing {
             announcer: Announcer::new(Arc::clone(traffic), identity),
             gslb: Gslb::new(options, Arc::<Serving>::clone(&serving), is_successor),
             serving,
+            ha: ha.clone(),
             bgp: Arc::default(),
             awaits_predecessor: is_successor,
             withdrawal: None,
@@ -158,6 +161,7 @@ impl Task {
                         if handover.has_started() {
                             self.serving.assume_ready();
                         }
+                        self.gslb.assume_drained(&handover.drained_sites);
                         self.announcer.adopt(handover, &mut sockets);
                         self.gslb.inherit(sockets);
                     }
@@ -169,7 +173,8 @@ impl Task {
                         self.serving.end_takeover();
                     }
                     Command::HandOver(reply) => {
-                        let (handover, mut sockets) = self.announcer.hand_over().await;
+                        let (mut handover, mut sockets) = self.announcer.hand_over().await;
+                        handover.drained_sites = self.gslb.drained_sites();
                         sockets.extend(self.gslb.hand_over());
                         // An error means that the upgrade has stopped waiting.
                         let _late = reply.send((handover, sockets));
@@ -194,7 +199,7 @@ impl Task {
         let pools = Arc::clone(&self.traffic.plane.pools().borrow());
         self.gslb.update(config, &pools, self.serving.is_ready(), now_ms());
         if !self.awaits_predecessor {
-            self.announcer.update(&snapshot, &self.serving, &self.gslb).await;
+            self.announcer.update(&snapshot, &self.serving, &self.gslb, self.ha.is_stale()).await;
             self.bgp.store(self.announcer.status().map(Arc::new));
         }
         if let Some(done) = self.withdrawal.take_if(|_| self.announcer.is_silent()) {

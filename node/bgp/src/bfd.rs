@@ -122,6 +122,7 @@ impl Session {
     /// Tells the router that the session ends on purpose, so that it does not take this for a failure (RFC 5882 §3.2).
     pub fn shut_down(&mut self) {
         self.enter(BfdState::AdminDown, ADMINISTRATIVELY_DOWN);
+        self.sent_at_us = None;
     }
 
     /// Restarts the detection time, in a process that has just taken over the session.

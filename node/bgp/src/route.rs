@@ -46,6 +46,7 @@ pub struct Route {
     is_damped: bool,
     hold_down_until_ms: Option<u64>,
     withdrawal_count: u64,
+    is_stale: bool,
 }
 
 impl Route {
@@ -59,7 +60,13 @@ impl Route {
             is_damped: false,
             hold_down_until_ms: None,
             withdrawal_count: 0,
+            is_stale: false,
         }
+    }
+
+    /// While the node's configuration is out of date, updates leave the route least preferred.
+    pub fn set_stale(&mut self, is_stale: bool) {
+        self.is_stale = is_stale;
     }
 
     /// Advances the state. `obstacle` is why the node cannot serve the address now.
@@ -82,6 +89,7 @@ impl Route {
             _ if self.is_held_down(bgp, now_ms) => {
                 (RouteState::Withdrawn, Some(RouteReason::HoldDown))
             }
+            (None, Availability::Available) if self.is_stale => (RouteState::Draining, None),
             (None, Availability::Available) => (RouteState::Announced, None),
             (None, Availability::Maintenance) => {
                 (RouteState::Draining, Some(RouteReason::Maintenance))

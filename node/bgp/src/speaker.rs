@@ -19,7 +19,7 @@ mod socket;
 
 use detector::{Detector, Thread};
 
-/// The settings of a peer. Changing any of them restarts its session.
+/// The settings of a peer.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerSettings {
     /// The router.
@@ -58,7 +58,8 @@ pub struct Speaker {
 }
 
 struct Peer {
-    settings: PeerSettings,
+    /// Each connection reads them when it opens.
+    settings: watch::Sender<PeerSettings>,
     routes: watch::Sender<Routes>,
     status: watch::Receiver<BgpSessionStatus>,
     /// The number of BFD failures, by which the connection learns of a new one.
@@ -87,7 +88,7 @@ impl Speaker {
         wanted: BTreeMap<String, (PeerSettings, Option<BfdSettings>)>,
     ) {
         let is_obsolete = |name: &String, peer: &mut Peer| {
-            wanted.get(name).is_none_or(|it| it.0 != peer.settings)
+            wanted.get(name).is_none_or(|it| peer.needs_restart(&it.0))
         };
         let obsolete: Vec<_> = self.peers.extract_if(.., is_obsolete).collect();
         for (_, peer) in obsolete {
@@ -97,17 +98,15 @@ impl Speaker {
             let peer = self
                 .peers
                 .entry(name.clone())
-                .or_insert_with(|| Peer::start(name, settings, Routes::new(), None));
+                .or_insert_with(|| Peer::start(name, settings.clone(), Routes::new(), None));
+            peer.settings.send_replace(settings.clone());
             if let Some(old) = peer.detector.take_if(|it| bfd.is_none_or(|bfd| !it.configure(bfd)))
             {
                 old.finish(End::ShutDown).await;
             }
             if let (Some(bfd), None) = (bfd, &peer.detector) {
-                peer.detector = self.bfd_thread.start(
-                    &peer.settings,
-                    detector::Saved::new(bfd),
-                    &peer.failures,
-                );
+                peer.detector =
+                    self.bfd_thread.start(&settings, detector::Saved::new(bfd), &peer.failures);
             }
         }
     }
@@ -133,7 +132,7 @@ impl Speaker {
     pub async fn hand_over(&mut self) -> Vec<(Handover, OwnedFd)> {
         let mut handovers = Vec::new();
         for (name, mut peer) in std::mem::take(&mut self.peers) {
-            let (settings, routes) = (peer.settings.clone(), peer.routes.borrow().clone());
+            let (settings, routes) = (peer.settings.borrow().clone(), peer.routes.borrow().clone());
             let (since_ms, detector) = (peer.status.borrow().since_ms, peer.detector.take());
             let established = peer.finish(End::HandOver).await;
             let bfd = match detector {
@@ -155,9 +154,9 @@ impl Speaker {
     pub fn adopt(&mut self, handover: Handover, socket: OwnedFd) {
         let Handover { name, settings, since_ms, routes, session, bfd } = handover;
         let inherited = connection::Inherited { socket, session, since_ms };
-        let mut peer = Peer::start(name.clone(), settings, routes, Some(inherited));
+        let mut peer = Peer::start(name.clone(), settings.clone(), routes, Some(inherited));
         peer.detector =
-            bfd.and_then(|saved| self.bfd_thread.start(&peer.settings, saved, &peer.failures));
+            bfd.and_then(|saved| self.bfd_thread.start(&settings, saved, &peer.failures));
         self.peers.insert(name, peer);
     }
 }
@@ -182,8 +181,9 @@ impl Peer {
         let (publish, status) = watch::channel(status);
         let (routes, failures, (end, ended)) =
             (watch::Sender::new(routes), watch::Sender::new(0), oneshot::channel());
+        let settings = watch::Sender::new(settings);
         let task = connection::Task {
-            settings: settings.clone(),
+            settings: settings.subscribe(),
             routes: routes.subscribe(),
             failures: failures.subscribe(),
             status: publish,
@@ -198,6 +198,18 @@ impl Peer {
             end,
             task: tokio::spawn(task.run(inherited)),
         }
+    }
+
+    /// All nodes would restart their sessions at once, so an established one continues if it can.
+    fn needs_restart(&self, new: &PeerSettings) -> bool {
+        let (mut old, status) = (self.settings.borrow().clone(), self.status.borrow());
+        if status.state == BgpState::Established {
+            (old.hold_time_s, old.router_id) = (new.hold_time_s, new.router_id);
+            if status.local_address.is_some_and(|it| new.source_addresses.contains(&it)) {
+                old.source_addresses.clone_from(&new.source_addresses);
+            }
+        }
+        old != *new
     }
 
     async fn finish(self, end: End) -> Option<(OwnedFd, session::Saved)> {

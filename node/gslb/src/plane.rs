@@ -23,6 +23,8 @@ use crate::listen::{Inherited, Listener};
 
 /// More threads than this gain little on one socket.
 const THREAD_MAX_COUNT: usize = 4;
+/// Reports from before the node was ready call its own site down. They are replaced within this time.
+const WARM_UP: Duration = Duration::from_secs(1);
 const WINDOW: Duration = Duration::from_secs(60);
 
 /// What global load balancing is started with.
@@ -53,6 +55,7 @@ pub struct Gslb {
     inherited: Option<Inherited>,
     /// Set once the health of all sites has been known, so that the first responses are not guesses.
     is_warm: bool,
+    ready_since: Option<Instant>,
     window_started: Instant,
 }
 
@@ -84,6 +87,7 @@ impl Gslb {
             listeners: BTreeMap::new(),
             inherited: (!is_successor).then(Inherited::default),
             is_warm: false,
+            ready_since: None,
             window_started: Instant::now(),
         }
     }
@@ -122,11 +126,16 @@ impl Gslb {
                 let site = sites.get(&target.site).unwrap_or(&unknown);
                 TargetHealth::of(target, site, pools.get(&target.pool).map(AsRef::as_ref), now_ms)
             });
-            name.health.store(Arc::new(targets.collect()));
+            let before = name.health.swap(Arc::new(targets.collect()));
+            if self.is_warm {
+                log_changes(name, &before);
+            }
             name.targets.iter().filter(|_| is_new_window).for_each(|it| it.responses.rotate());
         }
         self.view.catalog.store(catalog);
-        self.is_warm |= is_ready && sites.values().all(|it| it.status.link != SiteLink::Connecting);
+        self.ready_since = self.ready_since.or(is_ready.then(Instant::now));
+        self.is_warm |= self.ready_since.is_some_and(|it| it.elapsed() >= WARM_UP)
+            && sites.values().all(|it| it.status.link != SiteLink::Connecting);
         let (link_error, listener_errors) = (self.accept_sites().err(), self.listen());
         if let Some((site, error)) =
             link_error.and_then(|(name, error)| Some((sites.get_mut(&name)?, error)))
@@ -144,6 +153,20 @@ impl Gslb {
     pub fn inherit(&mut self, sockets: Vec<OwnedFd>) {
         self.is_warm |= !sockets.is_empty();
         self.inherited = Some(Inherited(sockets.into_iter().map(Into::into).collect()));
+    }
+
+    /// The sites whose last report was that they are drained.
+    pub fn drained_sites(&self) -> Vec<String> {
+        self.links
+            .iter()
+            .filter(|(_, link)| link.was_drained)
+            .map(|(name, _)| name.clone())
+            .collect()
+    }
+
+    /// Takes the previous process's [`Self::drained_sites`]. They hold until the sites report again.
+    pub fn assume_drained(&mut self, sites: &[String]) {
+        self.links.iter_mut().for_each(|(name, link)| link.was_drained |= sites.contains(name));
     }
 
     /// The listening sockets, for the next process. This one keeps responding to DNS queries until it is dropped.
@@ -281,6 +304,16 @@ impl Gslb {
             }
         }
         errors
+    }
+}
+
+fn log_changes(name: &GlobalName, before: &[TargetHealth]) {
+    let (health, targets) = (name.health.load(), &name.resource.spec.targets);
+    for ((old, new), target) in before.iter().zip(health.iter()).zip(targets) {
+        if old.state != new.state {
+            let (name, site, state) = (&name.resource.name, &target.site, new.state.as_str());
+            tracing::info!(name, site, state, "the state of a global name's site changed");
+        }
     }
 }
 

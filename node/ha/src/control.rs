@@ -169,8 +169,7 @@ pub(crate) fn judge_all(inner: &Inner) {
     let active = published.groups.iter().filter(|group| group.view.state == State::Active);
     let mut observed = Observed {
         held_down: next.held_down.clone(),
-        is_behind: inner.store_failure.load().is_some()
-            || inner.attached.load().as_ref().is_some_and(|it| it.store.missing_index().is_some())
+        is_behind: inner.is_stale()
             || inner.caught_up.get().is_none_or(|index| snapshot.index < *index),
         data_plane: inner.view.forwarding(),
         contact: inner.contact(),
@@ -372,6 +371,10 @@ impl Inner {
             Some(_) if self.hears_any_node() => Contact::There,
             Some(_) => Contact::Lost,
         }
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.contact() == Contact::Lost
     }
 
     /// A reason for programs, about a group on this node.

@@ -317,6 +317,11 @@ impl Ha {
         }
     }
 
+    /// Whether the node is missing configuration changes, cannot store them, or is cut off from all other nodes.
+    pub fn is_stale(&self) -> bool {
+        self.0.is_stale() || self.0.is_cut_off()
+    }
+
     /// The index of the configuration that is carried out.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.0.applied.subscribe()
@@ -392,6 +397,11 @@ fn is_live(is_successor: bool) -> CancellationToken {
 }
 
 impl Inner {
+    fn is_stale(&self) -> bool {
+        self.store_failure.load().is_some()
+            || self.attached.load().as_ref().is_some_and(|it| it.store.missing_index().is_some())
+    }
+
     /// Tells the thread. A full channel means that it does not run, which status shows; it is told
     /// everything again once it does.
     fn command(&self, command: Command) {

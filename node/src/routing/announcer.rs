@@ -1,6 +1,6 @@
 //! Decides which addresses this node announces to which BGP peers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -27,6 +27,8 @@ use crate::traffic::Traffic;
 const QUIESCE_LIMIT: Duration = Duration::from_secs(1);
 /// How long connections keep being closed after each response, while routers converge.
 const QUIET_TIME: Duration = Duration::from_secs(10);
+/// Longer than an election or an upgrade, which must not move traffic.
+const STALE_LIMIT: Duration = Duration::from_secs(5);
 /// That of the VRRP thread.
 const REALTIME_PRIORITY: i32 = 10;
 
@@ -43,6 +45,7 @@ pub(super) struct Announcer {
     routes: BTreeMap<IpAddr, Route>,
     quiet: Option<(Instant, Quiet)>,
     was_available: bool,
+    stale_since: Option<Instant>,
 }
 
 /// The sessions and routes, for the next process.
@@ -50,6 +53,8 @@ pub(super) struct Announcer {
 pub(crate) struct Handover {
     sessions: Vec<ballast_bgp::Handover>,
     routes: BTreeMap<IpAddr, Route>,
+    /// The global sites that have last reported a drain.
+    pub(super) drained_sites: Vec<String>,
 }
 
 /// An address of a BGP traffic group, and what uses it.
@@ -86,26 +91,43 @@ impl Announcer {
             routes: BTreeMap::new(),
             quiet: None,
             was_available: true,
+            stale_since: None,
         }
     }
 
-    pub(super) async fn update(&mut self, snapshot: &Snapshot, serving: &Serving, gslb: &Gslb) {
+    pub(super) async fn update(
+        &mut self,
+        snapshot: &Snapshot,
+        serving: &Serving,
+        gslb: &Gslb,
+        is_stale: bool,
+    ) {
         let config = &snapshot.state.config;
         if self.index.replace(snapshot.index) != Some(snapshot.index) {
             self.configure(config).await;
         }
         let is_vrrp = |address| config.vrrp_groups().any(|it| it.spec.has_address(address));
-        self.loopback.update(self.addresses.keys().copied().collect(), is_vrrp).await;
+        // On the loopback interface, a router's address would cut the node off from that router.
+        let is_router = |ip: &IpAddr| config.bgp_peers.iter().any(|it| it.spec.address == *ip);
+        let wanted = self.addresses.keys().filter(|ip| !is_router(ip));
+        self.loopback.update(wanted.copied().collect(), is_vrrp).await;
         let availability = serving.availability();
         self.quiesce(availability == Availability::Available).await;
         let now_ms = now_ms();
+        self.stale_since = is_stale.then(|| self.stale_since.unwrap_or_else(Instant::now));
+        let is_stale_for_long = self.stale_since.is_some_and(|it| it.elapsed() >= STALE_LIMIT);
         // During an upgrade, the routes stay as the previous process has left them.
         for (ip, address) in self.addresses.iter().filter(|_| !serving.is_taking_over()) {
-            let obstacle = self.loopback.obstacle(*ip).or_else(|| serving.obstacle());
+            let obstacle = is_router(ip).then_some(RouteReason::AddressFailed);
+            let obstacle =
+                obstacle.or_else(|| self.loopback.obstacle(*ip).or_else(|| serving.obstacle()));
             let obstacle =
                 obstacle.or_else(|| address.obstacle(serving, gslb.listens_on(*ip), &self.traffic));
             let route = self.routes.entry(*ip).or_insert_with(|| Route::new(now_ms));
             let before = route.state();
+            if !is_stale || is_stale_for_long {
+                route.set_stale(is_stale);
+            }
             route.update(obstacle, availability, &address.bgp, now_ms);
             if route.state() != before {
                 let (state, reason) =
@@ -147,7 +169,10 @@ impl Announcer {
 
     pub(super) async fn hand_over(&mut self) -> (Handover, Vec<OwnedFd>) {
         let (sessions, sockets) = self.speaker.hand_over().await.into_iter().unzip();
-        (Handover { sessions, routes: std::mem::take(&mut self.routes) }, sockets)
+        (
+            Handover { sessions, routes: std::mem::take(&mut self.routes), ..Handover::default() },
+            sockets,
+        )
     }
 
     /// Takes the sessions' sockets from the front of `sockets`.
@@ -244,7 +269,7 @@ impl Address {
 
 /// The addresses that this node is to announce while it is healthy.
 fn addresses(config: &Config, node: &str) -> BTreeMap<IpAddr, Address> {
-    let mut addresses = BTreeMap::new();
+    let mut addresses = BTreeMap::<IpAddr, Address>::new();
     for group in
         config.traffic_groups.iter().filter(|it| it.spec.enabled && it.spec.may_run_on(node))
     {
@@ -264,21 +289,20 @@ fn addresses(config: &Config, node: &str) -> BTreeMap<IpAddr, Address> {
     if addresses.is_empty() {
         return addresses;
     }
-    let all: BTreeSet<_> = addresses.keys().copied().collect();
-    for server in config.virtual_servers.iter().filter(|it| it.spec.enabled) {
-        for listened in &server.spec.addresses {
-            let covered = all.iter().filter(|it| it.is_ipv4() == listened.is_ipv4());
-            let covered: Vec<_> =
-                if listened.is_unspecified() { covered.collect() } else { vec![listened] };
-            for ip in covered {
-                addresses
-                    .entry(*ip)
-                    .and_modify(|it: &mut Address| it.virtual_servers.push(server.name.clone()));
-            }
+    let servers = || config.virtual_servers.iter().filter(|it| it.spec.enabled);
+    for server in servers() {
+        for ip in &server.spec.addresses {
+            addresses.entry(*ip).and_modify(|it| it.virtual_servers.push(server.name.clone()));
         }
         for source in &server.spec.packet_settings().source_addresses {
             addresses.entry(*source).and_modify(|it| it.is_snat_source = true);
         }
+    }
+    // A healthy wildcard listener must not keep an address announced whose own virtual servers are down.
+    for (ip, address) in addresses.iter_mut().filter(|it| it.1.virtual_servers.is_empty()) {
+        let covers = |it: &IpAddr| it.is_unspecified() && it.is_ipv4() == ip.is_ipv4();
+        let wildcards = servers().filter(|it| it.spec.addresses.iter().any(covers));
+        address.virtual_servers = wildcards.map(|it| it.name.clone()).collect();
     }
     addresses
 }

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use ballast_clock::now_ms;
 use ballast_gslb::LocalNode;
 use ballast_ha::{Forwarding, TrafficView};
-use ballast_model::Availability;
 use ballast_model::bgp::RouteReason;
 use ballast_model::status::ServedBy;
+use ballast_model::{Action, Availability, Config, Kind, Spec, VirtualServerSpec};
 
 use crate::ha::View;
 use crate::traffic::Traffic;
@@ -134,7 +134,8 @@ impl Serving {
         if !spec.enabled || state.not_listening.contains(name) {
             return Some(ServerState::Down);
         }
-        let names = state.pools.entry(name.to_owned()).or_insert_with(|| config.pools_behind(spec));
+        let names =
+            state.pools.entry(name.to_owned()).or_insert_with(|| serving_pools(config, spec));
         let (pools, now_ms) = (Arc::clone(&self.traffic.plane.pools().borrow()), now_ms());
         let has_member =
             |name: &String| pools.get(name).is_some_and(|pool| pool.why_unserved(now_ms).is_none());
@@ -150,6 +151,31 @@ impl Serving {
     }
 }
 
+/// The pools that respond to a virtual server's clients. Mirrors, authentication services and shares of 0 do not.
+fn serving_pools(config: &Config, server: &VirtualServerSpec) -> BTreeSet<String> {
+    let policies = || server.policies.iter().filter_map(|name| config.policies.get(name));
+    let mut direct = BTreeSet::from([&server.pool]);
+    for rule in policies().flat_map(|it| &it.spec.rules) {
+        match &rule.action {
+            Action::Pool(name) => _ = direct.insert(name),
+            Action::Split(split) => {
+                direct.extend(split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool));
+            }
+            _ => {}
+        }
+    }
+    // What is left after this is the direct pools and those of scripts.
+    let mut pools = config.pools_behind(server);
+    let named = policies()
+        .flat_map(|it| it.spec.references())
+        .chain(server.references())
+        .map(|it| it.target);
+    for pool in named.filter(|it| it.kind == Kind::Pool && !direct.contains(&it.name)) {
+        pools.remove(&pool.name);
+    }
+    pools
+}
+
 impl LocalNode for Serving {
     fn serves(&self, virtual_server: &str) -> Option<bool> {
         let is_up = self.server(virtual_server)? != ServerState::Down;
@@ -162,5 +188,36 @@ impl LocalNode for Serving {
 
     fn sample_rtts(&self, is_wanted: bool) -> Vec<(IpAddr, u32)> {
         self.traffic.plane.sample_rtts(is_wanted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ballast_model::{AnyDraft, Edit};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn mirrors_and_shares_of_zero_do_not_serve_clients() {
+        let shares = json!([{ "pool": "web", "percent": 100 }, { "pool": "old", "percent": 0 }]);
+        let rules = json!([{ "name": "copy", "mirror": { "pool": "shadow" }, "action": { "split": { "pools": shares } } }]);
+        let server = json!({ "protocol": "http", "addresses": ["127.0.0.1"], "ports": [80], "pool": "web", "policies": ["p"] });
+        let edits = [
+            (Kind::Pool, "web", json!({})),
+            (Kind::Pool, "shadow", json!({})),
+            (Kind::Pool, "old", json!({})),
+            (Kind::Policy, "p", json!({ "rules": rules })),
+            (Kind::VirtualServer, "v", server),
+        ]
+        .map(|(kind, name, spec)| {
+            Edit::put(
+                AnyDraft::from_value(kind, json!({ "name": name, "spec": spec })).unwrap(),
+                name,
+            )
+        });
+        let config = Config::default().edited(&edits, 1, 1).unwrap();
+        let pools = serving_pools(&config, &config.virtual_servers.get("v").unwrap().spec);
+        assert_eq!(pools, BTreeSet::from(["web".to_owned()]));
     }
 }

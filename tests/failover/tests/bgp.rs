@@ -136,6 +136,16 @@ async fn bird_gets_the_routes_of_healthy_nodes_without_flapping() -> Result<()> 
     upgrade_keeps_the_routes(&mut world, &router).await?;
 
     let (cluster, wait) = (&world.cluster, WriteOptions::new().wait_applied());
+    let since_ms = async || {
+        anyhow::Ok(
+            cluster.client().node_status().await?.bgp.context("no BGP")?.sessions[0].since_ms,
+        )
+    };
+    let established_ms = since_ms().await?;
+    cluster
+        .client()
+        .patch::<BgpPeerSpec>("v4", &json!({ "spec": { "hold_time_s": 3_000 } }), &wait)
+        .await?;
     let withdrawals = async || {
         let route = cluster.client().node_status().await.ok()?.bgp?.routes.into_iter().next()?;
         Some((route.reason?, route.withdrawals_total))
@@ -154,6 +164,7 @@ async fn bird_gets_the_routes_of_healthy_nodes_without_flapping() -> Result<()> 
         }
     }
     wait_for_problem(cluster, "bgp_address_unannounced", "flap damping").await?;
+    ensure!(since_ms().await? == established_ms, "a new hold time has restarted the session");
     let shown = cluster.ctl().run(["bgp", "status"]).await?;
     ensure!(shown.contains("established") && shown.contains("s left"), "{shown}");
     let patch = json!({ "spec": { "bgp": { "hold_down_s": 0 } } });

@@ -32,7 +32,7 @@ pub(super) struct Inherited {
 }
 
 pub(super) struct Task {
-    pub(super) settings: PeerSettings,
+    pub(super) settings: watch::Receiver<PeerSettings>,
     pub(super) routes: watch::Receiver<Routes>,
     pub(super) failures: watch::Receiver<u64>,
     pub(super) status: watch::Sender<BgpSessionStatus>,
@@ -51,9 +51,10 @@ impl Task {
                 Some(inherited) => Self::resume(inherited),
                 None => {
                     self.status.send_modify(|it| it.state = BgpState::Connect);
+                    let settings = self.settings.borrow().clone();
                     // Cancel-safe: a connection that is dropped has no session yet.
                     tokio::select! {
-                        opened = open(&self.settings) => opened,
+                        opened = open(&settings) => opened,
                         _ = &mut self.end => return None,
                     }
                 }

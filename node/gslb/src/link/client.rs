@@ -44,7 +44,7 @@ pub(crate) struct Link {
     rtts: SharedRtts,
     started: Instant,
     /// A drain outlasts the link, so that shutting a drained site down cannot bring it clients.
-    was_drained: bool,
+    pub(crate) was_drained: bool,
     _tasks: JoinSet<()>,
 }
 

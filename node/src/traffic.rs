@@ -101,7 +101,7 @@ impl Traffic {
         identity: &Identity,
         inheritance: Inheritance,
     ) -> Result<Self> {
-        let geoip = geoip::NodeGeoip::open(&config.geoip_databases)?;
+        let geoip = geoip::NodeGeoip::open(&config.geoip_databases, inheritance.is_held)?;
         // By the node's number nodes don't probe in step.
         let (keys, seed) = (identity.keys(), identity.node_id());
         let is_successor = inheritance.is_held;

@@ -3,6 +3,7 @@
 //! Invariant: every route says what becomes of a request by such an account ([`Limited`]); one that says nothing is
 //! refused. What they read comes from [`seen`], and every edit goes by [`check_command`] before it is proposed.
 
+mod domains;
 pub(crate) mod history;
 mod listeners;
 mod made;
@@ -124,6 +125,7 @@ pub(crate) fn check_command(
         check(scope, &before.config, body, after)?;
         if let Some(after) = after {
             listeners::check(scope, before, body.edits(), after)?;
+            domains::check(scope, &before.config, body.edits(), after)?;
             unconfirmed::check_room(before, body)?;
             unconfirmed::check_deletions(before, body.edits())?;
         }

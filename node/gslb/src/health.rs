@@ -1,5 +1,6 @@
 //! Combines a site's own reports with this node's probes of it.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -42,8 +43,11 @@ impl TargetHealth {
         now_ms: u64,
     ) -> Self {
         let members = || pool.into_iter().flat_map(Pool::members).filter(|it| it.socket.is_none());
-        let up = members().filter(|it| it.state.admin.takes_new() && it.state.is_available(now_ms));
-        let addresses = distinct(up.map(|it| it.address.ip()));
+        let up = members().filter(|it| {
+            it.weight > 0 && it.state.admin.takes_new() && it.state.is_available(now_ms)
+        });
+        let min_count = pool.and_then(|it| it.spec().priority_min_members);
+        let addresses = preferred(up.map(|it| (it.priority, it.address.ip())).collect(), min_count);
         let is_monitored = pool.is_some_and(|it| !it.spec().monitors.is_empty());
         Self {
             state: state(target, site, !addresses.is_empty(), is_monitored),
@@ -85,6 +89,14 @@ fn state(
     }
 }
 
+/// The addresses of the highest priorities, down to the one that completes `min_count` members.
+fn preferred(mut members: Vec<(u32, IpAddr)>, min_count: Option<u32>) -> Vec<IpAddr> {
+    members.sort_by_key(|it| Reverse(it.0));
+    let last = min_count.and_then(|count| members.get((count as usize).checked_sub(1)?));
+    let lowest = last.map_or(0, |it| it.0);
+    distinct(members.into_iter().filter(|it| it.0 >= lowest).map(|it| it.1))
+}
+
 /// Up to a response's worth of each address family.
 fn distinct(addresses: impl Iterator<Item = IpAddr>) -> Vec<IpAddr> {
     let (mut list, mut counts) = (Vec::new(), [0; 2]);
@@ -96,4 +108,18 @@ fn distinct(addresses: impl Iterator<Item = IpAddr>) -> Vec<IpAddr> {
         }
     }
     list
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backup_members_are_returned_only_while_too_few_others_are_up() {
+        let [backup, primary] = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
+        let members = || vec![(0, backup), (10, primary)];
+        assert_eq!(preferred(members(), Some(1)), [primary]);
+        assert_eq!(preferred(members(), Some(2)), [primary, backup]);
+        assert_eq!(preferred(vec![(0, backup)], Some(1)), [backup]);
+    }
 }

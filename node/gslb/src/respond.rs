@@ -244,7 +244,7 @@ fn encode(request: &Message, mut response: Response<'_>, is_udp: bool, output: &
         if let Some(subnet) = client_subnet(request)
             .filter(|_| !matches!(code, ResponseCode::BADVERS | ResponseCode::FormErr))
         {
-            let scope = if response.is_client_specific { subnet.source_prefix() } else { 0 };
+            let scope = if response.is_client_specific { scope(subnet) } else { 0 };
             edns.options_mut().insert(EdnsOption::Subnet(ClientSubnet::new(
                 subnet.addr(),
                 subnet.source_prefix(),
@@ -281,6 +281,14 @@ fn encode(request: &Message, mut response: Response<'_>, is_udp: bool, output: &
 
 fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Relaxed);
+}
+
+/// RFC 7871 §7.2.1. Only the first address of a short prefix was looked up, so the response must not be cached for all of it.
+fn scope(subnet: &ClientSubnet) -> u8 {
+    match subnet.source_prefix() {
+        0 => 0,
+        prefix => prefix.max(if subnet.addr().is_ipv4() { 24 } else { 48 }),
+    }
 }
 
 #[cfg(test)]

@@ -128,9 +128,7 @@ impl<'a> Selection<'a> {
 
     /// The healthy targets, best first, with their shares.
     fn candidates(&self) -> Candidates {
-        let usable = self.health.iter().enumerate().filter(|(_, health)| {
-            health.state.is_healthy() && health.addresses.iter().any(|it| it.is_ipv6() == self.ipv6)
-        });
+        let usable = self.health.iter().enumerate().filter(|(_, health)| health.state.is_healthy());
         let mut candidates: Candidates =
             usable.map(|(at, health)| self.candidate(at, health)).collect();
         // Overload is no reason to use a drained site, or one with weight 0.
@@ -143,6 +141,13 @@ impl<'a> Selection<'a> {
             candidates.iter_mut().for_each(|it| it.weight = 1.0);
         }
         candidates.sort_by_key(|it| it.rank);
+        // Clients prefer IPv6, so the addresses of a standby would take them from a better site that has none.
+        let has_family = |it: &Candidate| {
+            self.health[it.target].addresses.iter().any(|address| address.is_ipv6() == self.ipv6)
+        };
+        let mut best = candidates.iter().take_while(|it| it.rank == candidates[0].rank);
+        let is_offered = !self.ipv6 || best.any(has_family);
+        candidates.retain(|it| is_offered && has_family(it));
         distribute(&mut candidates);
         explore(&mut candidates);
         candidates

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
+use ballast_geoip::Geoip;
 use clap::Subcommand;
 
 use crate::config::{EXAMPLE, NodeConfig};
@@ -24,6 +25,7 @@ pub(crate) fn run(command: &Command) -> Result<()> {
     match command {
         Command::Check { config } => {
             let read = NodeConfig::read(config)?;
+            Geoip::open(&read.geoip_databases).context("cannot load geoip.databases")?;
             println!(
                 "{} is valid: {} node {:?}, {} worker threads",
                 config.display(),

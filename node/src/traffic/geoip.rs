@@ -6,18 +6,27 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anyhow::{Context, Result};
 use arc_swap::ArcSwapOption;
 use ballast_geoip::{Geoip, RegionResolver};
-use ballast_model::Snapshot;
+use ballast_model::{Kind, ResourceRef, Snapshot};
 
 pub(crate) struct NodeGeoip {
     pub(crate) databases: Arc<Geoip>,
     resolver: Arc<Mutex<RegionResolver>>,
-    /// A region that the databases cannot resolve.
+    /// A region that controls access, and that the databases cannot resolve.
     unresolved: ArcSwapOption<String>,
 }
 
 impl NodeGeoip {
-    pub(crate) fn open(paths: &[PathBuf]) -> Result<Self> {
-        let databases = Arc::new(Geoip::open(paths).context("cannot load geoip.databases")?);
+    /// A damaged file fails a reload, because the old process keeps its data. At a cold start it is only skipped.
+    pub(crate) fn open(paths: &[PathBuf], is_successor: bool) -> Result<Self> {
+        let opened = Geoip::open(paths).or_else(|error| {
+            if is_successor {
+                return Err(error);
+            }
+            tracing::error!(%error, "cannot load geoip.databases; continuing with the readable files");
+            let readable = paths.iter().filter(|it| Geoip::open(std::slice::from_ref(it)).is_ok());
+            Geoip::open(&readable.cloned().collect::<Vec<_>>())
+        });
+        let databases = Arc::new(opened.context("cannot load geoip.databases")?);
         let resolver = Arc::new(Mutex::new(RegionResolver::new(Arc::clone(&databases))));
         Ok(Self { databases, resolver, unresolved: ArcSwapOption::empty() })
     }
@@ -26,7 +35,13 @@ impl NodeGeoip {
     pub(super) async fn resolve(&self, snapshot: &Arc<Snapshot>) -> Arc<Snapshot> {
         let (regions, databases) =
             (snapshot.state.config.regions.clone(), self.databases.databases());
-        let unresolved = regions.iter().find(|it| !it.spec.is_resolved_by(&databases));
+        let controls_access = |name: &String| {
+            let region = ResourceRef { kind: Kind::Region, name: name.clone() };
+            snapshot.state.config.referrers(&region).iter().any(|it| it.kind != Kind::GlobalName)
+        };
+        let unresolved = regions
+            .iter()
+            .find(|it| !it.spec.is_resolved_by(&databases) && controls_access(&it.name));
         self.unresolved.store(unresolved.map(|it| Arc::new(it.name.clone())));
         let mut resolved = Arc::clone(snapshot);
         if regions.iter().any(|it| it.spec.uses_geoip()) {

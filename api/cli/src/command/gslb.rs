@@ -93,10 +93,18 @@ impl Gslb {
                         &write_options(wait),
                     )
                     .await?;
-                let outcome = if drained {
-                    "drained; clients leave as their cached responses expire"
-                } else {
-                    "enabled"
+                let own = client.cluster().await?.ca_fingerprint_sha256;
+                let spec = &written.value.spec;
+                let is_remote = spec.is_cluster() && !spec.ca_fingerprints.contains(&own);
+                let outcome = match (drained, is_remote) {
+                    (true, false) => "drained; clients leave as their cached responses expire",
+                    (false, false) => "enabled",
+                    (true, true) => {
+                        "drained for this cluster's name servers only; to drain it for all, run this in its own cluster"
+                    }
+                    (false, true) => {
+                        "enabled in this cluster; a drain in its own cluster still applies"
+                    }
                 };
                 print_written(output, &written, &format!("global site {site} {outcome}"))
             }

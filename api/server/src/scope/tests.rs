@@ -58,3 +58,26 @@ fn listener_errors_are_replaced_if_they_could_name_a_hidden_resource() {
     assert!(filter.replacement("deleted").is_some());
     assert_eq!(filter.replacement("plain"), None);
 }
+
+#[test]
+fn a_domain_below_another_teams_wildcard_is_refused() {
+    let (scope, config) = teams();
+    let name = |name: &str, team: &str, domain: &str| {
+        let spec =
+            json!({ "zone": "g", "domain": domain, "targets": [{ "site": "a", "pool": team }] });
+        put(Kind::GlobalName, name, team, &spec)
+    };
+    let zone = json!({ "domain": "g.test", "addresses": ["127.0.0.1"], "name_servers": [{ "host": "ns.test" }] });
+    let shared = [
+        put(Kind::DnsZone, "g", "db", &zone),
+        put(Kind::GlobalSite, "a", "db", &json!({})),
+        name("all", "db", "*.app.g.test"),
+    ];
+    let before = config.edited(&shared, 2, 2).unwrap();
+    for (domain, is_allowed) in [("login.app.g.test", false), ("myapp.g.test", true)] {
+        let edits = [name("own", "web", domain)];
+        let after = before.edited(&edits, 3, 3).unwrap();
+        assert_eq!(domains::check(&scope, &before, &edits, &after).is_ok(), is_allowed);
+        assert!(domains::check(&scope, &after, &edits, &after).is_ok(), "it exists already");
+    }
+}

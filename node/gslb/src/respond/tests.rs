@@ -120,6 +120,7 @@ fn the_client_subnet_is_used_and_echoed_with_its_scope() {
     for (catalog, address, prefix, expected, scope) in [
         (&regional, [10, 1, 2, 0], 24, "192.0.2.2", 24),
         (&regional, [11, 1, 2, 0], 24, "192.0.2.1", 24),
+        (&regional, [8, 0, 0, 0], 6, "192.0.2.1", 24),
         (&regional, [0, 0, 0, 0], 0, "192.0.2.1", 0),
         (&plain(&json!({})), [10, 1, 2, 0], 24, "192.0.2.1", 0),
     ] {

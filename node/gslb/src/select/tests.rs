@@ -95,3 +95,15 @@ fn latency_prefers_the_fastest_site_and_explores_unmeasured_ones() {
     measure([Some(30_000), Some(10_000), Some(5_000)]);
     assert_eq!(shares(&catalog, "10.0.0.1").0, [0, 0, 100]);
 }
+
+#[test]
+fn ipv6_clients_are_not_sent_to_a_standby_while_a_better_site_is_up() {
+    let (catalog, client) = (catalog(&json!({}), PLAIN), IpAddr::from([10, 0, 0, 1]));
+    for (first, expected) in [(TargetState::Up, None), (TargetState::PoolDown, Some(1))] {
+        set_health(&catalog, |health| {
+            health[0].state = first;
+            health[1].addresses.push("2001:db8::2".parse().unwrap());
+        });
+        assert_eq!(catalog.names["www"].choose(&catalog.geoip, client, true, 0).target, expected);
+    }
+}

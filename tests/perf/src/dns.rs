@@ -38,15 +38,12 @@ pub(crate) async fn run(rounds: u32) -> Result<Report> {
         (0..NAME_COUNT).map(|number| format!("n{number}.g.test A\n")).collect::<String>(),
     )?;
     let mut cluster = Cluster::one_node(&lab).await?;
-    geoip::load(&mut cluster.nodes[0], std::slice::from_ref(&database)).await?;
+    let pid = geoip::load(&mut cluster.nodes[0], std::slice::from_ref(&database)).await?;
     let node = cluster.nodes[0].host().clone();
     cluster.apply(&configuration(node.ip())).await?;
     let (client, peer) = (lab.host("client", 31)?, lab.host("knot", 32)?);
     let knot = start_knot(&peer, &database)?;
-    let subjects = [
-        ("ballast", &node, cluster.nodes[0].pid().context("the node runs")?),
-        ("knot", &peer, knot.id()),
-    ];
+    let subjects = [("ballast", &node, pid), ("knot", &peer, knot.id())];
     for (name, host, _) in subjects {
         let responds = wait_for("the right response", LIMIT, async || {
             dig(&client, host).await.is_ok_and(|it| it == SITES[1].3)
@@ -176,6 +173,7 @@ async fn turn(
     let before = Usage::of(pid)?;
     let output = String::from_utf8(process::run(dnsperf, LIMIT).await?.stdout)?;
     let cpu_us = Usage::of(pid)?.since(before).cpu_us;
+    ensure!(cpu_us > 0.0, "process {pid} is not the one that responds");
     let number = |label: &str| -> Result<f64> {
         let rest = output.split_once(label).with_context(|| format!("no {label} in {output}"))?.1;
         Ok(rest.split_whitespace().next().unwrap_or_default().parse()?)

@@ -43,7 +43,9 @@ async fn route_removal(software: Software, rounds: u32) -> Result<Vec<f64>> {
     let cluster = Cluster::one_node(&lab).await?;
     let (node, host) = (cluster.nodes[0].host(), lab.host("router", 40)?);
     let router = Router::start(&host, software, &[node.ip().into()], 65_001).await?;
-    let peer = json!({ "address": host.ip(), "asn": Router::ASN, "local_asn": 65_001, "password": Router::PASSWORD, "ttl_security": true, "bfd": {} });
+    // FRR runs multihop BFD with an eBGP neighbor that has TTL security.
+    let bfd = json!({ "multihop": matches!(software, Software::Frr) });
+    let peer = json!({ "address": host.ip(), "asn": Router::ASN, "local_asn": 65_001, "password": Router::PASSWORD, "ttl_security": true, "bfd": bfd });
     let group = json!({ "addresses": [{ "address": VIP }], "bgp": { "withdraw_when": "never" } });
     cluster.apply(&json!({ "bgp_peers": [{ "name": "r", "spec": peer }], "traffic_groups": [{ "name": "g", "spec": group }] })).await?;
     let mut times_ms = Vec::new();

@@ -39,12 +39,12 @@ pub async fn write(path: &Path, records: &Value) -> Result<()> {
     written.map(drop).context("MaxMind::DB::Writer (Debian package libmaxmind-db-writer-perl)")
 }
 
-/// Adds `databases` to a node's configuration file, and reloads the node.
+/// Adds `databases` to a node's configuration file, and reloads the node. Returns the new process ID.
 ///
 /// # Errors
 /// When the reload fails.
-pub async fn load(node: &mut Node, databases: &[PathBuf]) -> Result<()> {
+pub async fn load(node: &mut Node, databases: &[PathBuf]) -> Result<u32> {
     let mut file = OpenOptions::new().append(true).open(node.config())?;
     writeln!(file, "\n[geoip]\ndatabases = {}", serde_json::to_string(databases)?)?;
-    node.upgrade(Duration::from_secs(60)).await.map(drop)
+    node.upgrade(Duration::from_secs(60)).await
 }

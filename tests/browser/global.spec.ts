@@ -1,4 +1,4 @@
-// A global name is created in the console, explained, and moved by draining a site. BGP shows its sessions.
+// A site is created in the console, and a global name is explained and moved by a drain. BGP shows its sessions.
 
 import { expect, test } from "@playwright/test";
 
@@ -28,7 +28,7 @@ test("draining a site changes the explained response", async ({ page }) => {
   await page.getByRole("button", { name: "New global site" }).click();
   const dialog = await editor(page, "New global site");
   await dialog.getByLabel("Name", { exact: true }).fill("fra");
-  await dialog.getByRole("button", { name: "Create" }).click();
+  await dialog.getByRole("button", { name: "Save" }).click();
   await expect(dialog).toBeHidden();
   const targets = ["fra", "iad"].map((site) => ({ site, pool: site }));
   await api.put("global-names/www", { spec: { zone: "gslb", domain: "www.g.test", targets } });
@@ -36,13 +36,17 @@ test("draining a site changes the explained response", async ({ page }) => {
   await page.goto(`${appliance.url}/global-dns`);
   const explanation = page.getByRole("region", { name: "Explain a response" });
   await explanation.getByLabel("Resolver or client subnet").fill("203.0.113.0/24");
-  await explanation.getByRole("button", { name: "Explain" }).click();
-  await expect(explanation).toContainText("gets 192.0.2.80 at site fra");
+  // The responder follows a change a moment after it is stored.
+  const expectExplanation = (text: string) =>
+    expect(async () => {
+      await explanation.getByRole("button", { name: "Explain" }).click();
+      await expect(explanation).toContainText(text, { timeout: 2_000 });
+    }).toPass();
+  await expectExplanation("gets 192.0.2.80 at site fra");
   const site = page.getByRole("region", { name: "Global sites" }).getByRole("row", { name: /fra/ });
   await site.getByRole("button", { name: "Drain" }).click();
   await expect(site).toContainText("Drained");
-  await explanation.getByRole("button", { name: "Explain" }).click();
-  await expect(explanation).toContainText("gets 198.51.100.80 at site iad");
+  await expectExplanation("gets 198.51.100.80 at site iad");
   await expectAccessible(page);
   await shot(page, "global-dns");
 });

@@ -15,7 +15,8 @@ use ballast_tests_cluster::machine::{self, Machine};
 use serde_json::json;
 
 const PLAY_LIMIT: Duration = Duration::from_secs(200);
-const PACK_LIMIT: Duration = Duration::from_secs(60);
+/// Packing the unoptimized programs takes over half a minute of CPU time, which other suites compete for.
+const PACK_LIMIT: Duration = Duration::from_secs(180);
 const PASSWORD: &str = "a long passphrase";
 /// The floating address of the shop.
 const SHOP: &str = "10.77.0.80";

@@ -37,7 +37,7 @@ fn virtual_servers_with_one_fault_are_told_in_one_sentence() {
     };
     let (grave, other) = (
         "virtual servers dns, ntp cannot be reached through lb1: no CAP_BPF",
-        "virtual server shop: served in user space instead of the kernel on lb1, which uses more CPU: no CAP_BPF",
+        "virtual server shop: served in user space instead of the kernel on lb1, which uses more CPU and hides client addresses from members: no CAP_BPF",
     );
     let nodes = [node("lb1", without("no CAP_BPF")), node("lb2", able)];
     assert_eq!(messages(&nodes), [[grave], [other]]);

@@ -8,7 +8,9 @@ use ballast_model::bgp::{BfdState, RouteReason};
 use ballast_model::status::KernelDriver;
 use ballast_model::{BgpPeerSpec, NodeRole, NodeSpec, PlanOptions};
 use ballast_test_support::peers::{Router, Software};
-use ballast_test_support::{Cluster, Lab, Load, LoadOptions, NodeOptions, Origin, wait_for};
+use ballast_test_support::{
+    Cluster, Lab, Load, LoadOptions, NodeOptions, Origin, Segment, wait_for,
+};
 use ballast_tests_failover::{RETURN_LIMIT, World};
 use serde_json::{Value, json};
 
@@ -106,6 +108,17 @@ async fn upgrade_keeps_the_routes(world: &mut World, router: &Router) -> Result<
     Ok(())
 }
 
+/// The router still reaches the node, whose configuration may be out of date.
+async fn isolated_node_is_least_preferred(world: &World, router: &Router) -> Result<()> {
+    let [other, isolated, witness] = [0, 1, 2].map(|index| world.cluster.nodes[index].host());
+    for segment in [Segment::Clients, Segment::Cluster] {
+        world.lab.partition(segment, &[isolated], &[other, witness])?;
+    }
+    router.wait_for_next_hops(VIP, &hops(&world.cluster, [0], false)).await?;
+    world.lab.heal()?;
+    router.wait_for_next_hops(VIP, &hops(&world.cluster, 0..2, false)).await
+}
+
 async fn dead_node_loses_its_routes(world: &mut World, router: &Router) -> Result<()> {
     wait_for_bfd(&world.cluster).await?;
     world.cluster.nodes[1].power_off()?;
@@ -193,6 +206,7 @@ async fn frr_follows_drains_over_ibgp() -> Result<()> {
         patch_node(cluster, name, json!({ "availability": "available" })).await?;
     }
     router.wait_for_next_hops(VIP, &hops(cluster, 0..2, false)).await?;
+    isolated_node_is_least_preferred(&world, &router).await?;
     dead_node_loses_its_routes(&mut world, &router).await?;
     world.cluster.nodes[0].stop_service(RETURN_LIMIT).await?;
     router.wait_for_next_hops(VIP, &[]).await?;

@@ -34,7 +34,8 @@ async fn reset_code(client: &Http3Client, request: &[u8]) -> Result<u64> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// On one thread, the client sends a request and its end in one packet. If the end came later, a missing body would get 400.
+#[tokio::test]
 async fn violations_get_the_error_codes_of_the_standards() -> Result<()> {
     let site = Site::start(1).await?;
     let control = |frames: &[u8]| [&CONTROL_PREFACE, frames].concat();

@@ -7,14 +7,12 @@ use ballast_telemetry::Metrics;
 use ballast_telemetry::prometheus::families;
 
 pub(crate) fn write(metrics: &mut Metrics, status: &NodeStatus) {
-    status.bgp.iter().for_each(|bgp| write_bgp(metrics, bgp));
-    status.gslb.iter().for_each(|gslb| write_gslb(metrics, gslb));
-    if !status.geoip_databases.is_empty() {
-        let mut family = metrics.family(families::GEOIP_BUILD_TIME);
-        for (position, database) in status.geoip_databases.iter().enumerate() {
-            let labels = [("position", &*position.to_string()), ("type", &database.database_type)];
-            family.sample(&labels, database.built_at_ms / 1_000);
-        }
+    write_bgp(metrics, status.bgp.as_ref().unwrap_or(&BgpStatus::default()));
+    write_gslb(metrics, status.gslb.as_ref().unwrap_or(&GslbStatus::default()));
+    let mut family = metrics.family(families::GEOIP_BUILD_TIME);
+    for (position, database) in status.geoip_databases.iter().enumerate() {
+        let labels = [("position", &*position.to_string()), ("type", &database.database_type)];
+        family.sample(&labels, database.built_at_ms / 1_000);
     }
 }
 

@@ -216,7 +216,7 @@ impl Announcer {
             source_addresses: spec.source_addresses.clone(),
             local_asn: spec.local_asn,
             remote_asn: spec.asn,
-            // RFC 6286: any number that is unique in the AS. Routers are used to unicast addresses.
+            // RFC 6286: any number that is unique in the AS. Some routers require a unicast address.
             router_id: ipv4
                 .unwrap_or(Ipv4Addr::from_bits(100 << 24 | (self.node_id & 0xff_ffff) as u32)),
             hold_time_s: spec.hold_time_s,

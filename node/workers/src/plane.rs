@@ -296,7 +296,7 @@ impl DataPlane {
         }
     }
 
-    /// Returns the clients and round-trip times, in µs, of handshakes since the last call. Sampling goes on if `wants_more`.
+    /// Returns the clients and round-trip times, in µs, of handshakes since the last call. Sampling continues if `wants_more`.
     pub fn sample_rtts(&self, wants_more: bool) -> Vec<(IpAddr, u32)> {
         self.shared.rtt_samples.collect(wants_more)
     }

@@ -27,6 +27,8 @@ pub(crate) struct Declared {
 #[serde(default)]
 pub(crate) struct PoolView {
     pub(crate) algorithm: Algorithm,
+    pub(crate) adaptive: Option<ballast_model::AdaptiveSettings>,
+    pub(crate) record_timings: bool,
     pub(crate) monitors: Vec<String>,
     pub(crate) fail_open: bool,
     pub(crate) members: Vec<MemberSpec>,

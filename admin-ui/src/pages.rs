@@ -3,6 +3,7 @@
 mod account;
 mod accounts;
 mod audit;
+mod autopilot;
 mod certificate;
 mod change;
 mod changes;
@@ -115,6 +116,7 @@ fn algorithm_text(algorithm: ballast_model::Algorithm) -> &'static str {
     use ballast_model::Algorithm;
     let t = texts();
     match algorithm {
+        Algorithm::Adaptive => crate::i18n::either("Adaptive", "自适应"),
         Algorithm::ConsistentHash => t.consistent_hash,
         Algorithm::LeastConnections => t.least_connections,
         Algorithm::LeastTime => t.least_time,

@@ -29,6 +29,7 @@ action_groups:
     - region
     - resource_info
     - script
+    - simulation_info
     - token
     - traffic_group
     - user

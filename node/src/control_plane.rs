@@ -184,6 +184,7 @@ fn follow(shared: &Shared, store: &Store) -> TaskGroup {
         traffic::settle(Arc::clone(traffic), store.clone(), stop)
     });
     group.spawn("member observation", |stop| traffic::observe(Arc::clone(traffic), stop));
+    group.spawn("adaptive balancing", |stop| traffic::adaptive::learn(traffic.plane.pools(), stop));
     group.spawn("standby tracking", |stop| {
         traffic::failback::follow(traffic.plane.pools(), traffic.active_members_path.clone(), stop)
     });

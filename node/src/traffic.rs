@@ -27,6 +27,7 @@ use tokio::sync::watch;
 use crate::config::NodeConfig;
 use crate::share;
 
+pub(crate) mod adaptive;
 pub(crate) mod attach_turn;
 pub(crate) mod failback;
 mod filter_metrics;

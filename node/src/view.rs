@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use ballast_api::{
-    Applied, AuditExport, NodeRuleHits, NodeView, RuleHitsQuery, ServerTest, TailFeed, TokenUses,
-    WebAnswer, WebRequest,
+    Applied, AuditExport, Ledger, NodeRuleHits, NodeView, RuleHitsQuery, ServerTest, TailFeed,
+    TokenUses, WebAnswer, WebRequest,
 };
 use ballast_clock::now_ms;
 use ballast_ha::Ha;
@@ -89,6 +89,7 @@ pub(crate) struct View {
     token_uses: TokenUses,
     revocation_lists: RevocationLists,
     file_roots: FileRoots,
+    predictions: Arc<Ledger>,
 }
 
 impl View {
@@ -117,6 +118,7 @@ impl View {
             token_uses: TokenUses::default(),
             revocation_lists: RevocationLists::default(),
             file_roots: FileRoots::default(),
+            predictions: Arc::new(Ledger::open(state_dir)),
         }
     }
 
@@ -209,6 +211,7 @@ impl NodeView for View {
         NodeStatus {
             old_processes: traffic.map(Traffic::old_processes).unwrap_or_default(),
             ha: self.ha.as_ref().map(Ha::status),
+            adaptive_pools: traffic.map(Traffic::adaptive_pools).unwrap_or_default(),
             bgp: self.routing.as_ref().and_then(Routing::bgp_status),
             gslb: self.routing.as_ref().and_then(|it| it.gslb.status()),
             geoip_databases: traffic.map(|it| it.geoip.databases.databases()).unwrap_or_default(),
@@ -397,6 +400,7 @@ impl NodeView for View {
         if let Some(ha) = &self.ha {
             ha.write_metrics(&mut metrics);
         }
+        crate::traffic::adaptive::write_metrics(&mut metrics, &status.adaptive_pools);
         routing::metrics::write(&mut metrics, &status);
         write_process(&mut metrics);
         metrics.finish()
@@ -424,6 +428,14 @@ impl NodeView for View {
 
     fn scripts(&self) -> Option<&ScriptStore> {
         self.traffic.as_ref().map(|traffic| &*traffic.filters.scripts)
+    }
+
+    fn pool(&self, name: &str) -> Option<Arc<ballast_balance::Pool>> {
+        self.traffic.as_ref()?.plane.pools().borrow().get(name).cloned()
+    }
+
+    fn predictions(&self) -> Option<&Arc<Ledger>> {
+        Some(&self.predictions)
     }
 
     fn cache_stats(&self, virtual_server: &str) -> CacheStats {

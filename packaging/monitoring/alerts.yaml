@@ -492,6 +492,17 @@ groups:
           summary: "BGP or BFD between {{ $labels.instance }} and {{ $labels.peer }} is down"
           description: "`ballastctl bgp status` shows the last error."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastbgpsessiondown"
+      # The adaptive algorithm sends it little traffic, so the pool's error rate does not show it.
+      - alert: BallastMemberFailsRequests
+        expr: |-
+          max by (job, cluster, pool, member) (ballast_adaptive_member_error_ratio) > 0.25
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.member }} of pool {{ $labels.pool }} counts as up, but fails many requests"
+          description: "`ballastctl autopilot status` shows its error rate. Repair or drain it."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmemberfailsrequests"
       # It outlasts a failover inside a site.
       - alert: BallastGlobalNameDown
         expr: |-

@@ -60,6 +60,7 @@ fn report(name: &str, parts: Option<Vec<GroupStatus>>) -> NodeReport {
         bgp: None,
         gslb: None,
         geoip_databases: Vec::new(),
+        adaptive_pools: Vec::new(),
         defenses: Vec::new(),
         virtual_servers: Vec::new(),
         ha: Some(HaStatus { groups, ..HaStatus::default() }),

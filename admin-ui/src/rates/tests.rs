@@ -32,6 +32,7 @@ fn status(nodes: &[(&str, u64, u64)]) -> ClusterStatus {
             bgp: None,
             gslb: None,
             geoip_databases: Vec::new(),
+            adaptive_pools: Vec::new(),
             defenses: Vec::new(),
             virtual_servers: vec![VirtualServerStatus {
                 name: "www".to_owned(),

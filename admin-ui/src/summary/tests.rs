@@ -63,6 +63,7 @@ fn status(nodes: &[(&str, Vec<MemberStatus>)]) -> ClusterStatus {
             bgp: None,
             gslb: None,
             geoip_databases: Vec::new(),
+            adaptive_pools: Vec::new(),
             defenses: Vec::new(),
             virtual_servers: Vec::new(),
         }),

@@ -74,8 +74,8 @@ options:
     description:
       - >-
         Maximum UDP responses per second that each node sends to one /24 or /56 network (up to 1,000,000; 0 for no
-        limit). Above it, half of the queries are dropped and half are told to use TCP. Zones on one address share the
-        highest limit.
+        limit). Above it, half of the queries are dropped and half get a truncated response. Zones on one address
+        share the highest limit.
       - The default is C(1000).
     type: int
 """

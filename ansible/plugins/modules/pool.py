@@ -27,6 +27,54 @@ options:
         once. If false, such responses cause a 502 (C(upstream_protocol)) and fail health checks.
       - The default is C(false).
     type: bool
+  adaptive:
+    description:
+      - Mode and bounds, for the C(adaptive) algorithm only. If omitted, the default settings apply.
+      - Settings of the C(adaptive) algorithm, which learns each member's latency and error rate.
+    type: dict
+    suboptions:
+      frozen:
+        description:
+          - >-
+            Whether to stop learning and keep the current weights. A node that restarts uses the configured weights
+            until this is false again.
+          - The default is C(false).
+        type: bool
+      holdout_percent:
+        description:
+          - >-
+            Percentage of requests that use plain C(p2c), as a control group (0 to 50). It drops to a fifth while a
+            gain is measured. If there is no gain, the pool reverts to C(p2c). If 0, nothing is measured and the pool
+            never reverts.
+          - The default is C(5).
+        type: int
+      load_reports:
+        description:
+          - >-
+            Whether to use ORCA load reports (C(endpoint-load-metrics)) from members. The headers are always removed
+            from the responses of an adaptive pool.
+          - The default is C(true).
+        type: bool
+      max_share_percent:
+        description:
+          - Largest share that a member gets, in percent of its configured share (100 to 1,000).
+          - The default is C(300).
+        type: int
+      min_share_percent:
+        description:
+          - >-
+            Smallest share that an available member gets, in percent of its configured share (1 to 100). These
+            requests detect its recovery.
+          - The default is C(2).
+        type: int
+      mode:
+        description:
+          - Whether the learned weights are used or only reported.
+          - The default is C(auto).
+        type: str
+        choices:
+          - advise
+          - auto
   adaptive_concurrency:
     description:
       - >-
@@ -84,6 +132,7 @@ options:
       - The default is C(round_robin).
     type: str
     choices:
+      - adaptive
       - consistent_hash
       - least_connections
       - least_time
@@ -681,6 +730,13 @@ options:
             C(queue_timeout).
           - The default is C(5000).
         type: int
+  record_timings:
+    description:
+      - >-
+        Whether each node records the timings of the latest HTTP requests, for simulations. The recording takes up to
+        3 MiB of memory, and holds no URL, header, address or body.
+      - The default is C(false).
+    type: bool
   retry:
     description:
       - >-

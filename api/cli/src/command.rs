@@ -3,6 +3,7 @@
 mod account;
 mod apply;
 mod audit;
+mod autopilot;
 mod backup;
 mod bgp;
 mod cache;
@@ -31,6 +32,7 @@ mod restore;
 mod schema;
 mod script;
 mod security;
+mod simulate;
 mod status;
 mod support_bundle;
 mod tail;
@@ -92,6 +94,8 @@ enum Command {
     Apply(apply::Apply),
     Audit(audit::Audit),
     #[command(subcommand)]
+    Autopilot(autopilot::Autopilot),
+    #[command(subcommand)]
     Backup(backup::Backup),
     #[command(subcommand)]
     Bgp(bgp::Bgp),
@@ -147,6 +151,7 @@ enum Command {
     Restore(restore::Restore),
     Rollback(history::Rollback),
     Schema(schema::Schema),
+    Simulate(Box<simulate::Simulate>),
     Status(status::Status),
     SupportBundle(support_bundle::SupportBundle),
     Tail(tail::Tail),
@@ -240,6 +245,8 @@ impl Cli {
             Command::Node(command) => command.run(&context).await,
             Command::Password(command) => command.run(&context).await,
             Command::Plan(command) => command.planned().run(&context).await,
+            Command::Autopilot(command) => command.run(&context).await,
+            Command::Simulate(command) => command.run(&context).await,
             Command::Bgp(command) => command.run(&context).await,
             Command::Gslb(command) => command.run(&context).await,
             Command::Region(command) => command.run(&context).await,

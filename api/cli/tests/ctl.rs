@@ -74,6 +74,7 @@ impl NodeView for View {
             bgp: None,
             gslb: None,
             geoip_databases: Vec::new(),
+            adaptive_pools: Vec::new(),
             defenses: Vec::new(),
             virtual_servers: Vec::new(),
         }

@@ -50,6 +50,7 @@ mod security;
 mod server_test;
 mod sessions;
 mod sign_in;
+mod simulation;
 pub mod sse;
 mod tail;
 #[cfg(not(target_arch = "wasm32"))]

@@ -60,6 +60,7 @@ macro_rules! diagnoses {
     };
 }
 
+mod adaptive;
 mod areas;
 mod audit;
 mod certificate;
@@ -76,6 +77,7 @@ pub mod samples;
 mod serving;
 mod transition;
 
+pub use adaptive::AdaptiveProblem;
 pub use areas::{AREAS, Area};
 pub use audit::AuditProblem;
 pub use certificate::{CertificateFault, CertificateProblem};

@@ -463,6 +463,19 @@ pub const ADDED: &[Added] = &[
     Added { since: OPERATIONS, kind: Kind::Region, pointer: "/spec/asns", is_used: |_| true },
     Added { since: OPERATIONS, kind: Kind::Region, pointer: "/spec/continents", is_used: |_| true },
     Added { since: OPERATIONS, kind: Kind::Region, pointer: "/spec/countries", is_used: |_| true },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::Pool,
+        pointer: "/spec/algorithm",
+        is_used: |algorithm| algorithm == "adaptive",
+    },
+    Added { since: OPERATIONS, kind: Kind::Pool, pointer: "/spec/adaptive", is_used: |_| true },
+    Added {
+        since: OPERATIONS,
+        kind: Kind::Pool,
+        pointer: "/spec/record_timings",
+        is_used: |_| true,
+    },
     // more ADDED
 ];
 

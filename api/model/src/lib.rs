@@ -16,6 +16,7 @@
 #[macro_use]
 mod api_enum;
 
+pub mod adaptive;
 pub mod api;
 pub mod backup;
 pub mod bgp;
@@ -50,6 +51,7 @@ pub mod script;
 pub mod security;
 pub mod server_test;
 pub mod sign_in;
+pub mod simulation;
 pub mod spec;
 pub mod state;
 pub mod status;
@@ -99,6 +101,7 @@ pub use spec::node::{Availability, NodeInterface, NodeRole, NodeSpec};
 pub use spec::policy::{
     Action, Cidr, Condition, PolicyRule, PolicySpec, RegionSpec, Template, TemporaryNetwork,
 };
+pub use spec::pool::adaptive::{AdaptiveMode, AdaptiveSettings};
 pub use spec::pool::adaptive_concurrency::AdaptiveConcurrency;
 pub use spec::pool::cgi::{FastCgiSettings, UwsgiSettings};
 pub use spec::pool::circuit_breaker::CircuitBreaker;

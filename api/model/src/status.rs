@@ -130,6 +130,9 @@ pub struct NodeStatus {
     /// The high availability status. Absent on a witness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ha: Option<HaStatus>,
+    /// What the `adaptive` algorithm has learned about each pool that uses it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub adaptive_pools: Vec<crate::adaptive::AdaptivePool>,
     /// The BGP sessions and routes. Absent if the node has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bgp: Option<crate::bgp::BgpStatus>,

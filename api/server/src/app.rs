@@ -64,6 +64,7 @@ pub(crate) struct App {
     pub(crate) sign_ins: Bodies,
     pub(crate) event_streams: Arc<Semaphore>,
     pub(crate) write_locks: WriteLocks,
+    pub(crate) twin: crate::twin::Runner,
     /// Writes under way, whether or not their clients still wait for them.
     pub(crate) writes: TaskTracker,
     /// Ends them.
@@ -94,6 +95,7 @@ impl App {
             sign_ins: Bodies::default(),
             event_streams: Arc::new(Semaphore::new(EVENT_STREAM_MAX_COUNT)),
             write_locks: WriteLocks::default(),
+            twin: crate::twin::Runner::default(),
             writes: TaskTracker::new(),
             writes_cut: CancellationToken::new(),
             shutdown,

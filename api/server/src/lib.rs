@@ -59,6 +59,7 @@ mod sessions;
 mod status;
 mod support;
 mod tail;
+mod twin;
 mod unconfirmed;
 mod unread;
 mod wait;
@@ -99,6 +100,7 @@ pub use serve::{ServeError, serve};
 pub use status::audit::AuditExport;
 pub use status::rule_hits::{NodeRuleHits, RuleHitsQuery};
 pub use tail::TailFeed;
+pub use twin::Ledger;
 pub use wait::until_carried_out;
 
 use app::App;
@@ -253,6 +255,16 @@ pub trait NodeView: Send + Sync + 'static {
         None
     }
 
+    /// A pool as this node runs it. A witness has none.
+    fn pool(&self, _name: &str) -> Option<Arc<ballast_balance::Pool>> {
+        None
+    }
+
+    /// The predictions of this node's digital twin.
+    fn predictions(&self) -> Option<&Arc<Ledger>> {
+        None
+    }
+
     /// The statistics of a virtual server's cache on this node.
     fn cache_stats(&self, _virtual_server: &str) -> CacheStats {
         CacheStats::default()
@@ -321,6 +333,7 @@ pub struct Api {
     events: JoinHandle<()>,
     refusals: JoinHandle<()>,
     regions: JoinHandle<()>,
+    predictions: JoinHandle<()>,
 }
 
 impl Api {
@@ -334,7 +347,8 @@ impl Api {
         let refusals = tokio::spawn(refusals::report(Arc::clone(&app)));
         app.writes.spawn(write::pending::report_health(Arc::clone(&app)));
         let regions = tokio::spawn(regions::keep(Arc::clone(&app)));
-        Self { app, events, refusals, regions }
+        let predictions = tokio::spawn(twin::follow(Arc::clone(&app)));
+        Self { app, events, refusals, regions, predictions }
     }
 
     /// Everything that is served to clients: the API below `/api/v1`, `/healthz`, `/readyz`,
@@ -352,7 +366,8 @@ impl Api {
             self.app.writes.wait().await;
         }
         // It ends by itself and does not panic; if it did, there is nothing left to do about it.
-        let _ended = (self.events.await, self.refusals.await, self.regions.await);
+        let _ended =
+            (self.events.await, self.refusals.await, self.regions.await, self.predictions.await);
     }
 }
 

@@ -211,7 +211,10 @@ async fn change_member(
     .await
 }
 
-async fn change_pool(call: &Call, change: impl Fn(&mut PoolSpec) -> Answer<()>) -> Answer {
+pub(crate) async fn change_pool(
+    call: &Call,
+    change: impl Fn(&mut PoolSpec) -> Answer<()>,
+) -> Answer {
     resources::change(call, Kind::Pool, |resource| changed_pool(resource, &change)).await
 }
 

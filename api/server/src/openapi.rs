@@ -41,6 +41,9 @@ use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
 use ballast_model::sign_in::{
     ProviderTestReport, ProviderTestRequest, SignInOptions, TicketRequest,
 };
+use ballast_model::simulation::{
+    Prediction, Recommendations, Scorecard, SimulationReport, SimulationRequest, TuneRequest,
+};
 use ballast_model::spec::policy::{CertificateMatch, FieldMatch, PathMatch, UriMatch};
 use ballast_model::status::{ClusterStatus, NodeStatus};
 use ballast_model::{
@@ -172,6 +175,12 @@ pub(crate) use text::DocumentText;
     CacheReport,
     PurgeReport,
     PurgeRequest,
+    Prediction,
+    Recommendations,
+    Scorecard,
+    SimulationReport,
+    SimulationRequest,
+    TuneRequest,
     BanList,
     BanReport,
     BanRequest,

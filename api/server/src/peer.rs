@@ -133,6 +133,7 @@ pub fn peer_router(node: Arc<dyn NodeView>) -> Router {
         .merge(crate::cache::peer_router())
         .merge(crate::scripts::peer_router())
         .merge(crate::security::peer_router())
+        .merge(crate::twin::peer_router())
         .with_state(Arc::clone(&node))
         .merge(
             Router::new()

@@ -62,6 +62,7 @@ pub(crate) fn routes() -> Vec<Route> {
         ("account", account::routes()),
         (Kind::Certificate.plural(), certificates::routes()),
         (Kind::Pool.plural(), of_members()),
+        (Kind::Pool.plural(), crate::twin::routes()),
         ("high-availability", high_availability()),
     ];
     let kinds = Kind::ALL.iter().map(|kind| {

@@ -28,6 +28,7 @@ use crate::failure::{self, Answer, Failure};
 use crate::peer::{DatedStatus, dated_status};
 use crate::{ha, scope, unconfirmed};
 
+mod adaptive;
 pub(crate) mod audit;
 mod clocks;
 pub(crate) mod lists;
@@ -232,6 +233,7 @@ pub(crate) fn problems(
     problems.extend(ended_lists.into_iter().map(Diagnostic::from));
     problems.extend(cluster_problems(config, raft, nodes));
     problems.extend(members::problems(config, nodes));
+    problems.extend(adaptive::problems(nodes));
     problems.extend(other_packets);
     problems.extend(ha::faults(config, nodes));
     problems.extend(routing_faults);

@@ -33,6 +33,7 @@ mod server_test;
 mod serving;
 mod support;
 mod tail;
+mod twin;
 mod unconfirmed;
 mod unread;
 mod warnings;

@@ -13,6 +13,7 @@ pub mod failback;
 pub mod gate;
 pub mod health;
 pub mod key;
+pub mod load_report;
 pub mod member;
 pub mod observed;
 pub mod persistence;
@@ -26,8 +27,10 @@ mod age;
 mod drain;
 mod hash;
 mod latency;
+mod learner;
 mod maglev;
 mod padded;
+mod recorder;
 mod table;
 mod unix_socket;
 
@@ -37,6 +40,7 @@ pub use gate::{GateFacts, Permit};
 pub use hash::hash_bytes;
 pub use health::{HealthMachine, HealthSettings, Probe, Transition};
 pub use key::KeyHash;
+pub use learner::{LEARN_INTERVAL_MS, utc_time};
 pub use member::{
     AdminControl, HealthReport, InFlight, Member, MemberEjection, MemberHealth, MemberNotes,
     MemberState, MemberTraffic, Slot,
@@ -50,6 +54,7 @@ pub use persistence::{CookieCodec, CookieName, CookieTag, MemberKey, Persistence
 pub use pick::{NoMember, PickInput, PickState, Picked, Shares, WHOLE_SHARE};
 pub use pool::{Attachment, Pool};
 pub use queue::{Clock, Displaced, Place, PoolQueue, Priority};
+pub use recorder::{Arm, Basis, RECORDING_MAX_COUNT, Recorder, Timing};
 pub use registry::{PoolChanges, PoolMap, PoolRegistry};
 pub use table::LookupTable;
 pub use unix_socket::{SocketDirectories, UnixSocket};

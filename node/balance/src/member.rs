@@ -13,6 +13,7 @@ use ballast_model::status::{Health, MemberStatus};
 use ballast_model::{AdminState, Message, PoolSetting};
 
 use crate::drain::DrainDeadline;
+use crate::learner::Learned;
 use crate::padded::Padded;
 use crate::persistence::MemberKey;
 use crate::persistence::identity::MemberIdentity;
@@ -49,6 +50,8 @@ pub struct Member {
     pub socket: Option<Arc<UnixSocket>>,
     /// Share of the load relative to the others; 0 gets persistent sessions only.
     pub weight: u16,
+    /// The part of `weight` that its agent advises, which is below 1 if the advice had to be rounded up.
+    pub(crate) weight_fraction: f32,
     /// The higher, the sooner it serves.
     pub priority: u32,
     /// The server ID in its QUIC connection IDs.
@@ -149,6 +152,8 @@ pub struct MemberState {
     ramp_from_ms: AtomicU64,
     queue: Arc<PoolQueue>,
     identity: MemberIdentity,
+    /// Read by every selection of the `adaptive` algorithm, and by no other.
+    pub(crate) learned: Learned,
     /// By which clock a drain ends.
     pub(crate) drain: DrainDeadline,
     /// What status reports tell beside that.
@@ -174,6 +179,7 @@ impl MemberState {
             health: MemberHealth::new(report),
             traffic: MemberTraffic::new(worker_count),
             ramp_from_ms: AtomicU64::new(0),
+            learned: Learned::default(),
             queue,
             identity,
             drain: DrainDeadline::default(),

@@ -97,16 +97,18 @@ impl Advice {
         }
     }
 
-    /// Follows the advice as far as the operator's own word leaves room for it.
-    pub(crate) fn follow(self, spec: &mut MemberSpec) {
-        let weight = u64::from(spec.weight) * u64::from(self.weight_percent);
+    /// Follows the advice as far as the operator's own word leaves room for it. Returns the advised weight as a
+    /// fraction of the whole number that the member gets.
+    pub(crate) fn follow(self, spec: &mut MemberSpec) -> f32 {
+        let hundredths = u64::from(spec.weight) * u64::from(self.weight_percent);
         // A member with some weight keeps some, unless it was told to have none.
-        let weight = weight.div_ceil(100).min(MEMBER_WEIGHT_MAX.into());
+        let weight = hundredths.div_ceil(100).min(MEMBER_WEIGHT_MAX.into());
         spec.weight = u16::try_from(weight).unwrap_or(MEMBER_WEIGHT_MAX);
         if self.drain && spec.admin_state == AdminState::Enabled {
             spec.admin_state = AdminState::Disabled;
         }
         spec.connection_limit = self.connection_limit.or(spec.connection_limit);
+        if weight == 0 { 1.0 } else { (hundredths as f32 / (100 * weight) as f32).min(1.0) }
     }
 }
 

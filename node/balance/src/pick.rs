@@ -19,7 +19,9 @@ use crate::key::KeyHash;
 use crate::member::{InFlight, Member, MemberState};
 use crate::persistence::MemberKey;
 use crate::pool::Pool;
+use crate::recorder::Basis;
 
+mod adaptive;
 mod consistent;
 mod groups;
 mod load;
@@ -28,6 +30,7 @@ mod share;
 mod turns;
 mod unserved;
 
+use adaptive::Tally;
 use load::{IN_FLIGHT_MAX_COUNT, Load, TIME_MAX_US, comparable};
 use ramp::Ramp;
 pub use share::{Shares, WHOLE_SHARE};
@@ -38,6 +41,7 @@ use turns::Turns;
 #[derive(Debug, Default)]
 pub struct PickState {
     turns: Turns,
+    tally: Tally,
 }
 
 /// What a pick depends on.
@@ -68,6 +72,7 @@ pub struct Picked<'a> {
     pub persistent: bool,
     /// Whether this is the one request that shows whether an ejected member serves again.
     is_trial: bool,
+    basis: Basis,
 }
 
 impl Picked<'_> {
@@ -75,11 +80,15 @@ impl Picked<'_> {
     /// last slot or the trial meanwhile.
     pub fn begin(&self, worker: usize) -> Option<InFlight> {
         let state = &self.member.state;
-        if !self.is_trial {
-            return state.begin(worker);
-        }
-        let trial = Trial::begin(state)?;
-        Some(state.begin(worker)?.on_trial(trial))
+        let mut in_flight = match self.is_trial {
+            false => state.begin(worker)?,
+            true => {
+                let trial = Trial::begin(state)?;
+                state.begin(worker)?.on_trial(trial)
+            }
+        };
+        in_flight.basis = self.basis;
+        Some(in_flight)
     }
 }
 
@@ -166,7 +175,7 @@ impl Pool {
                 return Err(NoMember::PersistentBusy);
             }
             let is_trial = candidates.is_trial(index);
-            return Ok(self.picked(index, true, is_trial));
+            return Ok(self.picked(index, input, true, is_trial));
         }
         candidates.select_groups(|_| true);
         candidates.ramp = Ramp::new(self.spec(), input);
@@ -182,7 +191,7 @@ impl Pool {
             chosen = candidates.choose(state, input);
         }
         match chosen {
-            Some(index) => Ok(self.picked(index, false, candidates.is_trial(index))),
+            Some(index) => Ok(self.picked(index, input, false, candidates.is_trial(index))),
             None if candidates.is_any_busy() => Err(NoMember::AllBusy),
             None if input.exclude.is_empty() && self.observed().is_resolving(self.spec()) => {
                 Err(NoMember::Unresolved)
@@ -255,8 +264,15 @@ impl Pool {
         }
     }
 
-    fn picked(&self, index: u32, persistent: bool, is_trial: bool) -> Picked<'_> {
-        Picked { index, member: &self.members()[index as usize], persistent, is_trial }
+    fn picked(
+        &self,
+        index: u32,
+        input: &PickInput<'_>,
+        persistent: bool,
+        is_trial: bool,
+    ) -> Picked<'_> {
+        let basis = self.basis(index, input, persistent);
+        Picked { index, member: &self.members()[index as usize], persistent, is_trial, basis }
     }
 
     /// How healthy a member must be now. Without a panic threshold it ends at the first member that
@@ -371,6 +387,7 @@ impl<'a> Candidates<'a> {
 
     fn choose(self, state: &mut PickState, input: &PickInput<'_>) -> Option<u32> {
         match self.pool.spec().algorithm {
+            Algorithm::Adaptive => self.adaptive(&mut state.tally, input),
             Algorithm::ConsistentHash => self.consistent_hash(input),
             Algorithm::LeastConnections => self.least(input.random, |index| self.load(index)),
             Algorithm::LeastTime => {

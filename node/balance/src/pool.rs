@@ -16,6 +16,7 @@ use ballast_model::{
 use crate::eject::OutlierDetector;
 use crate::failback::Failback;
 use crate::gate::Gate;
+use crate::learner::Autopilot;
 use crate::maglev::Maglev;
 use crate::member::Member;
 use crate::observed::PoolObserved;
@@ -64,6 +65,7 @@ pub struct Pool {
     identity: Arc<PoolIdentity>,
     /// Present while `failback` is false.
     failback: Option<Arc<Failback>>,
+    autopilot: Autopilot,
 }
 
 /// What a pool has for as long as it is the same, whatever else of it changes.
@@ -72,6 +74,7 @@ pub(crate) struct Lasting {
     pub(crate) table: Arc<PersistenceTable>,
     pub(crate) identity: Arc<PoolIdentity>,
     pub(crate) failback: Option<Arc<Failback>>,
+    pub(crate) autopilot: Autopilot,
 }
 
 impl Pool {
@@ -104,7 +107,7 @@ impl Pool {
                 Some(*sum)
             })
             .collect();
-        let Lasting { queue, table, identity, failback } = lasting;
+        let Lasting { queue, table, identity, failback, autopilot } = lasting;
         let needs_keys = same.is_some_and(|pool| pool.by_key.get().is_some());
         let pool = Self {
             resource,
@@ -125,6 +128,7 @@ impl Pool {
             observed: PoolObserved::default(),
             identity,
             failback,
+            autopilot,
         };
         pool.resume_failback(same.is_some_and(|pool| pool.failback.is_some()));
         if needs_keys {
@@ -278,6 +282,11 @@ impl Pool {
     /// [`MemberState::observe_latency`](crate::MemberState::observe_latency).
     pub fn measures_time(&self) -> bool {
         self.spec().algorithm.measures_time()
+    }
+
+    #[inline]
+    pub(crate) fn autopilot(&self) -> &Autopilot {
+        &self.autopilot
     }
 
     pub(crate) fn gate(&self) -> Option<&Arc<Gate>> {

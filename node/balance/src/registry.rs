@@ -15,6 +15,7 @@ use crate::drain::Learned;
 use crate::failback::Failback;
 use crate::hash::hash_bytes;
 use crate::health::{WAITING, unmonitored_reason};
+use crate::learner::Autopilot;
 use crate::member::{HealthReport, Member, MemberState};
 use crate::observed::{Observed, PoolObserved};
 use crate::persistence::PersistenceKey;
@@ -327,9 +328,7 @@ fn compile(
         }
         let advice = with.observed.advice(name, spec.socket_address());
         let mut spec = spec.clone();
-        if let Some(advice) = advice {
-            advice.follow(&mut spec);
-        }
+        let weight_fraction = advice.map_or(1.0, |advice| advice.follow(&mut spec));
         state.notes.set_agent(advice.map(|advice| advice.to_string()));
         let learned = Learned {
             at_ms: with.now_ms,
@@ -350,7 +349,10 @@ fn compile(
         } else {
             orders.push(order);
         }
-        Arc::new(compile_member(&spec, name, state, with.socket_directories))
+        Arc::new(Member {
+            weight_fraction,
+            ..compile_member(&spec, name, state, with.socket_directories)
+        })
     });
     let members: Vec<_> = members.collect();
     let mut former_requests = same.map_or(0, Pool::former_requests);
@@ -365,7 +367,8 @@ fn compile(
         Some(pool) => pool.failback().cloned().unwrap_or_default(),
         None => Arc::new(Failback::new(with.key.active_member(&resource.uid))),
     });
-    let lasting = Lasting { queue, table, identity, failback };
+    let autopilot = Autopilot::of(&resource.spec, with.worker_count, same.map(Pool::autopilot));
+    let lasting = Lasting { queue, table, identity, failback, autopilot };
     let pool = Pool::new(Arc::clone(resource), members, lasting, previous, with.generation);
     if needs_keys {
         pool.make_keys();
@@ -386,6 +389,7 @@ fn compile_member(
             Arc::new(UnixSocket { path: path.into(), directories: Arc::clone(directories) })
         }),
         weight: spec.weight,
+        weight_fraction: 1.0,
         priority: spec.priority,
         quic_server_id: spec.quic_server_id,
         opt_out: spec.opt_out.as_slice().into(),

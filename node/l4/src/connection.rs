@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use ballast_balance::{InFlight, Member, Pool};
+use ballast_balance::{Basis, InFlight, Member, Pool};
 use ballast_l4_packet::server_name::{NameRules, NameVerdict, Scanner};
 use ballast_model::Protocol;
 use ballast_telemetry::{AccessRecord, CounterShard, FailureReason, Phase, Phases};
@@ -70,6 +70,8 @@ struct Record {
     chosen: Option<(Arc<Pool>, Arc<Member>)>,
     attempt_count: u32,
     connect_us: Option<u64>,
+    /// Until the first response from a member of an adaptive pool: how it was selected, and when it last got data.
+    awaited: Option<(Basis, u64)>,
     received_bytes: u64,
     sent_bytes: u64,
     /// The pool's place, once it is known.
@@ -122,6 +124,10 @@ impl Session {
         let mut relay = Relay::new(client, side, preface);
         let end = poll_fn(|cx| self.poll_relay(cx, &mut relay, &watch, record)).await;
         relay.close(&self.worker.buffers);
+        // A member that accepts and then closes without a response must not look fast.
+        if record.received_bytes > 0 || end.is_err_and(FailureReason::is_members_fault) {
+            self.teach(record, true);
+        }
         if end.is_err_and(FailureReason::is_members_fault) {
             in_flight.count_failure();
         }
@@ -267,6 +273,7 @@ impl Session {
                     record.connect_us = Some(took_us);
                     self.worker.observe(&pool, &chosen.member, took_us, false);
                     let Chosen { member, in_flight } = chosen;
+                    record.awaited = pool.learns().then_some((in_flight.basis, begin_us + took_us));
                     return Ok(Connected { side, announcement, member, in_flight });
                 }
                 // A client must not get a member ejected by asking for names that it does not serve.
@@ -282,7 +289,10 @@ impl Session {
                     choice.skip(reason);
                 }
                 Err(reason) => {
-                    let member = Arc::clone(&chosen.member);
+                    let (member, basis) = (Arc::clone(&chosen.member), chosen.in_flight.basis);
+                    if reason.is_members_fault() {
+                        self.worker.teach(&pool, (&member, basis), 0, true);
+                    }
                     choice.failed(chosen, reason)?;
                     let took_us = context.clock.now_us().saturating_sub(begin_us);
                     self.worker.observe(&pool, &member, took_us, true);
@@ -383,6 +393,11 @@ impl Session {
             self.counters.received_bytes(moved.received_bytes);
             self.counters.sent_bytes(moved.sent_bytes);
             self.guard.set_timeout_ms(self.server.tcp.idle_timeout_ms);
+            if moved.sent_bytes > 0 {
+                self.teach(record, false);
+            } else if let Some((_, asked_us)) = &mut record.awaited {
+                *asked_us = self.worker.context.clock.now_us();
+            }
         }
         if end.is_ready() {
             return end;
@@ -407,6 +422,21 @@ impl Session {
         watch.attend(relay.waits_for_member());
         watch.check(cx)?;
         Poll::Pending
+    }
+
+    /// Ends the wait for the member's first response, if its pool learns from that.
+    fn teach(&self, record: &mut Record, failed: bool) {
+        if let Some((basis, asked_us)) = record.awaited.take()
+            && let Some((pool, member)) = &record.chosen
+        {
+            let waited_us = self.worker.context.clock.now_us().saturating_sub(asked_us);
+            self.worker.teach(
+                pool,
+                (member, basis),
+                record.connect_us.unwrap_or(0) + waited_us,
+                failed,
+            );
+        }
     }
 
     fn finish(&self, record: &Record) {

@@ -7,7 +7,9 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
-use ballast_balance::{Attempt, InFlight, Member, MemberKey, NoMember, PickInput, PickState, Pool};
+use ballast_balance::{
+    Attempt, Basis, InFlight, Member, MemberKey, NoMember, PickInput, PickState, Pool, Timing,
+};
 use ballast_model::Protocol;
 use ballast_telemetry::{AccessLog, AccessLogWriter, AccessRecord, FailureReason, Tail};
 use ballast_tls::{Alpn, MemberTls};
@@ -123,6 +125,26 @@ impl TcpWorker {
             let (pool, member) = (pool.name(), &*member.name);
             tracing::warn!(pool, member, reason, "member ejected");
         }
+    }
+
+    /// Gives the learner of an adaptive pool the time to a stream's first response, or to its failure.
+    pub(crate) fn teach(
+        &self,
+        pool: &Pool,
+        (member, basis): (&Member, Basis),
+        took_us: u64,
+        failed: bool,
+    ) {
+        let Some(recorder) = pool.recorder().filter(|_| pool.learns()) else { return };
+        let timing = Timing {
+            took_us: u32::try_from(took_us).unwrap_or(u32::MAX),
+            member: member.id(),
+            status: if failed { Timing::NO_RESPONSE } else { Timing::RESPONDED },
+            basis,
+            is_stream: true,
+            ..Timing::default()
+        };
+        recorder.record(self.context.index, &timing);
     }
 
     /// What a connection to that member is secured with.

@@ -27,6 +27,7 @@ mod request_body;
 mod respond;
 mod retry;
 mod subrequest;
+mod timings;
 mod transfer;
 pub(crate) mod tunnel;
 

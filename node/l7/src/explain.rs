@@ -370,6 +370,13 @@ impl<'a> Route<'a> {
                 why = why_chosen(&pool, now_ms)
             ),
         };
+        if let Some(learned) = pool.learned()
+            && let Some(member) = learned.members.iter().find(|it| it.member == *picked.member.name)
+        {
+            let weight =
+                member.sentence(learned.state, &ballast_balance::utc_time(member.since_ms));
+            why = message!("explain.learned", "{why}; the member {weight}", why, weight);
+        }
         let state = &picked.member.state;
         if state.traffic.failures_in_row() > 0
             && let Some(error) = state.notes.last_error()

@@ -121,6 +121,8 @@ mod slow;
 mod split_persistence;
 #[path = "plane/spread.rs"]
 mod spread;
+#[path = "plane/timings.rs"]
+mod timings;
 #[path = "plane/tls.rs"]
 mod tls;
 #[path = "plane/tls_by_name.rs"]

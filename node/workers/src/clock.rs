@@ -58,6 +58,12 @@ impl Clock {
         (self.start_unix_us.get() + self.coarse_us.get()) / 1_000
     }
 
+    /// A reading of this clock in µs since the Unix epoch.
+    #[inline]
+    pub fn unix_us(&self, reading_us: u64) -> u64 {
+        self.start_unix_us.get() + reading_us
+    }
+
     /// Reads both clocks.
     pub fn tick(&self) {
         self.start_unix_us.set((since_epoch().as_micros() as u64).saturating_sub(self.now_us()));

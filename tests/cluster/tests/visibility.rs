@@ -25,6 +25,7 @@ const ALERTS: &str = include_str!("../../../packaging/monitoring/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../packaging/monitoring/dashboard.json");
 /// What alerts and dashboard ask for and this cluster has no reason to tell.
 const CONDITIONAL: &[(&str, &str)] = &[
+    ("ballast_adaptive_member_error_ratio", "no pool is adaptive"),
     ("ballast_audit_export_entries_lost", "no syslog receiver is configured"),
     ("ballast_audit_export_failing", "no syslog receiver is configured"),
     ("ballast_audit_export_lag_seconds", "no syslog receiver is configured"),

@@ -1,6 +1,7 @@
 //! Problems and reasons in Simplified Chinese, made from their parameters. What systems and other programs said
 //! stays as it is.
 
+mod adaptive;
 mod audit;
 mod check;
 mod ha;
@@ -55,6 +56,7 @@ fn sentence(diagnostic: &Diagnostic) -> Option<String> {
         .or_else(|| by(diagnostic, issuance::problem))
         .or_else(|| identity::problem(&diagnostic.read()?))
         .or_else(|| by(diagnostic, audit::problem))
+        .or_else(|| by(diagnostic, adaptive::problem))
         .or_else(|| by(diagnostic, routing::problem))
         .or_else(|| Some(check::failure(&diagnostic.read()?, diagnostic.request())))
         .or_else(|| by(diagnostic, check::member))

@@ -139,6 +139,11 @@ pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
             event.prevent_default();
             actions.confirm(MemberAction::Drain { deadline_s: deadline.get_untracked() });
         };
+        let preview = untrack(|| {
+            let members =
+                actions.asked.with(|asked| asked.iter().map(|step| step.member.clone()).collect());
+            crate::pages::autopilot::drain_preview(actions.pool.get_value(), members)
+        });
         let choices = vec![
             (Some(30), t.after_30_s),
             (Some(60), t.after_1_min),
@@ -150,6 +155,7 @@ pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
         view! {
             <form class="stack" on:submit=submit>
                 <p>{t.drain_hint}</p>
+                {preview}
                 <Concerns outlook=actions.outlook />
                 <SelectField label=t.drain_deadline value=deadline choices />
                 <div class="dialog-foot">

@@ -14,18 +14,21 @@ use crate::pages::numbers::{resource_metrics, subject_of};
 enum Tab {
     Overview,
     Metrics,
+    Autopilot,
     History,
     Yaml,
 }
 
 impl Tab {
-    const ALL: [Self; 4] = [Self::Overview, Self::Metrics, Self::History, Self::Yaml];
+    const ALL: [Self; 5] =
+        [Self::Overview, Self::Metrics, Self::Autopilot, Self::History, Self::Yaml];
 
     /// The value of the `tab` query parameter.
     fn key(self) -> Option<&'static str> {
         match self {
             Self::Overview => None,
             Self::Metrics => Some("metrics"),
+            Self::Autopilot => Some("autopilot"),
             Self::History => Some("history"),
             Self::Yaml => Some("yaml"),
         }
@@ -35,6 +38,7 @@ impl Tab {
         match self {
             Self::Overview => either("Summary", "摘要"),
             Self::Metrics => either("Metrics", "监控"),
+            Self::Autopilot => either("Autopilot", "智能调优"),
             Self::History => either("History", "更改记录"),
             Self::Yaml => "YAML",
         }
@@ -46,7 +50,13 @@ impl Tab {
 pub(crate) fn ObjectTabs(kind: Kind, name: String, children: Children) -> impl IntoView {
     let (path, subject) = (kind::path(kind, &name), subject_of(kind, &name));
     let has_metrics = subject.is_some();
-    let tabs = move || Tab::ALL.into_iter().filter(move |tab| has_metrics || *tab != Tab::Metrics);
+    let tabs = move || {
+        Tab::ALL.into_iter().filter(move |tab| match tab {
+            Tab::Metrics => has_metrics,
+            Tab::Autopilot => kind == Kind::Pool,
+            _ => true,
+        })
+    };
     let query = use_query_map();
     let selected = Memo::new(move |_| {
         let key = query.with(|query| query.get("tab"));
@@ -63,6 +73,7 @@ pub(crate) fn ObjectTabs(kind: Kind, name: String, children: Children) -> impl I
         untrack(|| match tab {
             Tab::Overview => None,
             Tab::Metrics => subject.clone().map(resource_metrics),
+            Tab::Autopilot => Some(crate::pages::autopilot::tab(name.clone())),
             Tab::History => Some(resource_history(kind, &name)),
             Tab::Yaml => Some(text_of(kind, document_of(kind, &name))),
         })

@@ -6,6 +6,17 @@ from __future__ import annotations
 
 OPTIONS = {
     "accept_repeated_length": {"type": "bool"},
+    "adaptive": {
+        "type": "dict",
+        "options": {
+            "frozen": {"type": "bool"},
+            "holdout_percent": {"type": "int"},
+            "load_reports": {"type": "bool"},
+            "max_share_percent": {"type": "int"},
+            "min_share_percent": {"type": "int"},
+            "mode": {"type": "str", "choices": ["advise", "auto"]},
+        },
+    },
     "adaptive_concurrency": {
         "type": "dict",
         "options": {
@@ -21,6 +32,7 @@ OPTIONS = {
     "algorithm": {
         "type": "str",
         "choices": [
+            "adaptive",
             "consistent_hash",
             "least_connections",
             "least_time",
@@ -144,6 +156,7 @@ OPTIONS = {
     "protocol": {"type": "str", "choices": ["http1", "http2", "fastcgi", "uwsgi"]},
     "proxy_protocol_datagrams": {"type": "str", "choices": ["each", "first"]},
     "queue": {"type": "dict", "options": {"max_count": {"type": "int"}, "timeout_ms": {"type": "int"}}},
+    "record_timings": {"type": "bool"},
     "retry": {
         "type": "dict",
         "options": {

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use ballast_client::{Client, ClientError, MemberAction, MemberGuard, Written};
 use ballast_model::member_wait::{MemberGoal, MemberWait, conflicting_change, find_member};
+use ballast_model::simulation::SimulationRequest;
 use ballast_model::status::NodeReport;
 use ballast_model::{AdminState, MemberSpec, PoolSpec, Resource};
 use clap::{Args, Subcommand};
 use tokio::time::Instant;
 
+use super::simulate::render;
 use super::{Context, print_written, write_options};
 use crate::failure::Failure;
 use crate::output::note;
@@ -88,6 +90,9 @@ pub(crate) struct Drain {
     /// Drain even the last healthy member
     #[arg(long)]
     force: bool,
+    /// Only predict the drain's effect on latency; the pool needs `record_timings`
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
     /// Fail if fewer than N healthy members would remain [default: 1 if a virtual server uses the pool]
     #[arg(long, value_name = "N", conflicts_with = "force")]
     min_healthy: Option<u32>,
@@ -114,6 +119,7 @@ impl Member {
                 guard.min_healthy = it.min_healthy;
                 (it.target, MemberAction::Disable, it.wait, None)
             }
+            Self::Drain(it) if it.dry_run => return preview(context, &it.target).await,
             Self::Drain(it) => {
                 (guard.force, guard.min_healthy) = (it.force, it.min_healthy);
                 let past_deadline_s = it.deadline_s.unwrap_or(0).saturating_add(FINISH_S);
@@ -189,6 +195,22 @@ impl Member {
             change.check_in_force().await?;
         }
         print_written(context.output, &written, &format!("{pool}/{name}: {}", state(&member)))
+    }
+}
+
+/// Prints what the pool's digital twin predicts for a drain.
+async fn preview(context: &Context, Target { pool, member }: &Target) -> Result<(), Failure> {
+    let (client, output) = (context.client()?, context.output);
+    let spec = client.get::<PoolSpec>(pool).await?.spec;
+    let name =
+        find_member(&spec, member).map_or_else(|| member.clone(), |it| it.name().into_owned());
+    let report = client
+        .simulate(pool, &SimulationRequest { drain: vec![name], ..SimulationRequest::default() })
+        .await?;
+    if output.is_json() {
+        output.json(&report)
+    } else {
+        output.print(&render::summary(&report, output.colours()))
     }
 }
 

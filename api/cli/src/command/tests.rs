@@ -370,6 +370,7 @@ fn cluster_status() -> ClusterStatus {
         bgp: None,
         gslb: None,
         geoip_databases: Vec::new(),
+        adaptive_pools: Vec::new(),
         defenses: Vec::new(),
         virtual_servers: vec![],
     };

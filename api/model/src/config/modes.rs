@@ -238,7 +238,8 @@ fn faults(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Fault> {
     let algorithm = pool.algorithm;
     if !matches!(
         algorithm,
-        Algorithm::RoundRobin
+        Algorithm::Adaptive
+            | Algorithm::RoundRobin
             | Algorithm::LeastConnections
             | Algorithm::Random
             | Algorithm::SourceHash
@@ -249,7 +250,7 @@ fn faults(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Fault> {
             "algorithm",
             message!(
                 "pool.algorithm_needs_proxy",
-                "{algorithm} is only available in mode proxy; use round_robin, \
+                "{algorithm} is only available in mode proxy; use adaptive, round_robin, \
                  least_connections, random, source_hash or consistent_hash",
                 algorithm
             ),

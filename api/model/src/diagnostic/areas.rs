@@ -29,6 +29,7 @@ pub const AREAS: &[Area] = &[
     Area { title: "Certificates", codes: &[CertificateFault::CODES, IssuanceProblem::CODES] },
     Area { title: "Identity providers", codes: &[super::IdentityProblem::CODES] },
     Area { title: "Health checks", codes: &[CheckFailure::CODES, MemberProblem::CODES] },
+    Area { title: "Adaptive balancing", codes: &[super::AdaptiveProblem::CODES] },
     Area { title: "BGP and global load balancing", codes: &[super::RoutingProblem::CODES] },
     Area { title: "Traffic groups", codes: &[HaProblem::CODES, HaFault::CODES] },
     Area {

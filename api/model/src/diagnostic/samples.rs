@@ -11,6 +11,7 @@ use super::{
 };
 use crate::ha::TrackedKind;
 
+mod adaptive;
 mod routing;
 
 /// One problem of each code; none of its parameters is empty where the sentence would leave it out then.
@@ -27,6 +28,7 @@ pub fn all() -> Vec<Diagnostic> {
     all.extend(issuances().map(Diagnostic::from));
     all.extend(identities().map(Diagnostic::from));
     all.extend(audits().map(Diagnostic::from));
+    all.extend(adaptive::all().map(Diagnostic::from));
     all.extend(routing::all().map(Diagnostic::from));
     all.extend(checks().map(Diagnostic::from));
     all.extend(members().map(Diagnostic::from));
@@ -50,6 +52,7 @@ pub fn english(diagnostic: &Diagnostic) -> Option<String> {
         of::<IssuanceProblem>,
         of::<super::IdentityProblem>,
         of::<AuditProblem>,
+        of::<super::AdaptiveProblem>,
         of::<super::RoutingProblem>,
         of::<CheckFailure>,
         of::<MemberProblem>,

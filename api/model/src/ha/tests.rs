@@ -101,6 +101,7 @@ fn status(node: &str, parts: &[(&str, GroupState)]) -> NodeStatus {
         bgp: None,
         gslb: None,
         geoip_databases: Vec::new(),
+        adaptive_pools: Vec::new(),
         defenses: Vec::new(),
         virtual_servers: Vec::new(),
         ha: Some(ha),

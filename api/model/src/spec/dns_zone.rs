@@ -39,7 +39,7 @@ pub struct DnsZoneSpec {
     #[serde(default = "default_negative_ttl_s")]
     pub negative_ttl_s: u32,
     /// Maximum UDP responses per second that each node sends to one /24 or /56 network (up to 1,000,000; 0 for no
-    /// limit). Above it, half of the queries are dropped and half are told to use TCP. Zones on one address share the
+    /// limit). Above it, half of the queries are dropped and half get a truncated response. Zones on one address share the
     /// highest limit.
     #[serde(default = "default_rate_limit_per_s")]
     pub rate_limit_per_s: u32,

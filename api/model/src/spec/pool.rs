@@ -14,7 +14,9 @@ use crate::resource::Spec;
 use crate::spec::yes;
 use crate::validate::FieldErrors;
 
+pub mod adaptive;
 pub mod adaptive_concurrency;
+mod algorithm;
 pub mod cgi;
 pub mod circuit_breaker;
 pub mod consistent_hash;
@@ -33,7 +35,9 @@ pub mod tls;
 mod unix_socket;
 mod validation;
 
+use adaptive::AdaptiveSettings;
 use adaptive_concurrency::AdaptiveConcurrency;
+pub use algorithm::Algorithm;
 use cgi::{FastCgiSettings, UwsgiSettings};
 use circuit_breaker::CircuitBreaker;
 use consistent_hash::ConsistentHash;
@@ -61,6 +65,13 @@ pub struct PoolSpec {
     /// Hash key and load bound, for the `consistent_hash` algorithm only. If omitted, the default settings apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistent_hash: Option<ConsistentHash>,
+    /// Mode and bounds, for the `adaptive` algorithm only. If omitted, the default settings apply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adaptive: Option<AdaptiveSettings>,
+    /// Whether each node records the timings of the latest HTTP requests, for simulations. The recording takes up to
+    /// 3 MiB of memory, and holds no URL, header, address or body.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub record_timings: bool,
     /// Names of the monitors (active health checks) that probe the members (up to 16). A member is up while all of them
     /// pass. With no monitors, members are always considered up.
     #[serde(default)]
@@ -182,61 +193,6 @@ pub struct PoolSpec {
     pub given_states: Option<GivenStates>,
 }
 
-/// A load balancing algorithm.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(rename_all = "snake_case")]
-pub enum Algorithm {
-    /// Hashes the request key configured in `consistent_hash`. It uses a Maglev lookup table that is identical on every
-    /// node, so adding or removing a member remaps few of the other members' keys.
-    ConsistentHash,
-    /// Selects the member with the fewest requests in flight relative to its weight.
-    LeastConnections,
-    /// Selects the member with the lowest product of latency and requests in flight, relative to its weight. Latency is
-    /// the recent average time to first byte, or the connect time for TCP.
-    LeastTime,
-    /// Picks two members at random and selects the less loaded one, relative to weight. This is the "power of two
-    /// choices" algorithm (Mitzenmacher, 2001).
-    P2c,
-    /// Picks two members at random and selects the one with the better `least_time` score. A latency above the average
-    /// takes effect immediately, and a lower one gradually (peak EWMA).
-    PeakEwma,
-    /// Selects a member at random, in proportion to its weight.
-    Random,
-    /// Selects members in turn, in proportion to their weights and evenly interleaved (smooth weighted round robin).
-    #[default]
-    RoundRobin,
-    /// Hashes the client's IP address. It uses weighted rendezvous hashing, so a membership change remaps only the
-    /// clients of the members that changed.
-    SourceHash,
-}
-
-impl Algorithm {
-    /// The name used in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::ConsistentHash => "consistent_hash",
-            Self::LeastConnections => "least_connections",
-            Self::LeastTime => "least_time",
-            Self::P2c => "p2c",
-            Self::PeakEwma => "peak_ewma",
-            Self::Random => "random",
-            Self::RoundRobin => "round_robin",
-            Self::SourceHash => "source_hash",
-        }
-    }
-
-    /// Whether requests that are alike may get different members.
-    pub fn spreads(self) -> bool {
-        !matches!(self, Self::ConsistentHash | Self::SourceHash)
-    }
-
-    /// Whether it goes by how long members take.
-    pub fn measures_time(self) -> bool {
-        matches!(self, Self::LeastTime | Self::PeakEwma)
-    }
-}
-
 /// A backend server in a pool.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -352,6 +308,8 @@ impl Default for PoolSpec {
         Self {
             algorithm: Algorithm::default(),
             consistent_hash: None,
+            adaptive: None,
+            record_timings: false,
             monitors: Vec::new(),
             members: Vec::new(),
             dns_members: Vec::new(),
@@ -438,6 +396,22 @@ impl Spec for PoolSpec {
             },
         );
         errors.timeout_ms("idle_connection_timeout_ms", self.idle_connection_timeout_ms, 100);
+        if let Some(adaptive) = &self.adaptive {
+            errors.require(
+                self.algorithm == Algorithm::Adaptive,
+                "adaptive",
+                "not_allowed",
+                || {
+                    message!(
+                        "field.requires_value",
+                        "is only allowed when {field} is {value}",
+                        field = "algorithm",
+                        value = "adaptive"
+                    )
+                },
+            );
+            errors.within("adaptive", |errors| adaptive.validate(errors));
+        }
         if let Some(hash) = &self.consistent_hash {
             let applies = self.algorithm == Algorithm::ConsistentHash;
             errors.require(applies, "consistent_hash", "not_allowed", || {

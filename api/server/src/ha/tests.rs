@@ -65,6 +65,7 @@ fn report(name: &str, state: GroupState) -> NodeReport {
         bgp: None,
         gslb: None,
         geoip_databases: Vec::new(),
+        adaptive_pools: Vec::new(),
         defenses: Vec::new(),
         virtual_servers: Vec::new(),
     };

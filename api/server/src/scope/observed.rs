@@ -57,6 +57,7 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     }
     status.virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
     status.members.retain(|it| sees(Kind::Pool, &it.pool));
+    status.adaptive_pools.retain(|it| sees(Kind::Pool, &it.pool));
     status.pool_outages.retain(|it| sees(Kind::Pool, &it.pool));
     status.scripts.retain(|it| sees(Kind::Script, &it.name));
     status.waf_rule_sets.retain(|it| sees(Kind::WafRuleSet, &it.name));

@@ -43,6 +43,7 @@ pub(super) fn report(name: &str, id: u64) -> NodeReport {
         bgp: None,
         gslb: None,
         geoip_databases: Vec::new(),
+        adaptive_pools: Vec::new(),
         defenses: Vec::new(),
         virtual_servers: Vec::new(),
     };

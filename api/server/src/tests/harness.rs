@@ -135,6 +135,7 @@ impl NodeView for FakeView {
             bgp: None,
             gslb: None,
             geoip_databases: Vec::new(),
+            adaptive_pools: Vec::new(),
             defenses: Vec::new(),
             virtual_servers: Vec::new(),
         }

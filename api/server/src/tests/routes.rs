@@ -31,7 +31,9 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             _,
         ) => Some(Role::Operator),
         ("virtual-servers/{name}/bans", _) | (_, "security") => Some(Role::Operator),
-        ("global-names/{name}/explain", _) => Some(Role::Viewer),
+        ("global-names/{name}/explain" | "pools/{name}/simulate" | "pools/{name}/recommend", _) => {
+            Some(Role::Viewer)
+        }
         ("support-bundle", _) => Some(Role::Admin),
         _ if is_read => Some(Role::Viewer),
         ("apply" | "rollback", _) | (_, "unconfirmed") => Some(Role::Editor),

@@ -11,12 +11,15 @@ use super::shard::Shard;
 use crate::eject::trial::Trial;
 use crate::gate::Permit;
 use crate::padded::Padded;
+use crate::recorder::Basis;
 
 /// Keeps a request or connection counted as in flight. Dropping it ends that, on any thread.
 #[derive(Debug)]
 pub struct InFlight {
     shard: Arc<Padded<Shard>>,
     has_failed: Cell<bool>,
+    /// How the member was selected, for the recorder.
+    pub basis: Basis,
     permit: Option<Permit>,
     trial: Option<Trial>,
     /// Dropped last, because the request that gets the slot may start at once, and needs the permit that this one
@@ -26,7 +29,14 @@ pub struct InFlight {
 
 impl InFlight {
     pub(super) fn new(shard: Arc<Padded<Shard>>, slot: Option<Slot>) -> Self {
-        Self { shard, has_failed: Cell::new(false), permit: None, trial: None, _slot: slot }
+        Self {
+            shard,
+            has_failed: Cell::new(false),
+            basis: Basis::default(),
+            permit: None,
+            trial: None,
+            _slot: slot,
+        }
     }
 
     /// The same, holding a permit of the pool's gate for as long.

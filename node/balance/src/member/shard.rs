@@ -23,6 +23,8 @@ pub(super) struct Shard {
     /// What the others took together, in µs.
     pub(super) observed_time_us: AtomicU64,
     pub(super) latency: Latency,
+    /// The latest utilization that the member reported, as an `f32`. 0 once the learner has taken it.
+    pub(super) load_report: AtomicU32,
 }
 
 impl Shard {

@@ -108,6 +108,20 @@ impl MemberTraffic {
         (count > 0).then_some(value as u64)
     }
 
+    /// Notes the utilization in a load report that `worker` received.
+    pub fn report_load(&self, worker: usize, utilization: f64) {
+        self.shard(worker).load_report.store((utilization as f32).to_bits(), Relaxed);
+    }
+
+    /// The mean of the workers' latest load reports, if any arrived since the last call.
+    pub(crate) fn take_load_report(&self) -> Option<f64> {
+        let reports = self.shards().map(|shard| f32::from_bits(shard.load_report.swap(0, Relaxed)));
+        let (sum, count) = reports
+            .filter(|it| *it > 0.0)
+            .fold((0.0, 0.0), |(sum, count), it| (sum + it, count + 1.0));
+        (count > 0.0).then(|| f64::from(sum / count))
+    }
+
     /// Counts what came of an attempt of `worker` after `took_us`.
     pub(crate) fn count_outcome(&self, worker: usize, took_us: u64, failed: bool) {
         let shard = self.shard(worker);

@@ -3,6 +3,10 @@
 //! Invariant: a member has a share where [`Pool::pick`] could choose it, but for one that comes back from an ejection:
 //! it takes clients again at once, as nobody sees whether a single one is served well.
 
+use std::sync::atomic::Ordering::Relaxed;
+
+use ballast_model::AdaptiveMode;
+
 use super::{Candidates, Ramp};
 use crate::pool::Pool;
 
@@ -27,6 +31,13 @@ impl Shares {
 }
 
 impl Pool {
+    /// Whether each member takes new clients at `now_ms`, in the order of the pool.
+    pub fn serving(&self, now_ms: u64) -> Vec<bool> {
+        let mut candidates = self.candidates(&[], now_ms);
+        candidates.select_groups(|_| true);
+        (0..self.members().len() as u32).map(|index| candidates.would_hold(index)).collect()
+    }
+
     /// Who takes new clients at `now_ms`, where those members are left out of which `is_out` says so: that have as many
     /// connections as they may, or can't be reached. Looks at all members.
     pub fn shares(&self, now_ms: u64, is_out: impl Fn(u32) -> bool) -> Shares {
@@ -36,6 +47,9 @@ impl Pool {
         if let Some(failback) = self.failback() {
             failback.note_uncounted_traffic();
         }
+        let learner =
+            self.autopilot().learner.as_ref().inspect(|it| it.has_table.store(true, Relaxed));
+        let is_learned = learner.is_some() && self.autopilot().settings.mode == AdaptiveMode::Auto;
         let ramp = Ramp::at(self.spec(), now_ms);
         let mut shares = Shares::default();
         let part = |index: u32| {
@@ -48,7 +62,8 @@ impl Pool {
             if is_out(index) || !candidates.would_hold(index) {
                 return 0;
             }
-            growing.map_or(WHOLE_SHARE, |(_, part)| part.sixteenths())
+            let part = growing.map_or(WHOLE_SHARE, |(_, part)| part.sixteenths());
+            if is_learned { member.state.learned.scale_part(part) } else { part }
         };
         let parts: Box<[u8]> = (0..count).map(part).collect();
         Shares { parts, ..shares }

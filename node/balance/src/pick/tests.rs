@@ -16,7 +16,8 @@ use crate::member::HealthReport;
 use crate::persistence::PersistenceKey;
 use crate::registry::PoolRegistry;
 
-const ALGORITHMS: [Algorithm; 8] = [
+const ALGORITHMS: [Algorithm; 9] = [
+    Algorithm::Adaptive,
     Algorithm::ConsistentHash,
     Algorithm::LeastConnections,
     Algorithm::LeastTime,

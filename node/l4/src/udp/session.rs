@@ -309,7 +309,7 @@ impl Session {
         add(&self.sent_bytes, bytes);
         self.facts.admitted.counters.sent_bytes(bytes as u64);
         if self.answered_count.get() == 0 && count > 0 {
-            self.facts.observe(false);
+            self.observe(false);
         }
         add(&self.answered_count, count);
         self.prolong();
@@ -340,12 +340,22 @@ impl Session {
         guard.set_timeout_ms(server.udp.silence_max_ms(self.answered_count.get() > 0));
     }
 
+    /// Reports the session's first response, or its end without one, to outlier ejection and to the learner.
+    fn observe(&self, failed: bool) {
+        let Some((pool, member)) = &self.facts.chosen else { return };
+        let (worker, took_us) = (&self.facts.worker, self.facts.total_us());
+        worker.observe(pool, member, took_us, failed);
+        if let Some(in_flight) = &*self.in_flight.borrow() {
+            worker.teach(pool, (member, in_flight.basis), took_us, failed);
+        }
+    }
+
     /// Counts the session and writes it down.
     pub(crate) fn finish(&self, reason: Option<FailureReason>) {
         let is_members_fault = reason.is_some_and(FailureReason::is_members_fault);
         // Who has no answers to give has done well if nothing went wrong.
         if is_members_fault || (reason.is_none() && self.answered_count.get() == 0) {
-            self.facts.observe(is_members_fault);
+            self.observe(is_members_fault);
         }
         if let Some(in_flight) = self.in_flight.take()
             && is_members_fault
@@ -366,13 +376,6 @@ impl Unserved {
 impl Facts {
     fn new(worker: Rc<TcpWorker>, admitted: Admitted, peer: SocketAddr, start_us: u64) -> Self {
         Self { worker, admitted, peer, start_us, earlier_us: 0, chosen: None, attempt_count: 0 }
-    }
-
-    /// Takes in how the member does, for whoever leaves out those that serve badly.
-    fn observe(&self, failed: bool) {
-        if let Some((pool, member)) = &self.chosen {
-            self.worker.observe(pool, member, self.total_us(), failed);
-        }
     }
 
     fn total_us(&self) -> u64 {

@@ -14,7 +14,7 @@ use super::failed_attempt::Tried;
 use super::filtered_body::FilteredBody;
 use super::filtering::{FilteredResponse, Filtering};
 use super::relay::{AttemptError, Relay, Settings, broken_response, download_failure};
-use super::{Exchange, Request, may_keep_alive, retry};
+use super::{Exchange, Request, may_keep_alive, retry, timings};
 use crate::codec::Rule;
 use crate::codec::endpoint::{
     Client, Member, OutgoingRequest, OutgoingResponse, ResponseOptions, TransferError,
@@ -161,7 +161,15 @@ impl Exchange<'_> {
         // Nothing is retried from here on.
         (self.record.status, self.record.retry_permit) = (response.status, None);
         in_flight.response_began();
-        chosen.observe(&worker.context, begin_us.max(relay.last_sent_us()), Some(response.status));
+        let sent_us = begin_us.max(relay.last_sent_us());
+        timings::record_attempt(
+            &worker.context,
+            self.record,
+            (chosen, in_flight.basis),
+            sent_us,
+            response.status,
+        );
+        chosen.observe(&worker.context, sent_us, Some(response.status));
         if relay.is_sent() {
             relay.body.release(&worker.buffers);
             request.hold = None;
@@ -170,6 +178,7 @@ impl Exchange<'_> {
         relay.begin_body(response.body);
         let trailer_of = if asked.request.is_grpc { TrailerOf::Call } else { TrailerOf::Response };
         let mut download = Download::new(trailer_of, None);
+        download.transfer.takes_load_report = asked.request.is_grpc && chosen.pool.learns();
         let sent = match (step, filters) {
             (Step::Sent(sent), _) => sent,
             (Step::Held(head), Some(filters)) => {
@@ -193,6 +202,9 @@ impl Exchange<'_> {
         let (is_sent, is_complete) = (relay.is_sent(), relay.is_response_sent());
         let is_received = relay.body.is_received();
         self.account(&mut download);
+        if let Some(utilization) = download.transfer.utilization {
+            chosen.member.state.traffic.report_load(worker.context.index, utilization.into());
+        }
         self.can_send_trailers =
             session.is_multiplexed() && sent.body.is_streamed() && !download.transfer.has_ended();
         if !is_complete && download.has_stages() {
@@ -242,6 +254,9 @@ impl Asked<'_> {
             if request.is_grpc {
                 // A call without messages has its status here ("Trailers-Only").
                 record.grpc_status = trailer::grpc_status(HeadersRef { bytes: raw, fields });
+            }
+            if let Some(chosen) = record.chosen.as_ref().filter(|it| it.pool.learns()) {
+                timings::take_load_report(&session.worker.context, chosen, raw, fields);
             }
             forward::remove_hop_by_hop(raw, fields, &response);
             if is_held {

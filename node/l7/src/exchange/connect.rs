@@ -12,7 +12,7 @@ use ballast_telemetry::FailureReason;
 use ballast_workers::Interrupted;
 
 use super::{Exchange, Request};
-use crate::exchange::queue;
+use crate::exchange::{queue, timings};
 use crate::io::peer::{Link, Watch, why_left};
 use crate::routing::persistence;
 use crate::session::Session;
@@ -39,12 +39,21 @@ impl Exchange<'_> {
                 let waited_us = clock.now_us().saturating_sub(start_us);
                 self.record.queue_us = Some(waited_us);
                 request.pool.shard().queued(waited_us);
-                let (chosen, in_flight) = found?;
+                let (chosen, in_flight) = found.inspect_err(|_| {
+                    timings::record_rejection(
+                        &self.session.worker.context,
+                        self.record,
+                        &request.pool,
+                    );
+                })?;
                 // The request waited for this member, even if others of the same client went elsewhere meanwhile.
                 persistence::remember(self.session, &request.pool, &mut request.wanted, &chosen);
                 Ok((chosen, in_flight))
             }
-            (why, None) => Err(upstream::why_none(why).into()),
+            (why, None) => {
+                timings::record_rejection(&self.session.worker.context, self.record, &request.pool);
+                Err(upstream::why_none(why).into())
+            }
         }
     }
 

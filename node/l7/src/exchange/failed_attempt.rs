@@ -2,7 +2,7 @@
 //!
 //! Invariant: a retry is charged to the pool's retry budget before it starts.
 
-use ballast_balance::InFlight;
+use ballast_balance::{InFlight, Timing};
 use ballast_model::RetryCause;
 use ballast_telemetry::{FailureReason, RetryKind};
 use ballast_virtual_servers::member_tls;
@@ -10,7 +10,7 @@ use ballast_virtual_servers::member_tls;
 use super::attempts::{AttemptFailure, Attempts};
 use super::{Ending, Exchange, Request};
 use crate::exchange::relay::AttemptError;
-use crate::exchange::retry;
+use crate::exchange::{retry, timings};
 use crate::session::failure::Failure;
 use crate::upstream::Chosen;
 use crate::upstream::Connected;
@@ -124,6 +124,19 @@ impl Exchange<'_> {
             }
             let status = (kind == AttemptFailure::Status).then_some(failure.status);
             chosen.observe(&self.session.worker.context, begin_us, status);
+            let cause = if kind == AttemptFailure::Unreached {
+                Timing::UNREACHABLE
+            } else {
+                Timing::NO_RESPONSE
+            };
+            let attempt = (&chosen, in_flight.basis);
+            timings::record_failure(
+                &self.session.worker.context,
+                self.record,
+                attempt,
+                begin_us,
+                status.unwrap_or(cause),
+            );
         }
         let may_go_on = self.may_go_on(attempts.may_go_on(kind), &chosen, kind);
         attempts.note(chosen, kind, failure);
@@ -153,6 +166,21 @@ impl Exchange<'_> {
 
     /// Counts a final failure against the member, if it is the member's fault.
     fn blame(&self, tried: &Tried, failure: Failure) {
+        if self.record.status == 0 {
+            let status = if failure.reason.is_members_fault() {
+                Timing::NO_RESPONSE
+            } else {
+                Timing::ABANDONED
+            };
+            let attempt = (&tried.chosen, tried.in_flight.basis);
+            timings::record_failure(
+                &self.session.worker.context,
+                self.record,
+                attempt,
+                tried.asked_us,
+                status,
+            );
+        }
         if failure.reason.is_members_fault() {
             tried.in_flight.count_failure();
             self.note_rule(&tried.chosen, failure);

@@ -7,6 +7,7 @@
 use std::io;
 use std::task::{Context, Poll, ready};
 
+use ballast_balance::load_report;
 use ballast_workers::splice::{Pipe, SPLICE_MIN_BYTES, SpliceError, Spliced, SplicedBytes};
 
 use crate::codec::endpoint::{BodyReader, BodyWriter, Peek, TransferError};
@@ -25,6 +26,9 @@ pub(super) struct Transfer {
     pub(super) content_bytes: u64,
     /// The `grpc-status` trailer.
     pub(super) grpc_status: Option<u8>,
+    /// Whether a load report in the trailers is removed, and the utilization that it held.
+    pub(super) takes_load_report: bool,
+    pub(super) utilization: Option<f32>,
     trailer_of: TrailerOf,
     /// Whether the end of the body has been passed to the writer.
     has_ended: bool,
@@ -41,6 +45,8 @@ impl Transfer {
         Self {
             content_bytes: 0,
             grpc_status: None,
+            takes_load_report: false,
+            utilization: None,
             trailer_of,
             has_ended: false,
             is_write_pending: false,
@@ -123,6 +129,13 @@ impl Transfer {
         };
         if self.trailer_of == TrailerOf::Call {
             self.grpc_status = trailer::grpc_status(trailers.view());
+        }
+        if self.takes_load_report {
+            let mut reports = trailers.iter().filter(|(name, _)| load_report::is_header(name));
+            self.utilization =
+                reports.find_map(|(_, value)| load_report::utilization(value)).map(|it| it as f32);
+            drop(reports);
+            trailers.retain(|name, _| !load_report::is_header(name));
         }
         trailers.retain(|name, _| self.trailer_of.allows(name));
         writer.end(Some(&trailers)).map_err(TransferError::Write)

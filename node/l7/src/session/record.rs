@@ -29,7 +29,7 @@ pub(crate) struct Record {
     /// When its first byte was seen, by the worker's clock.
     start_us: u64,
     /// When its head was complete.
-    head_us: u64,
+    pub(crate) head_us: u64,
     /// What the client calls it, method, target, host, header fields of the request, the rule that
     /// decided, header fields of the response, one after another; but for the first, empty where nobody wants to know.
     text: Vec<u8>,

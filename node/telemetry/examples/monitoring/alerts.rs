@@ -593,6 +593,18 @@ pub(crate) const ALERTS: &[Alert] = &[
         page: "bgp.md#monitoring-and-troubleshooting",
     },
     Alert {
+        name: "BallastMemberFailsRequests",
+        severity: Warning,
+        query: &[
+            "max by (job, cluster, pool, member) (ballast_adaptive_member_error_ratio) > 0.25",
+        ],
+        hold: "5m",
+        reason: "The adaptive algorithm sends it little traffic, so the pool's error rate does not show it.",
+        summary: "Member {{ $labels.member }} of pool {{ $labels.pool }} counts as up, but fails many requests",
+        advice: "`ballastctl autopilot status` shows its error rate. Repair or drain it.",
+        page: "autopilot.md#monitoring",
+    },
+    Alert {
         name: "BallastGlobalNameDown",
         severity: Critical,
         query: &["max by (job, cluster, name) (ballast_gslb_target_up) == 0"],

@@ -424,6 +424,19 @@ families! {
         HA_DEVICE_LOOKUPS_TOTAL = Counter "ballast_ha_device_lookups_total" [];
     }
 
+    "Adaptive balancing" {
+        /// 1 for the current state of a pool with the `adaptive` algorithm, and 0 for the other states.
+        ADAPTIVE_STATE = Gauge "ballast_adaptive_state" ["pool", "state"];
+        /// Recent 99th percentile of the time to first byte, with the learned weights (`adaptive`) and in the control group (`holdout`).
+        ADAPTIVE_P99 = Gauge "ballast_adaptive_p99_seconds" ["pool", "arm"];
+        /// Recent share of failed attempts in the same two groups.
+        ADAPTIVE_ERROR_RATIO = Gauge "ballast_adaptive_error_ratio" ["pool", "arm"];
+        /// The member's learned weight, as a multiple of its configured weight.
+        ADAPTIVE_MEMBER_WEIGHT = Gauge "ballast_adaptive_member_weight_ratio" ["pool", "member"];
+        /// Recent share of the member's attempts that failed.
+        ADAPTIVE_MEMBER_ERROR_RATIO = Gauge "ballast_adaptive_member_error_ratio" ["pool", "member"];
+    }
+
     "BGP" {
         /// 1 while the session with the peer is established.
         BGP_SESSION_UP = Gauge "ballast_bgp_session_up" ["peer"];

@@ -437,6 +437,17 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastPanicked", alertstate="firing", severity="warning", job="lb", cluster="a", instance="a1"}', value: 1 }
 
+  - name: a member that the adaptive algorithm avoids
+    interval: 15s
+    input_series:
+      - { series: 'ballast_adaptive_member_error_ratio{job="lb", cluster="a", instance="a1", pool="web", member="m1"}', values: "0.9x40" }
+      - { series: 'ballast_adaptive_member_error_ratio{job="lb", cluster="a", instance="a1", pool="web", member="m2"}', values: "0.01x40" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="BallastMemberFailsRequests", alertstate="firing"}'
+        eval_time: 6m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastMemberFailsRequests", alertstate="firing", severity="warning", job="lb", cluster="a", pool="web", member="m1"}', value: 1 }
+
   - name: BGP and global load balancing
     interval: 15s
     input_series:

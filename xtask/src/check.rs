@@ -16,6 +16,7 @@ mod layers;
 mod links;
 mod manual;
 mod monitoring;
+mod python;
 mod reference;
 mod retries;
 mod tidy;
@@ -53,6 +54,7 @@ pub(crate) fn run() -> Result<()> {
     check("clippy", &mut lint);
     check("OpenAPI drift", &mut openapi_is_current);
     check("Ansible collection", &mut collection::check);
+    check("Python", &mut python::check);
     check("manual, alerts and dashboard", &mut manual::check);
     check("error codes in the manual", &mut reference::error_codes::check);
     check("dependencies", &mut dependencies::check);

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::build::{self, Profile};
 use crate::process::{self, Step};
-use crate::setup::{self, Purpose, debian, python};
+use crate::setup::{self, Purpose, debian};
 use crate::workspace;
 
 pub(crate) mod containers;
@@ -30,7 +30,6 @@ pub(crate) fn conformance(gateway_api: &Path, cases: &[String]) -> Result<()> {
         gateway_api.display()
     );
     let path = set_up(&[HELM])?;
-    lint(&workspace::root().join(LAB))?;
     for layout in [
         "--set=ballast.urls={https://lb:7443},addresses={192.0.2.1}",
         "--values=tests/kubernetes/install/values.yaml",
@@ -89,20 +88,4 @@ fn set_up(extra: &[(&str, &str)]) -> Result<OsString> {
         folders.push(root.join("bin"));
     }
     Ok(env::join_paths(folders)?)
-}
-
-fn lint(lab: &Path) -> Result<()> {
-    python::MYPY.install()?;
-    let mypy = python::MYPY.path()?;
-    for arguments in [&["check"][..], &["format", "--check"]] {
-        process::run(
-            Command::new(mypy.with_file_name("ruff"))
-                .args(arguments)
-                .arg("--no-cache")
-                .current_dir(lab),
-        )?;
-    }
-    process::run(
-        Command::new(mypy).args(["--strict", "--cache-dir=/dev/null", "."]).current_dir(lab),
-    )
 }

@@ -6,6 +6,7 @@ mod ansible_deploy;
 mod ansible_pair;
 mod ansible_roles;
 mod audit_export;
+mod autopilot;
 mod backup;
 mod cache;
 mod churn;

@@ -1,4 +1,4 @@
-//! Source persistence and weighted least connections in the kernel modes, through changes, an upgrade and a failover.
+//! Source persistence, least connections and learned weights in the kernel modes, through changes, an upgrade and a failover.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,9 +12,11 @@ use ballast_model::{
     Algorithm, Draft, MemberSpec, Mode, NodeRole, PacketSettings, Persistence,
     PersistenceTableSettings, PoolSpec, TrafficGroupSpec, VirtualServerSpec,
 };
-use ballast_test_support::{Load, process, wait_for};
+use ballast_test_support::wait::wait_for_some;
+use ballast_test_support::{Load, Process, process, programs, wait_for};
 use ballast_tests_failover::packets::{DIRECT, GATEWAY, PacketWorld, SOURCE, go_on};
 use ballast_tests_failover::{LIMIT, RETURN_LIMIT, VRID};
+use serde_json::json;
 
 const NODES: [(&str, NodeRole); 3] =
     [("node-1", NodeRole::Traffic), ("node-2", NodeRole::Traffic), ("witness", NodeRole::Witness)];
@@ -120,6 +122,57 @@ async fn least_connections_counts_the_connections_from_before_a_failover() -> Re
         loads.push(world.stay(mode, target(&world, mode), BURST_COUNT).await?);
         expect_connections(&world, mode, [10, 20, 30]).await?;
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_with_slow_health_checks_gets_fewer_new_connections() -> Result<()> {
+    let world = PacketWorld::of_one_node(KernelDriver::Native).await?;
+    let (mut spec, mut origins) = (pool(&world, &[1, 1, 1]), Vec::new());
+    for ((origin, member), service_ms) in
+        world.world.origins.iter().zip(&mut spec.members).zip([400, 40, 40])
+    {
+        let (host, mut command) =
+            (origin.host(), origin.host().command(programs::find("ballast-queueing")?));
+        member.port = host.free_port()?;
+        command.args([
+            "origin",
+            &member.socket_address().to_string(),
+            "--workers=64",
+            "--variation=0",
+        ]);
+        command.arg(format!("--service-ms={service_ms}"));
+        origins.push(
+            Process::start_ready("origin", command, &host.dir()?.join("queueing.log")).await?,
+        );
+    }
+    (spec.algorithm, spec.monitors) = (Algorithm::Adaptive, vec!["page".to_owned()]);
+    let monitor = json!({ "type": "http", "interval_ms": 1_000, "timeout_ms": 1_000, "rise": 1, "http": { "path": "/health" } });
+    let declaration = json!({ "monitors": [{ "name": "page", "spec": monitor }], "pools": [{ "name": "learning", "spec": spec }] });
+    world.world.cluster.apply(&declaration).await?;
+    world
+        .declare(
+            "nat",
+            VirtualServerSpec { pool: "learning".to_owned(), ..server(&world, Mode::Nat) },
+        )
+        .await?;
+    wait_for("the weight to be learned", 2 * RETURN_LIMIT, async || {
+        let nodes = world.world.cluster.status().await.map(|it| it.nodes).unwrap_or_default();
+        let mut pools =
+            nodes.into_iter().filter_map(|it| it.status).flat_map(|it| it.adaptive_pools);
+        pools.any(|it| {
+            it.from_health_checks && it.members[0].share.is_some_and(|share| share < 0.35)
+        })
+    })
+    .await?;
+    let _load = world.come_and_go(Mode::Nat, target(&world, Mode::Nat)).await?;
+    let flows = wait_for_some("300 connections", LIMIT, async || {
+        let flows: Vec<u64> =
+            world.server_status(0, "nat").await.ok()?.members.iter().map(|it| it.flows).collect();
+        (flows.iter().sum::<u64>() >= 300).then_some(flows)
+    })
+    .await?;
+    ensure!(flows[0] > 0 && 2 * flows[0] < flows[1].min(flows[2]), "{flows:?}");
     Ok(())
 }
 

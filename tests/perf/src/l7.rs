@@ -344,6 +344,19 @@ impl Alone {
         self.subject.pid
     }
 
+    /// Applies a merge patch to the spec of every pool.
+    pub(crate) async fn patch_pools(&self, spec: &serde_json::Value) -> Result<()> {
+        let subject::Running::Cluster { cluster } = &self.subject.running else { return Ok(()) };
+        let (patch, options) = (
+            serde_json::json!({ "spec": spec }),
+            ballast_client::WriteOptions::new().wait_applied(),
+        );
+        for pool in cluster.client().list_all::<ballast_model::PoolSpec>().await? {
+            cluster.client().patch::<ballast_model::PoolSpec>(&pool.name, &patch, &options).await?;
+        }
+        Ok(())
+    }
+
     /// Requests as the row `name` has them, for `seconds`.
     pub(crate) async fn send(&self, name: &str, seconds: u32) -> Result<Outcome> {
         let scenario = SCENARIOS.iter().find(|scenario| scenario.name == name);

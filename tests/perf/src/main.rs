@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 
+mod autopilot;
 mod console;
 mod dns;
 mod document;
@@ -60,6 +61,8 @@ enum Bench {
     L4(l4::L4Options),
     /// The WAF with CRS, beside nginx with libmodsecurity.
     Waf(Options),
+    /// The adaptive algorithm beside HAProxy, and the digital twin against reality.
+    Autopilot(autopilot::AutopilotOptions),
     /// The DNS responder beside Knot with its geoip module.
     Dns(Options),
     /// How long routers and DNS take to notice a dead node or site.
@@ -133,6 +136,10 @@ async fn measure(bench: Bench) -> Result<bool> {
             (options.clone(), propagation::run(options.rounds.unwrap_or(300)).await?)
         }
         Bench::Waf(options) => (options.clone(), l7::waf::run(options.rounds.unwrap_or(6)).await?),
+        Bench::Autopilot(options) => (
+            options.common.clone(),
+            autopilot::run(&options, options.common.rounds.unwrap_or(5)).await?,
+        ),
         Bench::Dns(options) => (options.clone(), dns::run(options.rounds.unwrap_or(10)).await?),
         Bench::Routing(options) => {
             (options.clone(), routing::run(options.rounds.unwrap_or(10)).await?)

@@ -28,6 +28,9 @@ pub(crate) struct ProfileOptions {
     /// The same as `--row http2`.
     #[arg(long, conflicts_with_all = ["document", "row"])]
     http2: bool,
+    /// A JSON merge patch for the spec of every pool, such as `{"record_timings": true}`.
+    #[arg(long, value_name = "JSON", conflicts_with = "document", value_parser = |text: &str| serde_json::from_str::<serde_json::Value>(text))]
+    pools: Option<serde_json::Value>,
 }
 
 /// Instructions by function.
@@ -59,6 +62,9 @@ pub(crate) async fn run(options: &ProfileOptions) -> Result<()> {
     .leak();
     let row = if options.http2 { "http2" } else { &options.row };
     let subject = Alone::start(&lab, wrapper, &[row]).await?;
+    if let Some(patch) = &options.pools {
+        subject.patch_pools(patch).await?;
+    }
     subject.send(row, WARM_UP_S).await?;
     control(&lab, subject.pid(), &["-i", "on"]).await?;
     let outcome = subject.send(row, COUNT_S).await?;

@@ -48,6 +48,7 @@ pub mod peers;
 pub mod probe;
 pub mod process;
 pub mod programs;
+pub mod queueing;
 pub mod tcp_packet;
 pub mod topology;
 pub mod unpacked;

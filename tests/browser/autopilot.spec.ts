@@ -41,7 +41,7 @@ test("the Autopilot tab explains weights and answers questions", async ({ page }
   }
   const port = await freePort();
   await api.put("pools/web", { spec: { algorithm: "adaptive", adaptive: { mode: "advise" }, members } });
-  await api.put("virtual-servers/shop?wait=applied", { spec: { protocol: "http", addresses: ["127.0.0.1"], ports: [port], pool: "web" } });
+  await api.put("virtual-servers/shop", { spec: { protocol: "http", addresses: ["127.0.0.1"], ports: [port], pool: "web" } });
   start("load", `127.0.0.1:${port}`, "--rate=190", "--seconds=240");
 
   await signIn(page, `${appliance.url}/pools/web?tab=autopilot`);

@@ -6,14 +6,14 @@ mod recommendations;
 mod score;
 mod what_if;
 
-use ballast_client::ClientError;
+use ballast_client::{ClientError, WriteOptions};
 use ballast_model::simulation::{SimulationRequest, Verdict};
 use ballast_model::{Kind, Message, Problem, Resource, Role};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 use serde_json::Value;
 
-use crate::components::{Button, Failure, Icon, Look, Symbol, Toasts};
+use crate::components::{Button, Failure, Icon, Look, Said, Symbol, Toasts};
 use crate::declared::PoolView;
 use crate::format;
 use crate::i18n::{either, translated};
@@ -50,7 +50,7 @@ pub(crate) fn tab(name: String) -> AnyView {
         }),
         false => recording_card(page),
     };
-    view! { <div class="page-tab">{learned::card(page)} {twin}</div> }.into_any()
+    view! { <div class="page-tab twin">{learned::card(page)} {twin}</div> }.into_any()
 }
 
 /// The twin's prediction for draining `members`, if the pool records timings.
@@ -64,10 +64,31 @@ pub(crate) fn drain_preview(pool: String, members: Vec<String>) -> Option<AnyVie
     let line = move || match asked.result.get() {
         None => view! { <p class="quiet">{either("Simulating the drain…", "正在模拟排空…")}</p> }
             .into_any(),
-        Some(Ok(report)) => verdict(report.verdict, &report.summary),
+        Some(Ok(report)) => {
+            let notes =
+                report.notes.iter().map(|note| view! { <li>{said(note)}</li> }).collect_view();
+            view! { {verdict(report.verdict, &report.summary)} <ul class="twin-notes quiet small">{notes}</ul> }.into_any()
+        }
         Some(Err(problem)) => verdict(Verdict::CannotTell, &problem.to_message()),
     };
     Some(view! { <div role="status">{line}</div> }.into_any())
+}
+
+/// What the adaptive algorithm has found in a pool. Its members may all count as up.
+pub(crate) fn problems(live: Live, pool: String) -> AnyView {
+    let problems = Memo::new(move |_| {
+        live.status.with(|status| {
+            let all = status
+                .iter()
+                .flat_map(|it| &it.diagnostics)
+                .filter(|it| it.code.starts_with("adaptive_"));
+            all.filter(|it| it.resource.as_ref().is_some_and(|it| it.name == pool))
+                .cloned()
+                .collect::<Vec<_>>()
+        })
+    });
+    let notice = |diagnostic| view! { <div class="notice warning"><Icon symbol=Symbol::Warning /><p><Said diagnostic /></p></div> };
+    (move || problems.get().into_iter().map(notice).collect_view()).into_any()
 }
 
 fn recording_card(page: Page) -> AnyView {
@@ -78,10 +99,10 @@ fn recording_card(page: Page) -> AnyView {
         <section class="card stack" aria-label=title>
             <h2>{title}</h2>
             <p>{either(
-                "Simulate drains, failures, more traffic and other settings before they happen. This needs a recording of the pool's HTTP request timings, which holds no URL, header, address or body.",
+                "Simulate drains, failures, more traffic and other settings before they happen. This needs a recording of the pool's HTTP request timings, which holds no URL, header, address or content.",
                 "在排空、故障、流量增长或更改设置之前先模拟其影响。这需要记录服务器池的 HTTP 请求耗时；记录中不含 URL、请求头、地址或正文。",
             )}</p>
-            {move || page.may_edit().then(|| view! { <div class="button-row"><Button look=Look::Primary text press=record /></div> })}
+            {move || page.may(Role::Editor).then(|| view! { <div class="button-row"><Button look=Look::Primary text press=record /></div> })}
         </section>
     }
     .into_any()
@@ -130,11 +151,24 @@ impl Page {
         self.pool.with(|pool| pool.as_ref().is_some_and(|pool| test(&pool.spec)))
     }
 
-    fn may_edit(self) -> bool {
+    fn may(self, role: Role) -> bool {
         let is_own = self.pool.with(|pool| {
             pool.as_ref().is_some_and(|pool| self.live.scope.with(|scope| scope.owns(&pool.labels)))
         });
-        is_own && self.session.may(Role::Editor)
+        is_own && self.session.may(role)
+    }
+
+    fn set_frozen(self, frozen: bool) {
+        let (client, name) = (self.session.client(), self.name.get_value());
+        spawn_local(async move {
+            if let Err(error) =
+                client.set_frozen(&name, frozen, &WriteOptions::new().wait_applied()).await
+            {
+                self.toasts
+                    .bad(either("The pool was not changed", "服务器池未更改"), &explain(&error));
+            }
+            self.live.refresh();
+        });
     }
 
     /// Changes the pool's `spec`, with the usual undo.

@@ -73,6 +73,7 @@ fn Found(name: String, pool: Memo<Option<Resource<PoolView>>>) -> impl IntoView 
     view! {
         <ObjectHead kind=Kind::Pool name=name.clone() />
         <ObjectTabs kind=Kind::Pool name>
+            {super::autopilot::problems(live, stored.get_value())}
             <section class="card" aria-label=t.summary>
                 {move || view! { <HealthBar counts=summary::counts(&rows.read()) /> }}
                 {move || troubled(&rows.read(), live.now_ms.get())}

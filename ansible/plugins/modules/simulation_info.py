@@ -70,7 +70,10 @@ EXAMPLES = r"""
 
 - name: Stop the deployment if the other members cannot take the traffic
   ansible.builtin.assert:
-    that: twin.verdict == "predicted" and twin.report.after.p99_ms.high < 250
+    that:
+      - twin.verdict == "predicted"
+      - twin.report.after.p99_ms.high < 250
+      - twin.report.after.error_percent.value < 1
     fail_msg: "{{ twin.summary }}"
 """
 

@@ -1,15 +1,30 @@
-//! The digital twin of a pool.
+//! The learned weights and the digital twin of a pool.
 
-use ballast_model::Kind;
 use ballast_model::simulation::{
     Prediction, Recommendations, Scorecard, SimulationReport, SimulationRequest, TuneRequest,
 };
+use ballast_model::{Kind, PoolSpec, Resource};
 use http::Method;
 
 use crate::error::ClientError;
+use crate::options::{WriteOptions, Written};
 use crate::transport::{Client, Request};
 
 impl Client {
+    /// Stops or resumes the learning of a pool with the `adaptive` algorithm. Operators may do this.
+    ///
+    /// # Errors
+    /// There is no such pool (`not_found`), it has another algorithm (`not_able`), or the call fails.
+    pub async fn set_frozen(
+        &self,
+        pool: &str,
+        frozen: bool,
+        options: &WriteOptions,
+    ) -> Result<Written<Resource<PoolSpec>>, ClientError> {
+        let path = [Kind::Pool.plural(), pool, if frozen { "freeze" } else { "unfreeze" }];
+        self.send(&Request::api(Method::POST, path).options(options)).await?.written()
+    }
+
     /// Answers a what-if question about a pool. "Cannot tell" is an answer, not an error.
     ///
     /// # Errors
@@ -39,7 +54,7 @@ impl Client {
     /// Applies settings, which the node then confirms or rolls back. [`Self::predictions`] shows the outcome.
     ///
     /// # Errors
-    /// The twin has no prediction for them (`not_able`), the pool has an unconfirmed change (`change_waits`), or the
+    /// The twin has no prediction for them, or a worse one (`not_able`), the pool has an unconfirmed change (`change_waits`), or the
     /// call fails.
     pub async fn tune(&self, pool: &str, request: &TuneRequest) -> Result<Prediction, ClientError> {
         self.send(

@@ -407,6 +407,17 @@ fn of_members() -> Vec<Route> {
             .described("delete_member", "Removes a member from its pool")
             .with_parameters(members::parameters::CHANGE)
             .with_own_parameters(members::parameters::of_change),
+        Route::new(Method::POST, "/api/v1/pools/{name}/freeze", OPERATOR, async |call| {
+            members::set_frozen(&call, true).await
+        })
+        .described(
+            "freeze_pool",
+            "Stops the adaptive algorithm's learning, and keeps the current weights",
+        ),
+        Route::new(Method::POST, "/api/v1/pools/{name}/unfreeze", OPERATOR, async |call| {
+            members::set_frozen(&call, false).await
+        })
+        .described("unfreeze_pool", "Resumes the adaptive algorithm's learning"),
         Route::new(Method::POST, "/api/v1/pools/{name}/forget-clients", OPERATOR, async |call| {
             members::forget_clients(&call).await
         })

@@ -139,6 +139,18 @@ async fn tune(mut call: Call) -> Answer {
             )),
         });
     };
+    if let Some((before, after)) = report.before.as_ref().zip(report.after.as_ref()) {
+        let has_fewer_errors = after.error_percent.value < before.error_percent.low;
+        if after.error_percent.value > before.error_percent.high
+            || (after.p99_ms.value > before.p99_ms.high && !has_fewer_errors)
+        {
+            return Err(not_able(message!(
+                "twin.worse",
+                "the change was not applied, because it is predicted to make things worse ({effect}); to make it anyway, edit the pool",
+                effect = &report.summary
+            )));
+        }
+    }
     let request_count = entry.rate_per_s * f64::from(verify_s);
     if request_count < 2.0 * scoring::VERIFY_MIN_COUNT as f64 {
         let needed_s = (2.0 * scoring::VERIFY_MIN_COUNT as f64 / entry.rate_per_s).ceil();
@@ -214,7 +226,7 @@ fn add_notes(report: &mut SimulationReport, gathered: &Gathered) {
         let nodes = gathered.missing_nodes.join(", ");
         report.notes.push(message!(
             "twin.nodes_missing",
-            "the traffic of {nodes} is missing, because their recordings could not be read",
+            "the traffic of {nodes} is missing, because the recording could not be read",
             nodes
         ));
     }
@@ -239,5 +251,5 @@ fn validate(check: impl FnOnce(&mut FieldErrors)) -> Answer<()> {
 }
 
 fn not_able(detail: ballast_model::Message) -> Failure {
-    Failure::new(409, "not_able", "Cannot simulate or tune", detail)
+    Failure::new(409, "not_able", "Not possible for this pool", detail)
 }

@@ -30,11 +30,17 @@ pub(crate) fn mix(value: u64) -> u64 {
 
 /// A sequence of random numbers grown from one.
 #[derive(Debug)]
-pub(crate) struct Draws(u64);
+pub struct Draws(u64);
 
 impl Draws {
-    pub(crate) fn new(seed: u64) -> Self {
+    /// The sequence of `seed`.
+    pub fn new(seed: u64) -> Self {
         Self(seed)
+    }
+
+    /// A number from 0 to less than 1.
+    pub fn fraction(&mut self) -> f64 {
+        (self.next() >> 11) as f64 / (1_u64 << 53) as f64
     }
 
     /// The next number (SplitMix64).
@@ -45,7 +51,7 @@ impl Draws {
 
     /// A number below `bound`, which must not be 0. Lemire's multiplication: its bias of
     /// bound / 2^64 is far below anything that can be seen.
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
+    pub fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }
 }

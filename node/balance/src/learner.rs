@@ -53,6 +53,8 @@ pub(crate) struct Learner {
     pub(crate) usual_load: AtomicU32,
     /// Sum of the configured weights of the members that take new requests. 0 before the first step.
     pub(crate) serving_weight: AtomicU64,
+    /// The same without failing and stalled members.
+    pub(crate) healthy_weight: AtomicU64,
     /// The [`published::chance`] that a request follows the learned weights.
     pub(crate) adaptive_chance: AtomicU32,
     /// Whether a kernel lookup table uses the pool.
@@ -79,7 +81,12 @@ struct State {
 }
 
 impl Autopilot {
-    pub(crate) fn of(spec: &PoolSpec, worker_count: usize, kept: Option<&Self>) -> Self {
+    pub(crate) fn of(
+        spec: &PoolSpec,
+        worker_count: usize,
+        kept: Option<&Self>,
+        now_ms: u64,
+    ) -> Self {
         let settings = spec.adaptive.unwrap_or_default();
         let learner = (spec.algorithm == Algorithm::Adaptive).then(|| {
             let learner = kept.and_then(|kept| kept.learner.clone()).unwrap_or_default();
@@ -92,7 +99,7 @@ impl Autopilot {
             learner
         });
         let recorder =
-            Recorder::of(spec, worker_count, kept.and_then(|kept| kept.recorder.as_ref()));
+            Recorder::of(spec, worker_count, kept.and_then(|kept| kept.recorder.as_ref()), now_ms);
         Self { recorder, learner, settings }
     }
 }
@@ -119,17 +126,17 @@ impl Pool {
         };
         let state = &mut *learner.lock();
         let is_realigned = state.align(self, recorder, now_ms);
-        let row_count = state.absorb(recorder, settings, now_ms);
+        let row_count = state.absorb(recorder, now_ms);
         let is_slow_step = now_ms.abs_diff(state.slow_step_ms) >= SLOW_INTERVAL_MS;
         if row_count == 0 && !is_slow_step && !is_realigned {
             return None;
         }
-        let probe_count = if is_slow_step { state.absorb_probes(learner, now_ms) } else { 0 };
+        let mut probe_count = 0;
+        if is_slow_step {
+            state.slow_step_ms = now_ms;
+            probe_count = state.absorb_probes(learner, now_ms);
+        }
         let serving = self.serving(now_ms);
-        let weights = self.members().iter().zip(&serving).filter(|(_, serves)| **serves);
-        learner
-            .serving_weight
-            .store(weights.map(|(member, _)| u64::from(member.weight)).sum(), Relaxed);
         let horizon = Horizon {
             elapsed_ms: now_ms.saturating_sub(std::mem::replace(&mut state.stepped_ms, now_ms)),
             samples_per_member: (row_count + probe_count) as f64
@@ -137,23 +144,39 @@ impl Pool {
             from_health_checks: state.from_health_checks,
         };
         for (evidence, serves) in state.members.iter_mut().zip(serving) {
-            evidence.is_serving = serves;
+            // A member that returns may have been repaired.
+            if serves && evidence.was_out && !settings.frozen {
+                evidence.forget(now_ms);
+            }
+            (evidence.is_serving, evidence.was_out) = (serves, !serves);
             evidence.step(&horizon, now_ms);
-        }
-        if settings.frozen {
-            return None;
         }
         let before = state.holdout.state(settings);
         if is_slow_step {
-            state.slow_step_ms = now_ms;
             assess::follow_load_reports(&mut state.members, settings, now_ms);
-            state.holdout.judge(state.members.iter().any(Evidence::follows_reports));
+            if !settings.frozen {
+                let has_broken = state.members.iter().any(|it| it.is_serving && it.is_broken());
+                state
+                    .holdout
+                    .judge(state.members.iter().any(Evidence::follows_reports), has_broken);
+            }
+            state.holdout.age();
         }
+        // A frozen pool is still assessed, so that the status stays true.
         let outcome = assess::assess(self, state, now_ms);
+        let weight = |it: &Evidence| u64::from(it.member.weight);
+        let serving = || state.members.iter().filter(|it| it.is_serving);
+        learner.serving_weight.store(serving().map(weight).sum(), Relaxed);
+        if settings.frozen {
+            return None;
+        }
+        learner
+            .healthy_weight
+            .store(serving().filter(|it| !it.is_broken()).map(weight).sum(), Relaxed);
         learner.typical.store(outcome.typical);
         learner.usual_load.store(outcome.usual_load.to_bits(), Relaxed);
-        if outcome.has_new_outlier {
-            state.holdout.reopen();
+        if outcome.has_new_outlier || outcome.has_new_failure {
+            state.holdout.reopen(outcome.has_new_failure);
         }
         if is_slow_step
             && assess::move_table_parts(&state.members)
@@ -195,7 +218,7 @@ impl State {
     }
 
     /// Adds the new rows to the evidence, and returns their number.
-    fn absorb(&mut self, recorder: &Recorder, settings: &AdaptiveSettings, now_ms: u64) -> usize {
+    fn absorb(&mut self, recorder: &Recorder, now_ms: u64) -> usize {
         let (mut rows, mut count) = (Vec::new(), 0);
         for worker in 0..self.cursors.len() {
             self.cursors[worker] =
@@ -208,9 +231,7 @@ impl State {
                 let Some(index) = self.index_of(row.member) else { continue };
                 self.is_streams = row.is_stream;
                 self.members[index].add(row);
-                if !settings.frozen {
-                    self.holdout.add(row);
-                }
+                self.holdout.add(row, self.members[index].assessment.is_refusing);
                 count += 1;
             }
         }

@@ -37,7 +37,7 @@ mod unix_socket;
 pub use eject::{Attempt, EjectionCause};
 pub use failback::ActiveMember;
 pub use gate::{GateFacts, Permit};
-pub use hash::hash_bytes;
+pub use hash::{Draws, hash_bytes};
 pub use health::{HealthMachine, HealthSettings, Probe, Transition};
 pub use key::KeyHash;
 pub use learner::{LEARN_INTERVAL_MS, utc_time};

@@ -25,6 +25,8 @@ pub struct Timing {
     pub start_us: u64,
     /// Time to the first byte of the response, or to the failure, in µs.
     pub took_us: u32,
+    /// Time from the first byte to the last, in µs. It is stored with 11 significant bits, as is `queued_us`.
+    pub body_us: u32,
     /// Time in the pool's queue before `start_us`, in µs.
     pub queued_us: u32,
     /// The [`Member::id`].
@@ -78,7 +80,7 @@ impl Timing {
         matches!(self.status, Self::NO_RESPONSE..=Self::REJECTED | 429 | 500..)
     }
 
-    /// When the attempt ended, in µs since the Unix epoch.
+    /// When the first byte arrived or the attempt failed, in µs since the Unix epoch.
     pub fn end_us(&self) -> u64 {
         self.start_us + u64::from(self.took_us)
     }
@@ -95,7 +97,7 @@ impl Timing {
             u64::from(self.took_us) << 32
                 | u64::from(self.basis.load) << 16
                 | u64::from(self.status),
-            u64::from(self.member) << 32 | u64::from(self.queued_us),
+            u64::from(self.member) << 32 | pack(self.queued_us) << 16 | pack(self.body_us),
         ]
     }
 
@@ -105,7 +107,8 @@ impl Timing {
         Self {
             start_us: start >> 8,
             took_us: (result >> 32) as u32,
-            queued_us: member as u32,
+            queued_us: unpack((member >> 16) as u16),
+            body_us: unpack(member as u16),
             member: (member >> 32) as u32,
             status: result as u16,
             basis: Basis { arm, load: (result >> 16) as u16 },
@@ -114,6 +117,17 @@ impl Timing {
             is_stream: start & 16 != 0,
         }
     }
+}
+
+/// A time as a 5-bit shift and 11 significant bits.
+#[inline]
+fn pack(time_us: u32) -> u64 {
+    let shift = (32 - time_us.leading_zeros()).saturating_sub(11);
+    u64::from(shift << 11 | time_us >> shift)
+}
+
+fn unpack(bits: u16) -> u32 {
+    u32::from(bits & 0x7ff) << (bits >> 11).min(21)
 }
 
 impl Member {
@@ -130,6 +144,8 @@ pub struct Recorder {
     rings: Box<[Padded<Ring>]>,
     /// Rows per ring.
     capacity: usize,
+    /// When it began to record, in µs since the Unix epoch.
+    pub since_us: u64,
 }
 
 #[derive(Debug, Default)]
@@ -154,6 +170,7 @@ impl Recorder {
         spec: &PoolSpec,
         worker_count: usize,
         kept: Option<&Arc<Self>>,
+        now_ms: u64,
     ) -> Option<Arc<Self>> {
         let worker_count = worker_count.max(1);
         let capacity = match (spec.record_timings, spec.algorithm) {
@@ -165,15 +182,16 @@ impl Recorder {
             Arc::new(Self {
                 rings: (0..worker_count).map(|_| Padded::default()).collect(),
                 capacity,
+                since_us: now_ms * 1_000,
             })
         };
         Some(kept.filter(|kept| kept.capacity == capacity).map_or_else(new, Arc::clone))
     }
 
-    /// Adds a row. Only `worker` itself may call this.
+    /// Adds a row, and returns its number. Only `worker` itself may call this.
     #[inline]
-    pub fn record(&self, worker: usize, timing: &Timing) {
-        let Some(ring) = self.rings.get(worker) else { return };
+    pub fn record(&self, worker: usize, timing: &Timing) -> u64 {
+        let Some(ring) = self.rings.get(worker) else { return 0 };
         let rows =
             ring.rows.get_or_init(|| (0..self.capacity).map(|_| Default::default()).collect());
         let head = ring.head.load(Relaxed);
@@ -183,6 +201,18 @@ impl Recorder {
             cell.store(word, Relaxed);
         }
         ring.head.store(head + 1, Release);
+        head
+    }
+
+    /// Sets [`Timing::body_us`] of a row, unless it was overwritten. Only `worker` itself may call this.
+    pub fn add_body(&self, worker: usize, number: u64, body_us: u32) {
+        let ring = self
+            .rings
+            .get(worker)
+            .filter(|ring| ring.head.load(Relaxed) - number <= self.capacity as u64);
+        if let Some(rows) = ring.and_then(|ring| ring.rows.get()) {
+            rows[number as usize % rows.len()][2].fetch_or(pack(body_us), Relaxed);
+        }
     }
 
     /// The HTTP attempts that started at `since_us` or later, each with its worker, and the time from which they are

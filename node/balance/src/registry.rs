@@ -367,7 +367,8 @@ fn compile(
         Some(pool) => pool.failback().cloned().unwrap_or_default(),
         None => Arc::new(Failback::new(with.key.active_member(&resource.uid))),
     });
-    let autopilot = Autopilot::of(&resource.spec, with.worker_count, same.map(Pool::autopilot));
+    let autopilot =
+        Autopilot::of(&resource.spec, with.worker_count, same.map(Pool::autopilot), with.now_ms);
     let lasting = Lasting { queue, table, identity, failback, autopilot };
     let pool = Pool::new(Arc::clone(resource), members, lasting, previous, with.generation);
     if needs_keys {

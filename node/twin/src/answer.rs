@@ -23,6 +23,8 @@ const REQUEST_MIN_COUNT: usize = 1_000;
 /// How far the recorded p50 and p99 may lie outside the ranges of the simulated pool, as factors.
 const P50_TOLERANCE: f64 = 1.15;
 const P99_TOLERANCE: f64 = 1.25;
+/// The largest share of the traffic that may go to a member without a calibration of its own.
+const UNSEEN_MAX_PERCENT: f64 = 5.0;
 /// Traffic up to this factor counts as the recorded traffic.
 const SAME_TRAFFIC_FACTOR: f64 = 1.05;
 
@@ -109,9 +111,11 @@ impl<'a> Twin<'a> {
         let calibration =
             is_enough(rows).then(|| calibrate(rows, &setup.members, stable_since_us, stop))??;
         let stable = recording::since(rows, stable_since_us);
-        let is_comparable = is_enough(stable);
-        let traffic =
-            recording::last_stretch(if is_comparable { stable } else { rows }, REQUEST_MIN_COUNT);
+        let is_comparable = is_enough(stable) && setup.has_settled(stable);
+        let traffic = recording::last_stretch(
+            if is_enough(stable) { stable } else { rows },
+            REQUEST_MIN_COUNT,
+        );
         let first = rows.len() - recording::since(rows, traffic[0].timing.start_us).len();
         let (sizes, typical) = (calibration.sizes[first..].to_vec(), calibration.typical);
         let model = Model::new(calibration, traffic, &sizes, setup, stop);
@@ -223,7 +227,7 @@ impl<'a> Twin<'a> {
         if self.model.calibration.has_shared_bottleneck && needs_more {
             let why = message!(
                 "twin.shared_bottleneck",
-                "the members slow down together, so they share a bottleneck such as a database or a host, and the \
+                "the members slow down together, so they may share a bottleneck such as a database or a host, and the \
                  recording does not show its capacity"
             );
             return Err((Uncertainty::SharedBottleneck, why));
@@ -232,18 +236,50 @@ impl<'a> Twin<'a> {
             return Ok(self.before.clone());
         }
         let ensemble = self.model.forecast(scenario);
-        let Some(p99_ms) = ensemble.unbounded_p99_ms else { return Ok(ensemble.forecast) };
         let profiles = &self.model.calibration.profiles;
+        // A backup or a disabled member may be nothing like the others.
+        let members = ensemble.forecast.members.iter().zip(profiles);
+        let unseen = members.filter(|(load, it)| {
+            it.request_count == 0
+                && it.failure_rate < 0.5
+                && load.share_percent.value >= UNSEEN_MAX_PERCENT
+        });
+        let members = describe::names(unseen.map(|(load, _)| &load.member));
+        if !members.is_empty() {
+            let why = message!(
+                "twin.never_recorded",
+                "traffic would move to {members}, of which the recording has almost no requests",
+                members
+            );
+            return Err((Uncertainty::CapacityUnknown, why));
+        }
+        let Some(p99_ms) = ensemble.unbounded_p99_ms else { return Ok(ensemble.forecast) };
         let members = scenario.setup.members.iter().zip(&scenario.models);
         let unknown =
             members.filter(|(member, model)| member.is_available && !profiles[**model].is_known);
-        let why = message!(
-            "twin.capacity_unknown",
-            "the recording never shows {members} under that much load, so their capacity is unknown. p99 would be at least \
-             {p99} ms. Record busier traffic, or drain members one at a time",
-            members = describe::names(unknown.map(|(member, _)| &member.name)),
-            p99 = milliseconds_text(p99_ms)
-        );
+        let (members, low) =
+            (describe::names(unknown.map(|(member, _)| &member.name)), milliseconds_text(p99_ms));
+        let why = match ensemble.forecast {
+            Forecast { overloaded: false, p99_ms, error_percent, .. }
+                if error_percent.value <= self.before.error_percent.high =>
+            {
+                message!(
+                    "twin.capacity_between",
+                    "the recording never shows {members} under that much load, so the capacity is unknown. p99 would be between \
+                 {low} and {high} ms",
+                    members,
+                    low,
+                    high = milliseconds_text(p99_ms.high)
+                )
+            }
+            _ => message!(
+                "twin.capacity_unknown",
+                "the recording never shows {members} under that much load, so the capacity is unknown. p99 would be at least \
+                 {p99} ms. Record busier traffic, or drain members one at a time",
+                members,
+                p99 = low
+            ),
+        };
         Err((Uncertainty::CapacityUnknown, why))
     }
 
@@ -268,7 +304,7 @@ impl<'a> Twin<'a> {
             .collect();
         if !borrowed.is_empty() {
             let members = describe::names(borrowed);
-            notes.push(message!("twin.borrowed", "too few successful responses are recorded from {members}; they are assumed to be as fast as {typical}", members, typical));
+            notes.push(message!("twin.borrowed", "too few successful responses are recorded from {members}; the speed of {typical} is assumed instead", members, typical));
         }
         if let Some(model) = scenario.models.last().filter(|_| scenario.added_count() > 0) {
             let member = &self.setup.members[*model].name;
@@ -298,7 +334,7 @@ impl<'a> Twin<'a> {
             ));
         }
         if calibration.has_shared_bottleneck {
-            notes.push(message!("twin.shared_note", "the members slow down together, so they share a bottleneck and this answer is less reliable"));
+            notes.push(message!("twin.shared_note", "the members slow down together, so they may share a bottleneck, and this answer is less reliable"));
         }
         if !self.is_comparable {
             notes.push(message!("twin.unchecked", "the pool changed recently, so the model could not be checked against its current latency"));

@@ -11,7 +11,7 @@ use ballast_model::simulation::MemberCapacity;
 
 use crate::recording::Row;
 use crate::setup::Server;
-use crate::station::Shape;
+use crate::station::{Shape, Work};
 
 mod inversion;
 mod search;
@@ -23,7 +23,7 @@ const ATTEMPT_MIN_COUNT: usize = 20;
 /// The search for a shape uses the busiest stretch of this many requests.
 const SEARCH_MAX_COUNT: usize = 4_000;
 /// Members share a bottleneck if ln(work) is this much higher while the others are busy than while they are not.
-const SHARED_MIN_EFFECT: f64 = 0.15;
+const SHARED_MIN_EFFECT: f64 = 0.2;
 
 /// Which of the plausible models of a member to use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(crate) enum Outlook {
 pub(crate) struct Fit {
     pub(crate) shape: Shape,
     /// Sorted and never empty.
-    pub(crate) work_us: Vec<u32>,
+    pub(crate) work: Vec<Work>,
 }
 
 /// The behavior of a member.
@@ -70,14 +70,18 @@ pub(crate) struct Calibration {
 
 impl Fit {
     fn of(trace: &Trace, shape: Shape) -> Self {
-        let mut work_us: Vec<u32> =
-            trace.invert(shape).work_us.into_iter().flatten().map(|it| it as u32).collect();
-        work_us.sort_unstable();
-        Self { shape, work_us }
+        let pairs = trace.invert(shape).work_us.into_iter().zip(&trace.bodies_us);
+        let work = pairs.filter_map(|(total_us, body_us)| {
+            let total_us = total_us? as u32;
+            Some(Work { total_us, body_us: total_us.min(*body_us) })
+        });
+        let mut work: Vec<_> = work.collect();
+        work.sort_unstable();
+        Self { shape, work }
     }
 
     pub(crate) fn mean_us(&self) -> f64 {
-        (self.work_us.iter().map(|it| f64::from(*it)).sum::<f64>() / self.work_us.len() as f64)
+        (self.work.iter().map(|it| f64::from(it.total_us)).sum::<f64>() / self.work.len() as f64)
             .max(1.0)
     }
 
@@ -86,8 +90,8 @@ impl Fit {
     }
 
     /// The work of a request whose size has this rank.
-    pub(crate) fn work_at(&self, rank: f32) -> u32 {
-        self.work_us[((rank * self.work_us.len() as f32) as usize).min(self.work_us.len() - 1)]
+    pub(crate) fn work_at(&self, rank: f32) -> Work {
+        self.work[((rank * self.work.len() as f32) as usize).min(self.work.len() - 1)]
     }
 }
 
@@ -164,16 +168,16 @@ pub(crate) fn calibrate(
         if successes.len() < ATTEMPT_MIN_COUNT || stop.load(Relaxed) {
             return None;
         }
-        let timings = || successes.iter().map(|index| &rows[*index].timing);
-        let requests: Vec<_> = timings().map(|it| (it.start_us, it.took_us)).collect();
-        let stretch = Trace::new(busiest(&requests).to_vec());
-        let (trace, in_flight) = (Trace::new(requests), InFlight::of(timings()));
+        let timings: Vec<_> = successes.iter().map(|index| &rows[*index].timing).collect();
+        let (trace, stretch) = (Trace::new(&timings), Trace::new(busiest(&timings)));
+        let in_flight = InFlight::of(timings.into_iter());
         let profile = Profile::of(&trace, &stretch);
-        let (work, mut own_effects) = (&profile.best.work_us, Vec::new());
+        let (work, mut own_effects) = (&profile.best.work, Vec::new());
         for (index, work_us) in successes.iter().zip(trace.invert(profile.best.shape).work_us) {
             let (Some(work_us), at_us) = (work_us, rows[*index].timing.start_us) else { continue };
             sizes[*index] = Some(
-                (work.partition_point(|it| *it < work_us as u32) as f32 + 0.5) / work.len() as f32,
+                (work.partition_point(|it| it.total_us < work_us as u32) as f32 + 0.5)
+                    / work.len() as f32,
             );
             let time_ms = (work_us + f64::from(profile.best.shape.delay_us)) / 1e3;
             own_effects
@@ -215,11 +219,16 @@ pub(crate) fn calibrate(
     })
 }
 
+/// How long an attempt occupied its member.
+fn total_us(timing: &Timing) -> u32 {
+    timing.took_us.saturating_add(timing.body_us)
+}
+
 /// The consecutive requests with the most of them in flight on average, because those show the limit best.
-fn busiest(requests: &[(u64, u32)]) -> &[(u64, u32)] {
-    let load = |stretch: &&[(u64, u32)]| {
-        let busy_us: u64 = stretch.iter().map(|it| u64::from(it.1)).sum();
-        busy_us * 1_000 / (stretch[stretch.len() - 1].0 - stretch[0].0 + 1)
+fn busiest<'a>(requests: &'a [&'a Timing]) -> &'a [&'a Timing] {
+    let load = |stretch: &&[&Timing]| {
+        let busy_us: u64 = stretch.iter().map(|it| u64::from(total_us(it))).sum();
+        busy_us * 1_000 / (stretch[stretch.len() - 1].start_us - stretch[0].start_us + 1)
     };
     requests
         .windows(SEARCH_MAX_COUNT)
@@ -228,16 +237,21 @@ fn busiest(requests: &[(u64, u32)]) -> &[(u64, u32)] {
         .unwrap_or(requests)
 }
 
-/// How much higher the values are in the top quartile of the counts than in the bottom one, and the variance of that.
+/// How much higher the median value is in the top quartile of the counts than in the bottom one, and the variance of
+/// that. A mean would take a few pauses of the node itself for a shared bottleneck.
 fn quartile_effect(mut pairs: Vec<(usize, f64)>) -> Option<(f64, f64)> {
     pairs.sort_by_key(|(count, _)| *count);
     let size = pairs.len() / 4;
     let (low, high) = (&pairs[..size], &pairs[pairs.len() - size..]);
     let mean = |part: &[(usize, f64)]| part.iter().map(|it| it.1).sum::<f64>() / part.len() as f64;
+    let median = |part: &[(usize, f64)]| {
+        let mut values: Vec<f64> = part.iter().map(|it| it.1).collect();
+        *values.select_nth_unstable_by(part.len() / 2, f64::total_cmp).1
+    };
     let center = mean(&pairs);
     let variance = pairs.iter().map(|it| (it.1 - center).powi(2)).sum::<f64>() / pairs.len() as f64;
     (low.last()?.0 < high.first()?.0)
-        .then(|| (mean(high) - mean(low), 2.0 * variance / size as f64))
+        .then(|| (median(high) - median(low), 3.0 * variance / size as f64))
 }
 
 fn is_shared(effects: &[(f64, f64)]) -> bool {
@@ -256,7 +270,7 @@ struct InFlight {
 impl InFlight {
     fn of<'a>(timings: impl Iterator<Item = &'a Timing>) -> Self {
         let (starts_us, mut ends_us): (Vec<_>, Vec<_>) =
-            timings.map(|it| (it.start_us, it.end_us())).unzip();
+            timings.map(|it| (it.start_us, it.start_us + u64::from(total_us(it)))).unzip();
         ends_us.sort_unstable();
         Self { starts_us, ends_us }
     }

@@ -71,7 +71,7 @@ fn settings(settings: &PoolTuning) -> impl Iterator<Item = Message> {
             .then(|| message!("twin.weights", "set the weights {weights}", weights)),
         settings.connection_limit.map(|limit| match limit {
             0 => message!("twin.no_limit", "remove the connection limits"),
-            _ => message!("twin.limit", "limit each member to {limit} requests at a time", limit),
+            _ => message!("twin.limit", "set each member's connection limit to {limit}", limit),
         }),
         retry,
     ];
@@ -96,7 +96,11 @@ pub(crate) fn effect(before: &Forecast, after: &Forecast, is_changed: bool) -> M
                 members
             ),
             false => {
-                message!("twin.overloaded_now", "the pool is overloaded now, at {members}", members)
+                message!(
+                    "twin.overloaded_now",
+                    "the pool is already overloaded (saturated: {members})",
+                    members
+                )
             }
         };
     }
@@ -159,13 +163,20 @@ pub(crate) fn headroom(headroom: &Headroom, rate_per_s: f64) -> Message {
     match () {
         () if it.value == 0.0 => message!(
             "twin.no_headroom",
-            "p99 exceeds {limit} ms or requests fail even with a tenth of the traffic",
+            "there is no headroom: even with a tenth of the traffic, requests fail or p99 exceeds {limit} ms",
             limit
+        ),
+        () if it.value < 1.0 && !headroom.is_lower_bound => message!(
+            "twin.headroom_now",
+            "there is no headroom: p99 only stays below {limit} ms up to about {factor} × this traffic, or {rate} requests/s",
+            limit,
+            factor,
+            rate
         ),
         () if headroom.is_lower_bound => message!(
             "twin.headroom_at_least",
-            "p99 stays below {limit} ms up to at least {factor} × this traffic ({rate} requests/s), and the recording does \
-             not show the limit",
+            "p99 stays below {limit} ms at {factor} × this traffic ({rate} requests/s), and the recording does not show how much \
+             more is possible",
             limit,
             factor,
             rate

@@ -3,9 +3,8 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use ballast_balance::Draws;
 use ballast_model::simulation::{CURVE_PERCENTILES, Estimate, Forecast, MemberLoad};
-use rand::rngs::Xoshiro256PlusPlus;
-use rand::{RngExt, SeedableRng};
 
 use crate::calibrate::{Calibration, Outlook};
 use crate::recording::Row;
@@ -53,7 +52,7 @@ impl<'a> Model<'a> {
         stop: &'a AtomicBool,
     ) -> Self {
         let positions: HashMap<u32, u32> = setup.members.iter().map(|it| it.id).zip(0..).collect();
-        let mut random = Xoshiro256PlusPlus::seed_from_u64(0);
+        let mut random = Draws::new(0);
         let first_us = rows.iter().map(Row::arrival_us).min().unwrap_or(0);
         let arrivals =
             rows.iter().zip(sizes).filter(|(row, _)| !row.timing.is_retry).map(|(row, size)| {
@@ -62,7 +61,7 @@ impl<'a> Model<'a> {
                     at_us: row.arrival_us() - first_us,
                     node: row.node,
                     worker: row.worker,
-                    size: size.unwrap_or_else(|| random.random()),
+                    size: size.unwrap_or_else(|| random.fraction() as f32),
                     tied_to: positions.get(&row.timing.member).copied().filter(|_| is_tied),
                     is_persistent: row.timing.is_persistent,
                 }
@@ -133,8 +132,7 @@ impl<'a> Model<'a> {
     /// The arrivals at the scenario's traffic, and the time that they span. More traffic is made of shifted copies,
     /// because compressing time would also compress the bursts.
     fn traffic(&self, scenario: &Scenario, seed: u64) -> (Vec<Arrival>, u64) {
-        let (factor, mut random) =
-            (scenario.traffic_factor, Xoshiro256PlusPlus::seed_from_u64(seed));
+        let (factor, mut random) = (scenario.traffic_factor, Draws::new(seed));
         let source = &self.arrivals[self
             .arrivals
             .len()
@@ -153,13 +151,15 @@ impl<'a> Model<'a> {
         };
         let mut arrivals = Vec::new();
         for copy in 0..factor.ceil() as u64 {
-            let shift_us = if copy == 0 { 0 } else { random.random_range(0..period_us) };
+            let shift_us = if copy == 0 { 0 } else { random.below(period_us) };
             for arrival in source {
-                if random.random_bool((factor - copy as f64).min(1.0)) {
+                if random.fraction() < factor - copy as f64 {
                     let tied_to = match arrival.tied_to {
-                        Some(_) if !arrival.is_persistent && random.random_bool(moved_part) => {
+                        Some(_) if !arrival.is_persistent && random.fraction() < moved_part => {
                             Some(
-                                (members.len() - 1 - random.random_range(0..scenario.added_count()))
+                                (members.len()
+                                    - 1
+                                    - random.below(scenario.added_count() as u64) as usize)
                                     as u32,
                             )
                         }

@@ -29,7 +29,14 @@ impl Scenario {
         for number in 1..=request.add_count {
             let Some(model) = setup.members.get(like) else { break };
             let (name, weight) = (format!("new-{number}"), model.weight.max(1));
-            next.members.push(Server { name, id: 0, weight, is_available: true, ..model.clone() });
+            next.members.push(Server {
+                name,
+                id: 0,
+                weight,
+                is_available: true,
+                is_enabled: true,
+                ..model.clone()
+            });
             models.push(like);
         }
         let settings = &request.settings;
@@ -63,7 +70,9 @@ impl Scenario {
         let mut end = self.setup.clone();
         self.lost.iter().for_each(|index| end.members[*index].is_available = false);
         let absent = end.members.iter().filter(|it| !it.is_available).map(|it| it.name.clone());
-        end.signature((self.added_count() > 0).then(|| absent.collect()))
+        let mut absent: Vec<_> = absent.collect();
+        absent.sort_unstable();
+        end.signature(absent, self.added_count() > 0)
     }
 
     /// Compiles the pool as one node would. None if the settings are invalid.

@@ -1,10 +1,14 @@
 //! A pool, reduced to what affects balancing.
 
+use std::collections::BTreeSet;
+
 use ballast_balance::{Pool, hash_bytes};
 use ballast_model::simulation::SimulationRequest;
 use ballast_model::status::Health;
 use ballast_model::{AdaptiveSettings, AdminState, FieldErrors, PoolSpec, message};
 use serde::{Deserialize, Serialize};
+
+use crate::recording::Row;
 
 /// The settings and members of a pool as a node runs it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -34,6 +38,8 @@ pub struct Server {
     pub connection_limit: Option<u32>,
     /// Whether it is enabled and not down.
     pub is_available: bool,
+    /// Whether it is enabled, regardless of its health.
+    pub is_enabled: bool,
     /// Whether it is listed in `members`, so that its weight can be set.
     pub is_listed: bool,
 }
@@ -42,16 +48,17 @@ pub struct Server {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
     hash: u64,
-    /// Members that must not be available. Only present if members are added, whose names are not known.
-    absent: Option<Vec<String>>,
+    /// Members that must not be available.
+    absent: Vec<String>,
+    /// Whether members are added, whose names are not known.
+    has_added: bool,
 }
 
 impl Setup {
     /// The setup of `pool`, with the default response timeout and no monitors.
     pub fn of(pool: &Pool) -> Self {
         let real = pool.spec().clone();
-        let listed: std::collections::BTreeSet<_> =
-            real.members.iter().map(|it| it.name().into_owned()).collect();
+        let listed: BTreeSet<_> = real.members.iter().map(|it| it.name().into_owned()).collect();
         let members = pool.members().iter().map(|member| Server {
             name: member.name.to_string(),
             id: member.id(),
@@ -60,6 +67,7 @@ impl Setup {
             connection_limit: member.state.limit(),
             is_available: member.state.admin.state() == AdminState::Enabled
                 && member.state.health.current() != Health::Down,
+            is_enabled: member.state.admin.state() == AdminState::Enabled,
             is_listed: listed.contains(&*member.name),
         });
         let spec = PoolSpec {
@@ -121,23 +129,34 @@ impl Setup {
         });
     }
 
-    /// Whether this is the state that `signature` describes.
+    /// Whether nearly all of `rows` went to available members. That is not so while a drain still has sessions.
+    pub fn has_settled(&self, rows: &[Row]) -> bool {
+        let out: BTreeSet<u32> =
+            self.members.iter().filter(|it| !it.is_available).map(|it| it.id).collect();
+        rows.iter().filter(|row| out.contains(&row.timing.member)).count() * 50 <= rows.len()
+    }
+
+    /// Whether this is the state that `signature` describes. Other members may be down, which can be its very effect.
     pub fn matches(&self, signature: &Signature) -> bool {
         let is_absent =
             |name: &String| !self.members.iter().any(|it| it.is_available && it.name == *name);
-        signature.absent.iter().flatten().all(is_absent)
-            && self.signature(signature.absent.clone()) == *signature
+        signature.absent.iter().all(is_absent)
+            && self.signature(signature.absent.clone(), signature.has_added) == *signature
     }
 
-    pub(crate) fn signature(&self, absent: Option<Vec<String>>) -> Signature {
-        let members = self.members.iter().filter(|it| it.is_available);
+    /// `absent` is sorted.
+    pub(crate) fn signature(&self, absent: Vec<String>, has_added: bool) -> Signature {
+        let members = self
+            .members
+            .iter()
+            .filter(|it| it.is_enabled && absent.binary_search(&it.name).is_err());
         let facts = members.map(|it| {
-            (absent.is_none().then_some(&it.name), it.weight, it.priority, it.connection_limit)
+            ((!has_added).then_some(&it.name), it.weight, it.priority, it.connection_limit)
         });
         let mut facts: Vec<_> = facts.collect();
         facts.sort_unstable();
         let text =
             serde_json::to_vec(&(&self.spec, self.response_timeout_ms, facts)).unwrap_or_default();
-        Signature { hash: hash_bytes(&text), absent }
+        Signature { hash: hash_bytes(&text), absent, has_added }
     }
 }

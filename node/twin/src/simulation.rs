@@ -7,15 +7,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::sync::Arc;
 
-use ballast_balance::{HealthReport, LEARN_INTERVAL_MS, PickState, Pool, Timing};
+use ballast_balance::{Draws, HealthReport, LEARN_INTERVAL_MS, PickState, Pool, Timing};
 use ballast_model::status::Health;
-use rand::SeedableRng;
-use rand::rngs::Xoshiro256PlusPlus;
 
 use crate::calibrate::{Fit, Outlook, Profile};
 use crate::recording::Sample;
 use crate::scenario::Scenario;
-use crate::station::Station;
+use crate::station::{Stage, Station};
 
 mod attempts;
 
@@ -56,9 +54,14 @@ enum Event {
         member: usize,
         version: u64,
     },
+    /// An attempt ends.
     Response {
         attempt: usize,
         status: u16,
+    },
+    /// A response begins, and its body follows.
+    FirstByte {
+        attempt: usize,
     },
     /// The first request in a node's queue may have waited too long.
     QueueTimeout {
@@ -95,7 +98,7 @@ pub(crate) struct Simulation<'a> {
     scenario: &'a Scenario,
     pub(crate) members: Vec<Member<'a>>,
     pub(crate) nodes: Vec<Node>,
-    random: Xoshiro256PlusPlus,
+    random: Draws,
     now_us: u64,
     learned_us: u64,
     events: BinaryHeap<Reverse<(u64, Event)>>,
@@ -138,7 +141,7 @@ impl<'a> Simulation<'a> {
                 .into_iter()
                 .map(|pool| Node { pool, workers: BTreeMap::new(), queue: VecDeque::new() })
                 .collect(),
-            random: Xoshiro256PlusPlus::seed_from_u64(seed),
+            random: Draws::new(seed),
             now_us: 0,
             learned_us: 0,
             events: BinaryHeap::new(),
@@ -218,7 +221,7 @@ impl<'a> Simulation<'a> {
                 .map(|it| if it.is_dead { 0 } else { it.tally.attempt_count })
                 .collect(),
             utilizations,
-            is_overloaded: is_overloaded || is_saturated,
+            is_overloaded: is_overloaded || is_saturated || used().next().is_none(),
         }
     }
 
@@ -243,13 +246,20 @@ impl<'a> Simulation<'a> {
             Event::Completion { member, version } if version == self.members[member].version => {
                 let station = &mut self.members[member].station;
                 let delay_us = station.shape.delay_us.into();
-                if let Some(attempt) = station.complete(self.now_us) {
-                    self.schedule(delay_us, Event::Response { attempt, status: 200 });
+                match station.complete(self.now_us) {
+                    Some((attempt, Stage::FirstByte)) => {
+                        self.schedule(delay_us, Event::FirstByte { attempt });
+                    }
+                    Some((attempt, Stage::LastByte)) => {
+                        self.schedule(delay_us, Event::Response { attempt, status: 200 });
+                    }
+                    None => {}
                 }
                 self.reschedule(member);
             }
             Event::Completion { .. } => {}
             Event::Response { attempt, status } => self.conclude(attempt, status, false),
+            Event::FirstByte { attempt } => self.begin_response(attempt),
             Event::QueueTimeout { node } => self.expire_queued(node),
             Event::MarkedDown { member } => {
                 let (health, since_ms) = (Health::Down, self.now_ms());

@@ -1,14 +1,13 @@
 //! Synthetic pools with known members. The simulation plays reality, and the twin only sees what was recorded.
 
+use ballast_balance::Draws;
 use ballast_model::simulation::{Measurement, SimulationRequest};
 use ballast_model::{Algorithm, PoolSpec};
-use rand::rngs::Xoshiro256PlusPlus;
-use rand::{RngExt, SeedableRng};
 
 use crate::calibrate::{Fit, Outlook, Profile};
 use crate::scenario::Scenario;
 use crate::simulation::{Arrival, Run, Simulation};
-use crate::station::Shape;
+use crate::station::{Shape, Work};
 use crate::{Recording, Row, Server, Setup};
 
 mod predictions;
@@ -30,16 +29,19 @@ struct World {
 
 /// Lognormal work with this mean and a coefficient of variation of 1.
 fn profile(shape: Shape, mean_ms: f64) -> Profile {
-    let (mut random, sigma) = (Xoshiro256PlusPlus::seed_from_u64(7), 2_f64.ln().sqrt());
+    let (mut random, sigma) = (Draws::new(7), 2_f64.ln().sqrt());
     let mut normal = || {
-        (-2.0 * (1.0 - random.random::<f64>()).ln()).sqrt()
-            * (std::f64::consts::TAU * random.random::<f64>()).cos()
+        (-2.0 * (1.0 - random.fraction()).ln()).sqrt()
+            * (std::f64::consts::TAU * random.fraction()).cos()
     };
     let mut work_us: Vec<u32> = (0..20_000)
         .map(|_| (1e3 * mean_ms * (sigma * normal() - sigma * sigma / 2.0).exp()) as u32)
         .collect();
     work_us.sort_unstable();
-    let best = Fit { shape, work_us };
+    let best = Fit {
+        shape,
+        work: work_us.into_iter().map(|total_us| Work { total_us, body_us: 0 }).collect(),
+    };
     Profile {
         weakest: best.clone(),
         strongest: best.clone(),
@@ -68,6 +70,7 @@ impl World {
                 priority: 0,
                 connection_limit: None,
                 is_available: true,
+                is_enabled: true,
                 is_listed: true,
             }
         };
@@ -87,17 +90,16 @@ impl World {
         let pools: Vec<_> = (0..self.node_count).map(|_| scenario.compile(true).unwrap()).collect();
         let mut simulation =
             Simulation::new(&scenario, pools.clone(), (&self.profiles, Outlook::Best, 1.0), seed);
-        let (mut random, mut at_us, mut is_measuring) =
-            (Xoshiro256PlusPlus::seed_from_u64(seed + 100), 0, false);
+        let (mut random, mut at_us, mut is_measuring) = (Draws::new(seed + 100), 0, false);
         while at_us < (2 + seconds) * SECOND_US {
-            at_us += (-(1.0 - random.random::<f64>()).ln() * 1e6
+            at_us += (-(1.0 - random.fraction()).ln() * 1e6
                 / (self.rate_per_s * request.traffic_factor)) as u64;
-            let node = random.random_range(0..self.node_count);
+            let node = random.below(self.node_count.into()) as u16;
             simulation.arrive(Arrival {
                 at_us,
                 node,
                 worker: 0,
-                size: random.random(),
+                size: random.fraction() as f32,
                 tied_to: None,
                 is_persistent: false,
             });

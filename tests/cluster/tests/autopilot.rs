@@ -174,9 +174,10 @@ async fn a_change_is_predicted_from_all_nodes_and_kept_only_if_it_holds() -> Res
     let workers = report["members"][0]["concurrency"].as_f64().context("a capacity")?;
     ensure!((20.0..=28.0).contains(&workers), "{report}");
 
-    let weights = [("m1".to_owned(), 0)].into();
-    let request =
-        TuneRequest { settings: PoolTuning { weights, ..PoolTuning::default() }, verify_s: 5 };
+    let tuning = |settings| TuneRequest { settings, verify_s: 5 };
+    let request = tuning(PoolTuning { connection_limit: Some(100), ..PoolTuning::default() });
+    let harmful = tuning(PoolTuning { connection_limit: Some(1), ..PoolTuning::default() });
+    ensure!(client.tune("web", &harmful).await.is_err_and(|it| it.code() == Some("not_able")));
     let outcome = async |change| {
         let find = async || {
             let mut all = client.predictions("web").await.ok()?.predictions.into_iter();
@@ -200,7 +201,9 @@ async fn a_change_is_predicted_from_all_nodes_and_kept_only_if_it_holds() -> Res
     let undone = outcome(change).await?;
     ensure!(undone.state == PredictionState::RolledBack, "{undone:?}");
     let spec = client.get_fresh::<PoolSpec>("web").await?.spec;
-    ensure!((spec.algorithm, spec.members[0].weight) == (Algorithm::LeastConnections, 1));
+    ensure!(
+        (spec.algorithm, spec.members[0].connection_limit) == (Algorithm::LeastConnections, None)
+    );
     ensure!(client.unconfirmed().await?.is_empty());
 
     let state = async || client.predictions("web").await.map(|it| it.scored_count);

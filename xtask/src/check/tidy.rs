@@ -24,6 +24,7 @@ const PURE_CRATES: &[(&str, &str)] = &[
     ("ballast-model", "api/model/src/"),
     ("ballast-policy", "node/policy/src/"),
     ("ballast-timeline", "node/timeline/src/"),
+    ("ballast-twin", "node/twin/src/"),
     ("ballast-vrrp", "node/vrrp/src/"),
     ("ballast-waf", "node/waf/src/"),
 ];

@@ -153,21 +153,20 @@ pub(super) fn members(
         view! {
             <tr>
                 <th scope="row">{name}</th>
-                <td class="number">{capacity.map(|it| format!("{} ms", milliseconds_text(it.service_ms)))}</td>
-                <td class="number">{rate}</td>
                 <td>{load(before.and_then(|it| it.members.get(index)), "before")}</td>
                 {new.map(|new| view! { <td>{load(new, "after")}</td> })}
+                <td class="number">{capacity.map(|it| format!("{} ms", milliseconds_text(it.service_ms)))}</td>
+                <td class="number">{rate}</td>
             </tr>
         }
     });
     let rows = rows.collect_view();
-    let mut heads = vec![
-        (either("Member", "成员"), ""),
+    let mut heads = vec![(either("Member", "成员"), ""), (either("Load now", "当前负载"), "")];
+    heads.extend(after.map(|_| (either("Load after", "之后的负载"), "")));
+    heads.extend([
         (either("Service time", "处理时间"), "number"),
         (either("Capacity", "容量"), "number"),
-        (either("Load now", "当前负载"), ""),
-    ];
-    heads.extend(after.map(|_| (either("Load after", "之后的负载"), "")));
+    ]);
     view! { <Table caption=either("Load of the members", "各成员的负载") heads>{rows}</Table> }
         .into_any()
 }

@@ -4,7 +4,7 @@ use ballast_model::adaptive::{
     AdaptiveMember, AdaptivePool, AdaptiveState, ArmResult, WeightCause, factor_text,
 };
 use ballast_model::simulation::{milliseconds_text, percent_text};
-use ballast_model::{AdaptiveMode, Algorithm};
+use ballast_model::{AdaptiveMode, Algorithm, Role};
 use leptos::prelude::*;
 
 use super::charts::bar;
@@ -60,9 +60,10 @@ pub(super) fn card(page: Page) -> AnyView {
     let settings = Memo::new(move |_| {
         page.pool.with(|pool| pool.as_ref().and_then(|it| it.spec.adaptive).unwrap_or_default())
     });
-    let is_editable = Memo::new(move |_| is_adaptive.get() && page.may_edit());
+    let is_editable = Memo::new(move |_| page.may(Role::Editor));
+    let is_operable = Memo::new(move |_| is_adaptive.get() && page.may(Role::Operator));
     let switches = move || {
-        let settings = is_editable.get().then(|| settings.get())?;
+        let settings = is_operable.get().then(|| settings.get())?;
         let button = |text: &'static str, look, edit: fn(&mut serde_json::Value)| {
             view! { <Button text look press=move || page.change(edit) /> }
         };
@@ -78,15 +79,12 @@ pub(super) fn card(page: Page) -> AnyView {
                 })
             }
         };
-        let freeze = match settings.frozen {
-            true => button(either("Resume learning", "恢复学习"), Look::Primary, |it| {
-                it["adaptive"]["frozen"] = false.into()
-            }),
-            false => button(either("Freeze", "冻结"), Look::default(), |it| {
-                it["adaptive"]["frozen"] = true.into()
-            }),
+        let (text, look) = match settings.frozen {
+            true => (either("Resume learning", "恢复学习"), Look::Primary),
+            false => (either("Freeze", "冻结"), Look::default()),
         };
-        Some(view! { <div class="button-row">{mode} {freeze}</div> })
+        let freeze = view! { <Button text look press=move || page.set_frozen(!settings.frozen) /> };
+        Some(view! { <div class="button-row">{is_editable.get().then_some(mode)} {freeze}</div> })
     };
     view! {
         <section class="card stack" aria-label=title>

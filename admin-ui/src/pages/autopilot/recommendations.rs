@@ -1,5 +1,6 @@
 //! Settings that the twin recommends, and applying them as a verified change.
 
+use ballast_model::Role;
 use ballast_model::simulation::{
     PoolTuning, Recommendation, Recommendations, TuneRequest, Verdict,
 };
@@ -67,13 +68,13 @@ pub(super) fn apply_button(page: Page, settings: PoolTuning, rate_per_s: f64) ->
     };
     let is_applied = Signal::derive(move || asked.result.with(|it| matches!(it, Some(Ok(())))));
     let hint = say!(
-        "The result is measured for {verify_s} s, and the change is rolled back if it is worse than predicted.",
-        "将实测 {verify_s} 秒；如果结果比预测差，更改会自动回滚。"
+        "Ballast measures the result for {verify_s} s. It then confirms the change by itself, or rolls it back if it is worse than predicted.",
+        "Ballast 将实测 {verify_s} 秒，随后自动确认更改；如果结果比预测差，则自动回滚。"
     );
     let applied = |(): &()| {
-        view! { <p role="status">{either("Applied. The outcome appears under Track record.", "已应用。结果将显示在“预测记录”中。")}</p> }.into_any()
+        view! { <p role="status">{either("Applied. You do not need to confirm it; the outcome appears under Track record.", "已应用，无需手动确认；结果将显示在“预测记录”中。")}</p> }.into_any()
     };
-    page.may_edit().then(|| {
+    page.may(Role::Editor).then(|| {
         view! {
             <div class="twin-apply">
                 <Button look=Look::Primary busy=asked.is_busy disabled=is_applied text=either("Apply and verify", "应用并验证") press=apply />

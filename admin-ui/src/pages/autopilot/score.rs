@@ -15,7 +15,8 @@ pub(super) fn card(page: Page) -> AnyView {
     let round =
         Memo::new(move |_| (page.live.now_ms.get() / REFRESH_MS, page.prediction_count.get()));
     Effect::new(move |_| {
-        round.track();
+        // Reading it also starts it; a memo that is only tracked never runs.
+        round.with(|_| ());
         let (client, name) = (page.session.client(), page.name.get_value());
         asked.start(page, async move { client.predictions(&name).await });
     });

@@ -80,17 +80,18 @@ pub(super) fn card(page: Page) -> AnyView {
         (Some(2), either("1, also on 502–504", "1 次，含 502–504")),
         (Some(3), either("2, also on 502–504", "2 次，含 502–504")),
     ];
+    // Any input clears the answer, which belongs to the earlier question.
     view! {
         <section class="card stack" aria-label=title>
             <h2>{title}</h2>
-            <form class="stack" on:submit=submit novalidate>
+            <form class="stack" on:submit=submit on:input=move |_| asked.result.set(None) novalidate>
                 {members(page, form)}
                 <div class="twin-form">
                     {form.traffic.field(either("Traffic (multiple)", "流量倍数"), "1")}
                     {form.add_count.field(either("Members to add", "新增成员数"), "0")}
                     <SelectField label=either("Algorithm", "算法") value=form.algorithm choices=algorithms />
                     <SelectField label=either("Retries", "重试") value=form.attempt_count choices=retries />
-                    {form.connection_limit.field(either("Connection limit per member", "每个成员的连接上限"), unchanged)}
+                    {form.connection_limit.field(either("Connection limit", "成员连接上限"), unchanged)}
                     {form.timeout.field(either("Response timeout (ms)", "响应超时（毫秒）"), unchanged)}
                 </div>
                 <div class="button-row">
@@ -125,7 +126,7 @@ fn members(page: Page, form: Form) -> AnyView {
         );
         let label = name.clone();
         Effect::new(move |_| {
-            form.fates.update_untracked(|fates| drop(fates.insert(name.clone(), fate.get())))
+            form.fates.update_untracked(|fates| fates.insert(name.clone(), fate.get()));
         });
         let choices = vec![
             (Fate::Keep, either("Keep", "保留")),

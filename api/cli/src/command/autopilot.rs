@@ -78,8 +78,7 @@ impl Autopilot {
         match self {
             Self::Status { pool } => status(context, pool.as_deref()).await,
             Self::Freeze(Target { pool }) | Self::Unfreeze(Target { pool }) => {
-                let patch = json!({ "spec": { "adaptive": { "frozen": frozen } } });
-                let written = client.patch::<PoolSpec>(&pool, &patch, &write_options(true)).await?;
+                let written = client.set_frozen(&pool, frozen, &write_options(true)).await?;
                 print_written(
                     output,
                     &written,

@@ -18,6 +18,8 @@ diagnoses! {
         }
         /// A member that counts as up has stopped responding to requests.
         MemberStalled(Warning, "adaptive_member_stalled") { pool: String, member: String, nodes: Vec<String> }
+        /// Learning is frozen, so the weights no longer follow the members.
+        Frozen(Info, "adaptive_frozen") { pool: String }
         /// The learned weights did worse than the control group, so the pool uses `p2c`.
         Reverted(Info, "adaptive_reverted") { pool: String, nodes: Vec<String> }
     }
@@ -27,6 +29,7 @@ impl Diagnosis for AdaptiveProblem {
     fn resource(&self) -> Option<Subject> {
         let (Self::MemberFailing { pool, .. }
         | Self::MemberStalled { pool, .. }
+        | Self::Frozen { pool }
         | Self::Reverted { pool, .. }) = self;
         Some(Subject::new(Kind::Pool, pool))
     }
@@ -46,6 +49,10 @@ impl fmt::Display for AdaptiveProblem {
                 "member {member} of pool {pool} is not marked down, but does not respond to requests from {}; repair or \
                  drain it",
                 nodes.join(", ")
+            ),
+            Self::Frozen { pool } => write!(
+                f,
+                "learning is frozen for pool {pool}, so its weights do not follow its members"
             ),
             Self::Reverted { pool, nodes } => write!(
                 f,

@@ -42,7 +42,7 @@ api_enum! {
     Verdict {
         /// The answer has figures with ranges.
         Predicted = "predicted",
-        /// Members would be saturated, so latency depends on how long the overload lasts.
+        /// Members would be saturated, so latency depends on how long the overload lasts, or none would be left.
         Overloaded = "overloaded",
         /// The recording does not support an answer.
         CannotTell = "cannot_tell",
@@ -101,7 +101,7 @@ pub struct Measurement {
 pub struct Forecast {
     /// Requests per second.
     pub rate_per_s: f64,
-    /// Whether members are saturated. Latencies and errors then only describe an overload as long as the recording.
+    /// Whether members are saturated or none is left. Latencies and errors then only describe an overload as long as the recording.
     pub overloaded: bool,
     /// Median time to first byte, in milliseconds.
     pub p50_ms: Estimate,

@@ -360,6 +360,8 @@ impl Spec for PoolSpec {
     const KIND: Kind = Kind::Pool;
 
     fn tidy(&mut self) {
+        // Defaults that are spelled out would only get in the way of another algorithm.
+        self.adaptive.take_if(|it| *it == AdaptiveSettings::default());
         if let Some(tls) = &mut self.tls {
             tls.tidy();
         }

@@ -1,7 +1,7 @@
 //! Problems that the `adaptive` algorithm has found. It hides a broken member from most clients, so the status must
 //! name it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ballast_model::Diagnostic;
 use ballast_model::adaptive::{AdaptiveState, WeightCause};
@@ -12,9 +12,10 @@ pub(super) fn problems(reports: &[NodeReport]) -> Vec<Diagnostic> {
     // By pool, member and cause: the nodes, and the highest error rate.
     let mut members: BTreeMap<_, (Vec<String>, f64)> = BTreeMap::new();
     let mut reverted: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    let mut frozen = BTreeSet::new();
     for node in reports.iter().filter_map(|it| it.status.as_ref()) {
-        // A frozen pool's findings may be long outdated.
-        for pool in node.adaptive_pools.iter().filter(|pool| !pool.frozen) {
+        for pool in &node.adaptive_pools {
+            frozen.extend(pool.frozen.then_some(&pool.pool));
             if pool.state == AdaptiveState::Worse {
                 reverted.entry(&pool.pool).or_default().push(node.name.clone());
             }
@@ -45,5 +46,6 @@ pub(super) fn problems(reports: &[NodeReport]) -> Vec<Diagnostic> {
     let reverted = reverted
         .into_iter()
         .map(|(pool, nodes)| AdaptiveProblem::Reverted { pool: pool.clone(), nodes });
-    members.chain(reverted).map(Diagnostic::from).collect()
+    let frozen = frozen.into_iter().map(|pool| AdaptiveProblem::Frozen { pool: pool.clone() });
+    members.chain(reverted).chain(frozen).map(Diagnostic::from).collect()
 }

@@ -40,6 +40,8 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
         (path, "pools") if path.contains("/{member}/") => Some(Role::Operator),
         (
             "pools/{name}/forget-clients"
+            | "pools/{name}/freeze"
+            | "pools/{name}/unfreeze"
             | "traffic-groups/{name}/failover"
             | "nodes/{name}/standby"
             | "virtual-servers/{name}/cache/purge"

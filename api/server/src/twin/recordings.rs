@@ -37,8 +37,12 @@ pub(super) struct Gathered {
     /// Has no rows unless they were asked for.
     pub(super) recording: Recording,
     pub(super) is_recording: bool,
+    /// When the pool's configuration last changed, in µs since the Unix epoch.
+    pub(super) changed_at_us: u64,
     /// Requests per second since the time that was asked for.
     pub(super) rate_per_s: f64,
+    /// Requests that are in flight or queued.
+    pub(super) open_count: usize,
     pub(super) missing_nodes: Vec<String>,
 }
 
@@ -56,6 +60,7 @@ struct NodeRecording {
     stable_since_us: u64,
     complete_since_us: u64,
     request_count: usize,
+    open_count: usize,
     /// Base64.
     rows: String,
 }
@@ -99,6 +104,7 @@ pub(super) async fn gather(
         it.request_count as f64 * 1e6 / now_us().saturating_sub(start_us).max(1) as f64
     });
     let (rate_per_s, start_us) = (rates.sum(), starts_us().max().unwrap_or(0));
+    let open_count = responses.iter().map(|(it, _)| it.open_count).sum();
     let merge = move || {
         let mut rows = Vec::new();
         for ((response, offset_us), node) in responses.iter().zip(0..) {
@@ -119,7 +125,9 @@ pub(super) async fn gather(
         setup,
         recording,
         is_recording: resource.spec.record_timings,
+        changed_at_us: resource.updated_at_ms * 1_000,
         rate_per_s,
+        open_count,
         missing_nodes,
     })
 }
@@ -188,6 +196,11 @@ async fn read(node: Arc<dyn NodeView>, query: Query) -> Option<NodeRecording> {
         let recorder = pool.recorder().filter(|_| pool.spec().record_timings);
         let (timings, complete_since_us) =
             recorder.map(|it| it.timings(query.since_us)).unwrap_or_default();
+        // A node that has restarted lacks its earlier traffic, unless it is a standby that has none.
+        let since_us = recorder.filter(|_| !timings.is_empty()).map_or(0, |it| it.since_us);
+        let in_flight: u64 =
+            pool.members().iter().map(|member| member.state.traffic.in_flight()).sum();
+        let ended_count = timings.iter().filter(|(_, timing)| !timing.is_retry).count();
         let mut bytes = Vec::new();
         for (worker, timing) in timings.iter().filter(|_| query.with_rows) {
             bytes.extend_from_slice(&(*worker as u16).to_le_bytes());
@@ -197,8 +210,9 @@ async fn read(node: Arc<dyn NodeView>, query: Query) -> Option<NodeRecording> {
         NodeRecording {
             setup: Setup::of(&pool),
             stable_since_us: changes_ms.max().unwrap_or(0) * 1_000,
-            complete_since_us,
-            request_count: timings.iter().filter(|(_, timing)| !timing.is_retry).count(),
+            complete_since_us: complete_since_us.max(since_us),
+            request_count: ended_count,
+            open_count: in_flight as usize + pool.queue().waiting_count(),
             rows: STANDARD.encode(bytes),
         }
     };

@@ -87,14 +87,15 @@ async fn score(app: &App, entry: &Entry) -> Option<Prediction> {
         .filter(|since_us| *since_us > entry.prediction.at_ms * 1_000)?;
     // Most pending predictions never come true, so the cheap checks come first.
     let summary = gather(app, &entry.pool, now_us(), false).await?;
-    if !summary.setup.matches(&entry.signature)
-        || summary.recording.stable_since_us + SETTLE_US > since_us
-    {
+    if !summary.setup.matches(&entry.signature) || summary.changed_at_us + SETTLE_US > since_us {
         return None;
     }
     let is_near =
         |rate_per_s: f64, tolerance: f64| (rate_per_s / entry.rate_per_s - 1.0).abs() <= tolerance;
-    if !is_near(gather(app, &entry.pool, since_us, false).await?.rate_per_s, RATE_TOLERANCE) {
+    // In an overload, many requests have arrived but not ended. Such a miss must be scored too.
+    let ended_per_s = gather(app, &entry.pool, since_us, false).await?.rate_per_s;
+    let arrived_per_s = ended_per_s + summary.open_count as f64 * 1e6 / window_us as f64;
+    if !is_near(ended_per_s, RATE_TOLERANCE) && !is_near(arrived_per_s, RATE_TOLERANCE) {
         return None;
     }
     let recording = gather(app, &entry.pool, since_us, true)
@@ -106,7 +107,7 @@ async fn score(app: &App, entry: &Entry) -> Option<Prediction> {
         .iter()
         .all(|half| is_near(Sample::of(half).measurement().rate_per_s(), 1.5 * RATE_TOLERANCE));
     let measured = Some(Sample::of(recording.rows()).measurement());
-    is_steady.then(|| Prediction {
+    (is_steady && summary.setup.has_settled(recording.rows())).then(|| Prediction {
         state: PredictionState::Scored,
         measured,
         ..entry.prediction.clone()
@@ -132,7 +133,7 @@ async fn verify(app: &App, entry: &Entry, change: u64) -> Option<Prediction> {
             }
             None => finished(
                 PredictionState::Confirmed,
-                message!("twin.confirmed_early", "it was confirmed before the verification ended"),
+                message!("twin.confirmed_early", "a user ended the verification early"),
                 None,
             ),
         };
@@ -158,7 +159,7 @@ async fn verify(app: &App, entry: &Entry, change: u64) -> Option<Prediction> {
             }
             None => (
                 PredictionState::Confirmed,
-                message!("twin.verified", "the measured result was as good as predicted"),
+                message!("twin.verified", "the result was not measurably worse than predicted"),
             ),
         };
     let body = if state == PredictionState::Confirmed {

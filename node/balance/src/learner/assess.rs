@@ -29,8 +29,10 @@ const ELASTICITY_PRIOR: f64 = 10.0;
 const ERROR_COST: f64 = 20.0;
 /// An excess of 4xx responses below this is blamed on clients.
 const REFUSAL_EXCESS_MIN: f64 = 0.25;
-/// The status calls a member stalled after this long, in ms. Selection avoids it much sooner.
-const STALLED_MS: u64 = 2_000;
+/// The status calls a member stalled after at least this long, in ms. Selection avoids it much sooner.
+const STALLED_MS: f64 = 5_000.0;
+/// Members that report less are all equally idle.
+const UTILIZATION_IDLE: f64 = 0.25;
 /// Load reports are ignored after this long, in ms.
 const REPORT_EXPIRY_MS: u64 = 60_000;
 
@@ -43,6 +45,8 @@ pub(super) struct Assessment {
     pub(super) latency_ms: f64,
     pub(super) slowdown: f64,
     pub(super) error_rate: f64,
+    /// Whether its 4xx responses count as errors.
+    pub(super) is_refusing: bool,
     is_outlier: bool,
 }
 
@@ -51,6 +55,8 @@ pub(super) struct Outcome {
     pub(super) usual_load: f32,
     /// Whether a member has just become clearly worse than the others.
     pub(super) has_new_outlier: bool,
+    /// Whether a member has just begun to fail.
+    pub(super) has_new_failure: bool,
 }
 
 /// What members are compared with.
@@ -64,6 +70,9 @@ struct Reference {
     elasticity: f64,
     failure_rate: f64,
     refusal_rate: f64,
+    /// A silence up to this long may be a slow request, such as a long poll.
+    patience_ms: f64,
+    is_frozen: bool,
 }
 
 impl Assessment {
@@ -76,6 +85,7 @@ impl Assessment {
             latency_ms: 0.0,
             slowdown: 1.0,
             error_rate: 0.0,
+            is_refusing: false,
             is_outlier: false,
         }
     }
@@ -83,19 +93,23 @@ impl Assessment {
 
 /// Assesses and publishes every member.
 pub(super) fn assess(pool: &Pool, state: &mut State, now_ms: u64) -> Outcome {
-    let (reference, settings) = (Reference::of(&state.members), &pool.autopilot().settings);
+    let settings = &pool.autopilot().settings;
+    let reference = Reference::of(&state.members, settings.frozen);
     let top = state
         .members
         .iter()
         .filter(|it| it.is_serving)
         .map(requested_factor)
         .fold(f64::MIN_POSITIVE, f64::max);
-    // An idle stream is silent by design, and a silent pool is not one member's fault.
-    let detects_stalls = !state.is_streams
-        && state.members.iter().any(|it| it.is_serving && it.silence_ms(now_ms) == 0);
-    let mut has_new_outlier = false;
+    // A silent pool is not one member's fault.
+    let detects_stalls = state.members.iter().any(|it| it.is_serving && it.silence_ms(now_ms) == 0);
+    // A stream may be idle for a while before its client sends anything.
+    let (is_streams, mut has_changed) = (state.is_streams, false);
+    let counts =
+        |silence_ms: &u64| detects_stalls && (!is_streams || *silence_ms as f64 >= STALLED_MS);
+    let (mut has_new_outlier, mut has_new_failure) = (false, false);
     for evidence in &mut state.members {
-        let silence_ms = if detects_stalls { evidence.silence_ms(now_ms) } else { 0 };
+        let silence_ms = Some(evidence.silence_ms(now_ms)).filter(counts).unwrap_or(0);
         let assessment = assess_member(
             evidence,
             &reference,
@@ -107,14 +121,27 @@ pub(super) fn assess(pool: &Pool, state: &mut State, now_ms: u64) -> Outcome {
             evidence.is_serving && assessment.is_outlier && !evidence.assessment.is_outlier;
         let (min, max) =
             (f64::from(settings.min_share_percent), f64::from(settings.max_share_percent));
-        evidence.assessment =
-            Assessment { weight: assessment.weight.clamp(min / 100.0, max / 100.0), ..assessment };
+        has_new_failure |= evidence.is_serving
+            && assessment.cause == WeightCause::Failing
+            && !evidence.is_broken();
+        has_changed |= assessment.is_outlier != evidence.assessment.is_outlier;
+        let weight = if settings.frozen {
+            evidence.assessment.weight
+        } else {
+            assessment.weight.clamp(min / 100.0, max / 100.0)
+        };
+        evidence.assessment = Assessment { weight, ..assessment };
+    }
+    if has_changed && !settings.frozen {
+        // The shares from before no longer describe the pool.
+        state.members.iter_mut().for_each(|evidence| evidence.share_count = 0.0);
     }
     let usual_load = reference.log_load.exp_m1() as f32;
     Outcome {
         usual_load,
         typical: (reference.count > 0.0).then(|| reference.curve()),
         has_new_outlier,
+        has_new_failure,
     }
 }
 
@@ -141,7 +168,9 @@ fn assess_member(
     };
     let noise = reference.variance
         * (1.0 / evidence.success_count.max(1.0) + 0.5 / reference.count.max(1.0));
-    let trusted = shrink(difference, z2 * noise + DEAD_BAND * DEAD_BAND);
+    // A slow member gets few requests, so its evidence stays thin. Shrinking it as much as errors would cost the tail.
+    let threshold = z2 * noise + DEAD_BAND * DEAD_BAND;
+    let trusted = shrink(difference, threshold * (threshold / difference.powi(2)).min(1.0));
 
     let excess = |count, rate| excess_rate(count, evidence.attempt_count, rate);
     let refusals = Some(excess(evidence.refusal_count, reference.refusal_rate))
@@ -169,19 +198,25 @@ fn assess_member(
     let factor = (penalty * stall) as f32;
     let merit = (-trusted).exp() / (penalty * stall);
     // A small difference often counts as none. Otherwise the slightly slower members of an idle pool would starve.
-    let own_probability = 1.0 - merit.min(1.0 / merit).powi(4);
+    let own_probability = 1.0 - merit.min(1.0 / merit).powi(5);
     let curve = Curve { base: own.base * factor, slope: own.slope * factor };
-    evidence.member.state.learned.set(
-        Some(curve).filter(|_| own_probability > 0.0),
-        own_probability,
-        1.0 - requested,
-    );
+    if !reference.is_frozen {
+        let curve = Some(curve).filter(|_| own_probability > 0.0);
+        evidence.member.state.learned.set(curve, own_probability, 1.0 - requested);
+    }
 
     // The margins keep the reason, and so its time, from flickering.
     let bound = |cause| if before.cause == cause { 0.95 } else { 0.8 };
+    // "Failing" raises a warning, so a few unlucky requests are not enough for it.
+    let is_clear = before.cause == WeightCause::Failing
+        || errors >= 0.2
+        || (evidence.failure_count >= 10.0 && errors >= 0.03);
     let cause = match () {
-        () if is_silent && silence_ms >= STALLED_MS => WeightCause::Stalled,
-        () if 1.0 / penalty < bound(WeightCause::Failing) && penalty.ln() >= trusted => {
+        () if is_silent && silence_ms as f64 >= reference.patience_ms => WeightCause::Stalled,
+        () if is_clear
+            && 1.0 / penalty < bound(WeightCause::Failing)
+            && penalty.ln() >= trusted =>
+        {
             WeightCause::Failing
         }
         () if (-trusted).exp() < bound(WeightCause::Slow).min(requested) => WeightCause::Slow,
@@ -210,6 +245,7 @@ fn assess_member(
         },
         slowdown: difference.exp(),
         error_rate: error_count / evidence.attempt_count.max(1.0),
+        is_refusing: refusals.is_some(),
         is_outlier: weight < if before.is_outlier { 0.9 } else { 0.6 },
     }
 }
@@ -231,7 +267,7 @@ fn excess_rate(count: f64, attempt_count: f64, usual: f64) -> f64 {
 }
 
 impl Reference {
-    fn of(members: &[Evidence]) -> Self {
+    fn of(members: &[Evidence], is_frozen: bool) -> Self {
         let serving = || members.iter().filter(|it| it.is_serving);
         let sum = |of: fn(&Spread) -> f64| serving().map(|it| of(&it.spread)).sum::<f64>();
         let success_count: f64 = serving().map(|it| it.success_count).sum();
@@ -244,6 +280,8 @@ impl Reference {
             variance: (sum(|it| it.time_time) + 1.0) / (sum(|it| it.count) + 2.0),
             elasticity: (sum(|it| it.load_time) / (sum(|it| it.load_load) + ELASTICITY_PRIOR))
                 .clamp(0.0, 1.0),
+            patience_ms: serving().map(|it| 1.5 * it.longest_ms).fold(STALLED_MS, f64::max),
+            is_frozen,
             failure_rate: usual_rate(serving(), |it| it.failure_count),
             refusal_rate: usual_rate(serving(), |it| it.refusal_count),
         };
@@ -277,7 +315,8 @@ impl Reference {
     }
 }
 
-/// The rate among the better half of all attempts, when members are sorted by their rates.
+/// The rate among the better half of all attempts, when members are sorted by their rates. Chance alone makes that half
+/// look better, so the result is raised toward the overall rate by as much as chance explains.
 fn usual_rate<'a>(members: impl Iterator<Item = &'a Evidence>, count: fn(&Evidence) -> f64) -> f64 {
     let members = members.filter(|it| it.attempt_count >= SAMPLE_MIN_COUNT);
     let mut rates: Vec<_> =
@@ -287,7 +326,10 @@ fn usual_rate<'a>(members: impl Iterator<Item = &'a Evidence>, count: fn(&Eviden
     let (sum, _) = rates.iter().fold((0.0, half), |(sum, left): (f64, f64), (rate, count)| {
         (sum + rate * count.min(left), left - count.min(left))
     });
-    sum / half.max(1.0)
+    let overall =
+        rates.iter().map(|(rate, count)| rate * count).sum::<f64>() / (2.0 * half).max(1.0);
+    let chance = 0.4 * (rates.len() as f64 / (2.0 * half).max(1.0)).sqrt();
+    overall.min(sum / half.max(1.0) + chance)
 }
 
 /// Moves each member's weight toward equal utilization. The step is small, because reports lag by seconds.
@@ -304,7 +346,7 @@ pub(super) fn follow_load_reports(
         evidence.utilization = new.or(old).filter(|_| settings.load_reports);
     }
     let level = |evidence: &Evidence| {
-        Some((evidence.utilization.filter(|_| evidence.is_serving)?.0 + 0.05).ln())
+        Some((evidence.utilization.filter(|_| evidence.is_serving)?.0.max(UTILIZATION_IDLE)).ln())
     };
     let levels: Vec<f64> = members.iter().filter_map(level).collect();
     let mean = levels.iter().sum::<f64>() / levels.len().max(1) as f64;

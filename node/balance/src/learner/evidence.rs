@@ -16,13 +16,18 @@ use crate::recorder::Timing;
 pub(super) const TIME_OFFSET_MS: f64 = 1.0;
 /// Evidence lasts for the longer of this time and [`WINDOW_REQUEST_COUNT`], but at most [`WINDOW_MAX_MS`].
 const WINDOW_MIN_MS: f64 = 2_000.0;
-const WINDOW_MAX_MS: f64 = 600_000.0;
+const WINDOW_MAX_MS: f64 = 180_000.0;
 /// Per member, at an equal share.
 const WINDOW_REQUEST_COUNT: f64 = 100.0;
 const WINDOW_PROBE_COUNT: f64 = 6.0;
 /// How many times longer the shape of the curve and the share are remembered than the level.
 const LONG_WINDOW_FACTOR: f64 = 10.0;
-const SHARE_WINDOW_FACTOR: f64 = 3.0;
+const SHARE_WINDOW_FACTOR: f64 = 1.5;
+/// The latest attempts replace the older ones if their error rate differs by this much, because the member has changed.
+const LATEST_COUNT: f64 = 8.0;
+const CHANGE_MIN: f64 = 0.45;
+/// An attempt that ends without a response after this long is part of a stall, in µs.
+const TIMEOUT_MIN_US: u32 = 500_000;
 /// Requests without any response that make a member suspect.
 const SILENT_MIN_COUNT: u64 = 3;
 /// A silent member with nothing in flight is forgiven after this long without a new request.
@@ -41,10 +46,16 @@ pub(super) struct Evidence {
     /// Converts its requests in flight to those of a member of average weight.
     pub(super) load_scale: f64,
     pub(super) is_serving: bool,
+    pub(super) was_out: bool,
+    /// Attempts outside persistent sessions. One client with a session must not be able to discredit its member.
     pub(super) attempt_count: f64,
     pub(super) failure_count: f64,
-    /// 4xx responses outside persistent sessions.
+    /// 4xx responses.
     pub(super) refusal_count: f64,
+    /// The rates of failures and of 4xx responses among about the last [`LATEST_COUNT`] attempts.
+    latest: [f64; 2],
+    /// The longest recent time of a successful attempt, in ms.
+    pub(super) longest_ms: f64,
     /// Attempts, for the displayed share.
     pub(super) share_count: f64,
     /// Successful attempts, and their sums of ln(1 + load) and ln(time).
@@ -88,6 +99,9 @@ impl Evidence {
             member: Arc::clone(member),
             load_scale: 1.0,
             is_serving: false,
+            was_out: false,
+            latest: [0.0; 2],
+            longest_ms: 0.0,
             attempt_count: 0.0,
             failure_count: 0.0,
             refusal_count: 0.0,
@@ -115,20 +129,38 @@ impl Evidence {
         if row.status == Timing::ABANDONED {
             return;
         }
-        self.has_responded = true;
-        self.attempt_count += 1.0;
-        if row.is_failure() {
-            self.failure_count += 1.0;
-        } else if row.status >= 400 {
-            // One client with a persistent session must not be able to discredit its member.
-            self.refusal_count += f64::from(!row.is_persistent);
-        } else {
+        self.has_responded |= row.status != Timing::NO_RESPONSE || row.took_us < TIMEOUT_MIN_US;
+        if !row.is_persistent {
+            self.add_result(
+                [row.is_failure(), !row.is_failure() && row.status >= 400].map(f64::from),
+            );
+        }
+        if !row.is_failure() && row.status < 400 {
+            self.longest_ms = self.longest_ms.max(f64::from(row.took_us) / 1_000.0);
             let load = row
                 .basis
                 .load
                 .checked_sub(1)
                 .map(|load| (f64::from(load) * self.load_scale).ln_1p());
             self.add_time(load.unwrap_or_else(|| self.log_load()), row.took_us.into());
+        }
+    }
+
+    /// `result` says whether an attempt failed, and whether it got a 4xx response.
+    fn add_result(&mut self, result: [f64; 2]) {
+        self.attempt_count += 1.0;
+        self.failure_count += result[0];
+        self.refusal_count += result[1];
+        self.latest = [0, 1]
+            .map(|kind| self.latest[kind] + (result[kind] - self.latest[kind]) / LATEST_COUNT);
+        let rates =
+            [self.failure_count, self.refusal_count].map(|count| count / self.attempt_count);
+        let has_changed =
+            rates.iter().zip(self.latest).any(|(rate, latest)| (rate - latest).abs() > CHANGE_MIN);
+        if has_changed && self.attempt_count > 2.0 * LATEST_COUNT {
+            self.attempt_count = LATEST_COUNT / 2.0;
+            [self.failure_count, self.refusal_count] =
+                self.latest.map(|rate| rate * self.attempt_count);
         }
     }
 
@@ -195,6 +227,7 @@ impl Evidence {
         );
         let Spread { count, load_load, load_time, time_time } = &mut self.spread;
         fade([count, load_load, load_time, time_time], age / LONG_WINDOW_FACTOR);
+        fade([&mut self.longest_ms], elapsed_ms / WINDOW_MAX_MS / LONG_WINDOW_FACTOR);
         fade([&mut self.share_count], age / SHARE_WINDOW_FACTOR);
 
         let (traffic, silence) = (&self.member.state.traffic, &mut self.silence);
@@ -219,6 +252,11 @@ impl Evidence {
         } else {
             0
         }
+    }
+
+    /// Whether it fails or does not respond.
+    pub(super) fn is_broken(&self) -> bool {
+        matches!(self.assessment.cause, WeightCause::Failing | WeightCause::Stalled)
     }
 
     /// Whether its weight follows what the member or its agent asks for.

@@ -25,6 +25,8 @@ const WINDOW_COUNT: f64 = 1_200.0;
 const WINDOW_STEP_COUNT: f64 = 60.0;
 /// The verdict is tested every second, so the usual 2 standard deviations would be reached by chance.
 const SIGNIFICANT_Z: f64 = 4.0;
+/// The part of the control group that remains while a gain is measured.
+const GAIN_HOLDOUT_PART: f64 = 0.2;
 /// A gain is kept down to this.
 const KEEP_Z: f64 = 1.5;
 
@@ -50,16 +52,17 @@ impl Default for Holdout {
 }
 
 impl Holdout {
-    pub(super) fn add(&mut self, row: &Timing) {
+    /// `is_refusing`: the member's 4xx responses count as errors. Those of other members are neither good nor bad.
+    pub(super) fn add(&mut self, row: &Timing, is_refusing: bool) {
         let group = match row.basis.arm {
             Some(Arm::Adaptive) => &mut self.adaptive,
             Some(Arm::Holdout) => &mut self.control,
             None => return,
         };
         group.new_count += 1.0;
-        if row.is_failure() {
+        if row.is_failure() || (is_refusing && row.status >= 400) {
             group.failure_count += 1.0;
-        } else {
+        } else if row.status < 400 {
             let bin = (f64::from(row.took_us) / FIRST_BIN_US).log2() * BINS_PER_OCTAVE;
             group.bins[(bin as usize).min(BIN_COUNT - 1)] += 1.0;
         }
@@ -80,53 +83,68 @@ impl Holdout {
             AdaptiveState::Advising => 0.0,
             AdaptiveState::Measuring => 1.0 - holdout,
             // The control group's requests now measurably suffer.
-            AdaptiveState::Gain => 1.0 - holdout / 5.0,
+            AdaptiveState::Gain => 1.0 - holdout * GAIN_HOLDOUT_PART,
             AdaptiveState::NoGain | AdaptiveState::Worse => holdout,
         })
     }
 
     /// Updates the verdict. `is_requested`: members ask for their weights, which need not show in latency.
-    pub(super) fn judge(&mut self, is_requested: bool) {
+    /// `has_broken`: a member fails, so only errors count.
+    pub(super) fn judge(&mut self, is_requested: bool, has_broken: bool) {
         let count = self.adaptive.count().min(self.control.count());
         if count >= VERDICT_MIN_COUNT {
             let (errors, tail) = self.advantages();
             // Errors outweigh latency: avoiding a failing member puts more load on the others.
-            let advantage = if errors.abs() >= SIGNIFICANT_Z || tail.abs() < errors.abs() {
-                errors
-            } else {
-                tail
-            };
+            let advantage =
+                if has_broken || errors.abs() >= SIGNIFICANT_Z || tail.abs() < errors.abs() {
+                    errors
+                } else {
+                    tail
+                };
             let verdict = match self.verdict {
                 _ if advantage >= SIGNIFICANT_Z => AdaptiveState::Gain,
                 _ if advantage <= -SIGNIFICANT_Z => AdaptiveState::Worse,
-                AdaptiveState::Gain if advantage >= KEEP_Z => AdaptiveState::Gain,
+                AdaptiveState::Gain if advantage >= KEEP_Z || count < NO_GAIN_MIN_COUNT / 2.0 => {
+                    AdaptiveState::Gain
+                }
                 AdaptiveState::Worse if advantage <= -KEEP_Z || count < NO_GAIN_MIN_COUNT => {
                     AdaptiveState::Worse
                 }
                 AdaptiveState::Gain => AdaptiveState::Measuring,
-                _ if is_requested => AdaptiveState::Measuring,
+                _ if is_requested || has_broken => AdaptiveState::Measuring,
                 _ if count >= NO_GAIN_MIN_COUNT => AdaptiveState::NoGain,
                 unchanged => unchanged,
             };
-            // A gain that fades gets a fresh measurement with the whole control group.
-            if (self.verdict, verdict) == (AdaptiveState::Gain, AdaptiveState::Measuring) {
-                *self = Self::default();
+            // Both groups must cover the same period. If their sizes change, older results would weigh more in one.
+            match (self.verdict, verdict) {
+                (AdaptiveState::Measuring, AdaptiveState::Gain) => {
+                    self.control.fade(GAIN_HOLDOUT_PART);
+                }
+                (old, new) if old == new || !(old.is_active() || new.is_active()) => {}
+                _ => *self = Self::default(),
             }
             self.verdict = verdict;
         }
+    }
+
+    /// Fades the results by one step.
+    pub(super) fn age(&mut self) {
         let age = self.adaptive.new_count.min(self.control.new_count).max(0.1) / WINDOW_COUNT;
         for group in [&mut self.adaptive, &mut self.control] {
             group.fade((-age.min(1.0 / WINDOW_STEP_COUNT)).exp());
         }
     }
 
-    /// Discards a verdict of "no gain", because the pool has changed since.
-    pub(super) fn reopen(&mut self) {
-        let is_worse = self.verdict == AdaptiveState::Worse;
-        let is_due = self.adaptive.count().min(self.control.count()) >= NO_GAIN_MIN_COUNT / 2.0;
-        if self.verdict == AdaptiveState::NoGain
-            || (is_due && !is_worse && self.verdict != AdaptiveState::Gain)
-        {
+    /// Discards results from before a member became an outlier. A verdict of "worse" only yields to a new failure.
+    pub(super) fn reopen(&mut self, is_failure: bool) {
+        let count = self.adaptive.count().min(self.control.count());
+        let is_outdated = match self.verdict {
+            AdaptiveState::NoGain => true,
+            AdaptiveState::Worse => is_failure,
+            AdaptiveState::Measuring => count >= NO_GAIN_MIN_COUNT / 2.0,
+            _ => false,
+        };
+        if is_outdated {
             *self = Self::default();
         }
     }

@@ -1,8 +1,8 @@
 //! The learner with hand-fed results. `ballast-twin` tests it with queueing members.
 
-use ballast_model::MemberSpec;
 use ballast_model::adaptive::WeightCause;
 use ballast_model::status::Health;
+use ballast_model::{AdminState, MemberSpec};
 
 use super::*;
 use crate::hash::mix;
@@ -122,9 +122,14 @@ fn advice_names_the_slow_member_but_moves_no_traffic() {
 }
 
 #[test]
-fn a_frozen_pool_learns_nothing() {
+fn a_frozen_pool_keeps_its_weights_but_reports_a_failing_member() {
     let mut bed = Bed::new(AdaptiveSettings { frozen: true, ..AdaptiveSettings::default() });
     assert!(bed.run(10, first(0.5, 500))[0] > 0.9);
+    let member = bed.pool.learned().unwrap().members.remove(0);
+    assert_eq!(
+        (member.cause, member.weight, member.error_percent),
+        (WeightCause::Failing, 1.0, 100.0)
+    );
 }
 
 #[test]
@@ -191,4 +196,68 @@ fn kernel_tables_follow_the_duration_of_health_checks_in_small_steps() {
     }
     assert!((4..=5).contains(&parts[0]) && parts[1..] == [WHOLE_SHARE; 3], "{parts:?}");
     assert!(pool.learned().unwrap().from_health_checks);
+}
+
+#[test]
+fn avoiding_a_member_that_returns_only_404_counts_as_a_gain() {
+    let mut bed = Bed::new(AdaptiveSettings::default());
+    bed.run(120, first(0.5, 404));
+    assert_eq!(bed.state(), AdaptiveState::Gain);
+}
+
+#[test]
+fn the_upper_bound_sends_nothing_to_failing_members() {
+    let mut bed = Bed::new(AdaptiveSettings::default());
+    let respond = |index, _| if index == 0 { (20.0, 200) } else { (0.5, 500) };
+    bed.run(5, respond);
+    assert!(bed.run(10, respond)[0] > 3.7);
+}
+
+#[test]
+fn one_persistent_client_does_not_discredit_its_member() {
+    let mut bed = Bed::new(AdaptiveSettings::default());
+    for status in [429, 500, 404].repeat(5) {
+        let row = Timing {
+            status,
+            member: bed.pool.members()[0].id(),
+            is_persistent: true,
+            ..Timing::default()
+        };
+        (0..300).for_each(|_| _ = bed.pool.recorder().unwrap().record(0, &row));
+        assert!(bed.run(1, first(20.0, 200))[0] > 0.7);
+    }
+}
+
+#[test]
+fn a_member_that_returns_starts_with_a_clean_record() {
+    let mut bed = Bed::new(AdaptiveSettings::default());
+    bed.run(5, first(0.5, 500));
+    for state in [AdminState::Draining, AdminState::Enabled] {
+        bed.pool.members()[0].state.admin.set(state, None);
+        bed.now_ms += 1_000;
+        bed.pool.learn(bed.now_ms);
+    }
+    assert_eq!(bed.cause(0), WeightCause::Unmeasured);
+}
+
+#[test]
+fn a_member_whose_requests_only_time_out_is_stalled_unless_long_requests_are_usual() {
+    for (long_ms, cause) in [(20.0, WeightCause::Stalled), (60_000.0, WeightCause::Failing)] {
+        let mut bed = Bed::new(AdaptiveSettings::default());
+        bed.run(1, |_, _| (long_ms, 200));
+        bed.run(20, first(20.0, 200));
+        bed.run(10, first(3_000.0, Timing::NO_RESPONSE));
+        assert_eq!(bed.cause(0), cause);
+    }
+}
+
+#[test]
+fn errors_that_all_members_share_single_out_none() {
+    let (mut bed, count) = (Bed::new(AdaptiveSettings::default()), std::cell::Cell::new(0));
+    for _ in 0..60 {
+        bed.run(1, |_, _| {
+            (20.0, if mix(count.replace(count.get() + 1)).is_multiple_of(10) { 500 } else { 200 })
+        });
+        assert!((0..4).all(|index| bed.cause(index) != WeightCause::Failing));
+    }
 }

@@ -96,6 +96,12 @@ impl Candidates<'_> {
             return Some(first);
         }
         let typical = learner.typical.load().unwrap_or(Curve::UNKNOWN);
+        // The upper bound must not push requests to broken members.
+        let serving_weight = learner.serving_weight.load(Relaxed);
+        let healthy_weight = Some(learner.healthy_weight.load(Relaxed))
+            .filter(|it| (1..serving_weight).contains(it));
+        let max_percent = f32::from(settings.max_share_percent)
+            * healthy_weight.map_or(1.0, |it| serving_weight as f32 / it as f32);
         let usual_cost = typical.at(f32::from_bits(learner.usual_load.load(Relaxed)));
         let (mut best, mut choice_count, mut next) = (None, 0, Some(first));
         for _ in 0..DRAW_MAX_COUNT {
@@ -104,7 +110,7 @@ impl Candidates<'_> {
             // The same for each draw of a member in one selection.
             let (dice, learned) = (mix(random ^ member.hash_seed), &member.state.learned);
             let is_skipped = (dice as u16) < learned.skip_chance.load(Relaxed)
-                || share_percent(index) > settings.max_share_percent.into();
+                || share_percent(index) > max_percent;
             if !is_skipped {
                 let own = learned
                     .curve

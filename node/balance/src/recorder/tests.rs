@@ -2,7 +2,7 @@ use super::*;
 
 fn recorder(worker_count: usize) -> Arc<Recorder> {
     let spec = PoolSpec { record_timings: true, ..PoolSpec::default() };
-    Recorder::of(&spec, worker_count, None).unwrap()
+    Recorder::of(&spec, worker_count, None, 0).unwrap()
 }
 
 fn row(number: u64) -> Timing {
@@ -10,7 +10,7 @@ fn row(number: u64) -> Timing {
         start_us: number,
         took_us: 1,
         member: number as u32,
-        queued_us: number as u32,
+        queued_us: number as u32 % 2_048,
         status: 200,
         ..Timing::default()
     }
@@ -30,14 +30,25 @@ fn a_row_survives_packing() {
 }
 
 #[test]
+fn a_body_is_added_to_its_row_unless_that_is_overwritten() {
+    let recorder = recorder(1_024);
+    let numbers: Vec<_> = (0..200).map(|number| recorder.record(0, &row(number))).collect();
+    recorder.add_body(0, numbers[199], 60_000_000);
+    recorder.add_body(0, numbers[10], 5);
+    let bodies: Vec<_> =
+        recorder.timings(0).0.iter().map(|(_, row)| row.body_us).filter(|it| *it > 0).collect();
+    assert!(matches!(bodies[..], [59_900_000..=60_000_000]), "{bodies:?}");
+}
+
+#[test]
 fn a_pool_that_neither_learns_nor_records_has_no_recorder() {
-    assert!(Recorder::of(&PoolSpec::default(), 2, None).is_none());
+    assert!(Recorder::of(&PoolSpec::default(), 2, None, 0).is_none());
 }
 
 #[test]
 fn a_recording_is_bounded_and_starts_where_every_worker_is_complete() {
     let (recorder, count) = (recorder(2), 3 * RECORDING_MAX_COUNT as u64);
-    (0..count).for_each(|number| recorder.record(usize::from(number % 100 == 0), &row(number)));
+    (0..count).for_each(|number| _ = recorder.record(usize::from(number % 100 == 0), &row(number)));
     let mut starts: Vec<_> = recorder.timings(0).0.iter().map(|(_, row)| row.start_us).collect();
     starts.sort_unstable();
     assert!(
@@ -56,7 +67,7 @@ fn a_reader_never_sees_a_torn_row() {
     let recorder = recorder(1_024);
     std::thread::scope(|scope| {
         let writer =
-            scope.spawn(|| (0..300_000).for_each(|number| recorder.record(0, &row(number))));
+            scope.spawn(|| (0..300_000).for_each(|number| _ = recorder.record(0, &row(number))));
         let mut rows = Vec::new();
         while !writer.is_finished() {
             recorder.read(0, 0, usize::MAX, &mut rows);

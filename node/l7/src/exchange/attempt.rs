@@ -162,7 +162,7 @@ impl Exchange<'_> {
         (self.record.status, self.record.retry_permit) = (response.status, None);
         in_flight.response_began();
         let sent_us = begin_us.max(relay.last_sent_us());
-        timings::record_attempt(
+        let row = timings::record_attempt(
             &worker.context,
             self.record,
             (chosen, in_flight.basis),
@@ -198,7 +198,16 @@ impl Exchange<'_> {
         {
             download.backlog = Some(Box::new(Backlog::new(session, max_bytes)));
         }
-        let relayed = poll_fn(|cx| relay.poll_body(cx, &mut download, owes_rest)).await;
+        let mut has_waited = false;
+        let relayed = poll_fn(|cx| {
+            let polled = relay.poll_body(cx, &mut download, owes_rest);
+            has_waited |= polled.is_pending();
+            polled
+        });
+        let relayed = relayed.await;
+        if let Some(row) = row.filter(|_| has_waited) {
+            timings::record_body(&worker.context, chosen, row);
+        }
         let (is_sent, is_complete) = (relay.is_sent(), relay.is_response_sent());
         let is_received = relay.body.is_received();
         self.account(&mut download);

@@ -10,7 +10,7 @@ use crate::session::record::Record;
 use crate::upstream::{Chosen, WorkerPool};
 
 /// Records an attempt that ends now. `status` is an HTTP status or one of [`Timing`]'s constants, and the worker's
-/// clock has just been read.
+/// clock has just been read. Returns the row, and when it was written.
 #[inline]
 pub(super) fn record_attempt(
     worker: &WorkerContext,
@@ -18,8 +18,8 @@ pub(super) fn record_attempt(
     (chosen, basis): (&Chosen, Basis),
     begin_us: u64,
     status: u16,
-) {
-    let Some(recorder) = chosen.pool.recorder() else { return };
+) -> Option<(u64, u64)> {
+    let recorder = chosen.pool.recorder()?;
     let status = match record.grpc_status {
         // UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, INTERNAL, UNAVAILABLE and DATA_LOSS.
         Some(2 | 4 | 8 | 13..=15) if status == 200 => Timing::CALL_FAILED,
@@ -34,12 +34,22 @@ pub(super) fn record_attempt(
         record.queue_us.unwrap_or(0)
     };
     let (member, is_persistent) = (chosen.member.id(), chosen.is_persistent);
-    add(
+    let number = add(
         worker,
         recorder,
         (begin_us, queued_us),
         Timing { member, status, basis, is_retry, is_persistent, ..Timing::default() },
     );
+    Some((number, worker.clock.coarse_us()))
+}
+
+/// Adds the time that a response's body took to the row that [`record_attempt`] returned. A member may be busy with a
+/// request long after its first byte.
+pub(super) fn record_body(worker: &WorkerContext, chosen: &Chosen, (number, head_us): (u64, u64)) {
+    if let Some(recorder) = chosen.pool.recorder() {
+        let body_us = worker.clock.now_us().saturating_sub(head_us);
+        recorder.add_body(worker.index, number, u32::try_from(body_us).unwrap_or(u32::MAX));
+    }
 }
 
 /// Records an attempt that ends without a response.
@@ -71,14 +81,12 @@ fn add(
     recorder: &Recorder,
     (begin_us, queued_us): (u64, u64),
     timing: Timing,
-) {
+) -> u64 {
     let narrow = |time_us: u64| u32::try_from(time_us).unwrap_or(u32::MAX);
     let (start_us, took_us) =
         (worker.clock.unix_us(begin_us), narrow(worker.clock.coarse_us().saturating_sub(begin_us)));
-    recorder.record(
-        worker.index,
-        &Timing { start_us, took_us, queued_us: narrow(queued_us), ..timing },
-    );
+    recorder
+        .record(worker.index, &Timing { start_us, took_us, queued_us: narrow(queued_us), ..timing })
 }
 
 /// Passes the load report in a response head to the learner, and removes it, because it is not meant for clients.

@@ -76,3 +76,26 @@ async fn grpc_calls_report_load_in_trailers_and_fail_with_status_200() {
         assert_eq!((recorded(&site)[0].status, utilization_percent(&site)), (status, utilization));
     }
 }
+
+#[tokio::test]
+async fn a_body_that_follows_its_head_is_recorded() {
+    let (release, released) = tokio::sync::watch::channel(false);
+    let origin = Origin::start(move |_, mut io| {
+        let mut released = released.clone();
+        async move {
+            io.head().await;
+            io.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no").await;
+            released.changed().await.unwrap();
+            io.send("k").await;
+        }
+    })
+    .await;
+    let site = Site::start_with(&[origin.address], |_, pool| pool.record_timings = true).await;
+    let mut client = site.connect().await;
+    client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+    client.head().await.unwrap();
+    assert_eq!(recorded(&site)[0].body_us, 0);
+    release.send(true).unwrap();
+    site.served(1).await;
+    assert!(recorded(&site)[0].body_us > 0);
+}

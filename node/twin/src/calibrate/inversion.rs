@@ -6,6 +6,9 @@
 
 use std::collections::VecDeque;
 
+use ballast_balance::Timing;
+
+use super::total_us;
 use crate::station::Shape;
 
 /// The density of ln(time) is estimated on bins of this width, with a triangular kernel.
@@ -23,6 +26,8 @@ const DELAYED_FACTOR: f64 = 1.25;
 pub(super) struct Trace {
     /// Start and duration in µs, in the order of arrival.
     requests: Vec<(u64, u32)>,
+    /// The part of each duration that came after the first byte, in µs.
+    pub(super) bodies_us: Vec<u32>,
     /// Their indices, in the order of departure.
     departures: Vec<usize>,
 }
@@ -36,10 +41,11 @@ pub(super) struct Inversion {
 }
 
 impl Trace {
-    pub(super) fn new(requests: Vec<(u64, u32)>) -> Self {
+    pub(super) fn new(timings: &[&Timing]) -> Self {
+        let requests: Vec<_> = timings.iter().map(|it| (it.start_us, total_us(it))).collect();
         let mut departures: Vec<usize> = (0..requests.len()).collect();
         departures.sort_by_key(|index| requests[*index].0 + u64::from(requests[*index].1));
-        Self { requests, departures }
+        Self { requests, bodies_us: timings.iter().map(|it| it.body_us).collect(), departures }
     }
 
     pub(super) fn len(&self) -> usize {

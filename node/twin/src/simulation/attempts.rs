@@ -2,7 +2,6 @@
 
 use ballast_balance::{InFlight, NoMember, Permit, PickInput, Timing};
 use ballast_model::RetryCause;
-use rand::RngExt;
 
 use super::{Arrival, EPOCH_US, Event, Simulation};
 
@@ -24,6 +23,8 @@ pub(super) struct Attempt {
     member: u32,
     start_us: u64,
     is_persistent: bool,
+    /// When its response began, and its row in the recorder, while the body follows.
+    first_byte: Option<(u64, u64)>,
     /// None once it has ended.
     in_flight: Option<InFlight>,
 }
@@ -60,7 +61,7 @@ impl Simulation<'_> {
     fn send(&mut self, id: usize) -> Result<(), NoMember> {
         let now_ms = self.now_ms();
         let request = &mut self.requests[id];
-        let (arrival, random) = (request.arrival, self.random.random::<u64>());
+        let (arrival, random) = (request.arrival, self.random.below(u64::MAX));
         let node = &mut self.nodes[usize::from(arrival.node)];
         let input = PickInput {
             client: (random as u32).to_be_bytes().into(),
@@ -79,6 +80,7 @@ impl Simulation<'_> {
             member: picked.index,
             start_us: self.now_us,
             is_persistent: picked.persistent,
+            first_byte: None,
             in_flight,
         });
         request.attempt_count += 1;
@@ -88,15 +90,15 @@ impl Simulation<'_> {
         if member.is_dead {
             self.schedule(REFUSAL_US, Event::Response { attempt, status: Timing::UNREACHABLE });
         } else if member.profile.failure_rate > 0.0
-            && self.random.random_bool(member.profile.failure_rate)
+            && self.random.fraction() < member.profile.failure_rate
         {
-            let (status, took_us) =
-                member.profile.failures[self.random.random_range(0..member.profile.failures.len())];
+            let (status, took_us) = member.profile.failures
+                [self.random.below(member.profile.failures.len() as u64) as usize];
             self.schedule(took_us.into(), Event::Response { attempt, status });
         } else {
-            let work_us = member.fit.work_at(arrival.size);
-            member.tally.work_us += u64::from(work_us);
-            member.station.admit(attempt, work_us, self.now_us);
+            let work = member.fit.work_at(arrival.size);
+            member.tally.work_us += u64::from(work.total_us);
+            member.station.admit(attempt, work, self.now_us);
             self.reschedule(index);
         }
         Ok(())
@@ -104,7 +106,8 @@ impl Simulation<'_> {
 
     /// When the oldest open attempt times out.
     pub(super) fn next_timeout_us(&mut self) -> Option<u64> {
-        while self.attempts.get(self.oldest_attempt)?.in_flight.is_none() {
+        let is_waiting = |it: &Attempt| it.in_flight.is_some() && it.first_byte.is_none();
+        while !is_waiting(self.attempts.get(self.oldest_attempt)?) {
             self.oldest_attempt += 1;
         }
         let setup = &self.scenario.setup;
@@ -121,43 +124,68 @@ impl Simulation<'_> {
         self.conclude(self.oldest_attempt, Timing::NO_RESPONSE, true);
     }
 
+    /// Ends the request for its client, while the attempt stays in flight.
+    pub(super) fn begin_response(&mut self, id: usize) {
+        if self.attempts[id].in_flight.is_some() {
+            self.attempts[id].first_byte = Some((self.now_us, self.observe(id, 200)));
+            self.end(self.attempts[id].request, true, false);
+        }
+    }
+
     pub(super) fn conclude(&mut self, id: usize, status: u16, is_timeout: bool) {
-        let (now_ms, attempt) = (self.now_ms(), &mut self.attempts[id]);
-        let Some(in_flight) = attempt.in_flight.take() else { return };
-        let (id, took_us) = (attempt.request, self.now_us - attempt.start_us);
-        let request = &mut self.requests[id];
-        let node = usize::from(request.arrival.node);
-        let pool = &self.nodes[node].pool;
+        let Attempt { request, member, start_us, first_byte, ref in_flight, .. } =
+            self.attempts[id];
+        if in_flight.is_none() {
+            return;
+        }
+        let node = usize::from(self.requests[request].arrival.node);
+        match (first_byte, self.nodes[node].pool.recorder()) {
+            (Some((at_us, row)), Some(recorder)) => {
+                recorder.add_body(0, row, (self.now_us - at_us) as u32);
+            }
+            (Some(_), None) => {}
+            (None, _) => _ = self.observe(id, status),
+        }
+        self.attempts[id].in_flight = None;
+        self.members[member as usize].tally.took_us += self.now_us - start_us;
+        self.serve_queued(node);
+        if first_byte.is_some() {
+            return;
+        }
+        let is_failure = Timing { status, ..Timing::default() }.is_failure();
+        if is_failure && self.takes_retry(request, status, is_timeout) {
+            self.requests[request].tried.push(member);
+            self.dispatch(request);
+        } else {
+            self.end(request, !is_failure, is_timeout);
+        }
+    }
+
+    /// Reports the first byte or the failure of an attempt to its pool, and returns its row in the recorder.
+    fn observe(&self, id: usize, status: u16) -> u64 {
+        let attempt = &self.attempts[id];
+        let (request, took_us) = (&self.requests[attempt.request], self.now_us - attempt.start_us);
+        let pool = &self.nodes[usize::from(request.arrival.node)].pool;
         let member = &pool.members()[attempt.member as usize];
+        if pool.observes() {
+            let failed = matches!(status, Timing::NO_RESPONSE | Timing::UNREACHABLE | 502..=504);
+            pool.observe(
+                member,
+                ballast_balance::Attempt { worker: 0, took_us, failed, now_ms: self.now_ms() },
+            );
+        }
         let timing = Timing {
             start_us: EPOCH_US + attempt.start_us,
             took_us: u32::try_from(took_us).unwrap_or(u32::MAX),
             queued_us: u32::try_from(attempt.start_us - request.arrival.at_us).unwrap_or(u32::MAX),
             member: member.id(),
             status,
-            basis: in_flight.basis,
+            basis: attempt.in_flight.as_ref().map(|it| it.basis).unwrap_or_default(),
             is_retry: request.attempt_count > 1,
             is_persistent: attempt.is_persistent,
-            is_stream: false,
+            ..Timing::default()
         };
-        if let Some(recorder) = pool.recorder() {
-            recorder.record(0, &timing);
-        }
-        if pool.observes() {
-            let failed = matches!(status, Timing::NO_RESPONSE | Timing::UNREACHABLE | 502..=504);
-            pool.observe(member, ballast_balance::Attempt { worker: 0, took_us, failed, now_ms });
-        }
-        drop(in_flight);
-        self.members[attempt.member as usize].tally.took_us += took_us;
-        if timing.is_failure() {
-            request.tried.push(attempt.member);
-        }
-        self.serve_queued(node);
-        if timing.is_failure() && self.takes_retry(id, status, is_timeout) {
-            self.dispatch(id);
-        } else {
-            self.end(id, !timing.is_failure(), is_timeout);
-        }
+        pool.recorder().map_or(0, |recorder| recorder.record(0, &timing))
     }
 
     fn takes_retry(&mut self, id: usize, status: u16, is_timeout: bool) -> bool {

@@ -95,7 +95,11 @@ fn an_overload_is_named_and_the_headroom_ends_before_it() {
     let world = six(LeastConnections, workers(4), 0.7);
     let twin = twin(&world, &record(&world));
     assert_eq!(twin.answer(&drain(2)).verdict, Verdict::Overloaded);
-    assert_eq!(twin.answer(&drain(6)).summary.text, "all requests would fail");
+    let report = twin.answer(&drain(6));
+    assert_eq!(
+        (report.verdict, &*report.summary.text),
+        (Verdict::Overloaded, "all requests would fail")
+    );
     let headroom =
         twin.answer(&SimulationRequest { headroom: true, ..traffic(1.0) }).headroom.unwrap();
     assert!(
@@ -127,6 +131,62 @@ fn a_recording_without_queueing_cannot_tell_what_more_load_does() {
 }
 
 #[test]
+fn workers_that_send_the_head_early_are_busy_until_the_last_byte() {
+    let mut world = six(RoundRobin, workers(2), 0.7);
+    for work in world.profiles.iter_mut().flat_map(|it| &mut it.best.work) {
+        work.body_us = work.total_us / 10 * 9;
+    }
+    let twin = twin(&world, &record(&world));
+    let report = twin.answer(&drain(1));
+    assert!(
+        report.members.iter().all(|it| (90.0..110.0).contains(&it.capacity_per_s)),
+        "{:?}",
+        report.members
+    );
+    assert!(report.after.unwrap().p99_ms.contains(world.measure(&drain(1), 90, 2).p99_ms));
+    assert_eq!(twin.answer(&drain(2)).verdict, Verdict::Overloaded);
+}
+
+#[test]
+fn a_member_that_returns_only_404_is_failing_and_not_fast() {
+    let mut world = six(RoundRobin, workers(4), 0.5);
+    world.profiles[0] = profile(workers(64), 0.5);
+    let mut rows = record(&world).rows().to_vec();
+    for (index, row) in rows.iter_mut().enumerate() {
+        if row.timing.member == world.setup.members[0].id || index % 7 == 0 {
+            row.timing.status = 404;
+        }
+    }
+    let twin = twin(&world, &Recording::new(rows, 0));
+    assert!(
+        (16.0..17.5).contains(&twin.before.error_percent.value),
+        "{:?}",
+        twin.before.error_percent
+    );
+    assert_eq!(twin.recommend().items[0].settings.algorithm, Some(Adaptive));
+}
+
+#[test]
+fn a_backup_that_was_never_recorded_is_not_guessed() {
+    let mut world = six(RoundRobin, workers(4), 0.1);
+    world.setup.members[..2].iter_mut().for_each(|member| member.priority = 1);
+    assert_eq!(
+        twin(&world, &record(&world)).answer(&drain(2)).uncertainty,
+        Some(Uncertainty::CapacityUnknown)
+    );
+}
+
+#[test]
+fn after_a_rise_in_traffic_the_answer_is_about_the_new_level() {
+    let world = six(RoundRobin, workers(4), 0.6);
+    let mut rows = world.run(&traffic(0.3), 30, 1).1.rows().to_vec();
+    rows.iter_mut().for_each(|row| row.timing.start_us -= 32 * SECOND_US);
+    rows.extend(world.run(&traffic(1.0), 10, 2).1.rows());
+    let rate_per_s = twin(&world, &Recording::new(rows, 0)).before.rate_per_s;
+    assert!((0.9..1.1).contains(&(rate_per_s / world.rate_per_s)), "{rate_per_s}");
+}
+
+#[test]
 fn members_behind_one_database_are_not_extrapolated() {
     // One real station, whose requests are recorded as those of three members.
     let database =
@@ -149,7 +209,7 @@ fn short_or_arbitrary_recordings_get_an_answer_or_a_reason() {
     let world = six(Adaptive, workers(4), 0.5);
     let report = Twin::calibrate(&Recording::default(), &world.setup, 300, &NEVER).err().unwrap();
     assert_eq!(report.uncertainty, Some(Uncertainty::TooFewRequests));
-    let mut random = Xoshiro256PlusPlus::seed_from_u64(3);
+    let mut random = Draws::new(3);
     for (span_us, took_max_us) in
         [(1, 1), (1, u32::MAX), (200 * SECOND_US, 1), (SECOND_US, u32::MAX)]
     {
@@ -157,8 +217,8 @@ fn short_or_arbitrary_recordings_get_an_answer_or_a_reason() {
         for row in &mut rows {
             let timing = &mut row.timing;
             (timing.start_us, timing.took_us) =
-                (random.random_range(0..span_us), random.random_range(0..took_max_us));
-            timing.status = [1, 2, 4, 5, 200, 200, 200, 503][random.random_range(0..8)];
+                (random.below(span_us), random.below(took_max_us.into()) as u32);
+            timing.status = [1, 2, 4, 5, 200, 200, 200, 503][random.below(8) as usize];
         }
         let report = Twin::calibrate(&Recording::new(rows, u64::MAX), &world.setup, 300, &NEVER)
             .map(|it| it.answer(&drain(1)));
@@ -215,6 +275,8 @@ fn a_signature_matches_only_the_state_that_was_asked_about() {
     assert!(!setup.matches(&drained) && !setup.matches(&replaced));
     setup.members[0].is_available = false;
     assert!(setup.matches(&drained) && !setup.matches(&replaced));
+    setup.members[2].is_available = false;
+    assert!(setup.matches(&drained), "a member that the drain overloads may go down");
     setup.members.push(Server { name: "fresh".to_owned(), ..setup.members[1].clone() });
     assert!(!setup.matches(&drained) && setup.matches(&replaced));
 }

@@ -6,7 +6,7 @@ use super::*;
 
 /// The p99 of the work itself, in ms.
 fn floor_ms() -> f64 {
-    f64::from(profile(workers(4), 10.0).best.work_at(0.99)) / 1e3
+    f64::from(profile(workers(4), 10.0).best.work_at(0.99).total_us) / 1e3
 }
 
 fn equal() -> World {
@@ -60,6 +60,16 @@ fn unequal_members_have_a_shorter_tail() {
     let profiles =
         [vec![profile(workers(4), 10.0); 4], vec![profile(workers(4), 25.0); 4]].concat();
     assert_at_most(ratios(&World::new(Adaptive, profiles, 0.7), excess_ms), 0.6);
+}
+
+#[test]
+fn unequal_members_have_a_shorter_tail_at_a_low_rate_too() {
+    let profiles =
+        [vec![profile(workers(4), 30.0); 4], vec![profile(workers(4), 75.0); 4]].concat();
+    assert_at_most(
+        ratios(&World::new(Adaptive, profiles, 0.7), |it| it.p99_ms - 3.0 * floor_ms()),
+        0.65,
+    );
 }
 
 #[test]

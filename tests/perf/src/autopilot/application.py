@@ -23,7 +23,7 @@ def respond(start_response: StartResponse, status: str) -> list[bytes]:
 def compute(_: Environment, start_response: StartResponse) -> list[bytes]:
     """Hashes for a few milliseconds, and for four times as long in one request of ten."""
     data = b"seed"
-    for _round in range(random.randint(6_000, 14_000) * (4 if random.random() < 0.1 else 1)):
+    for _round in range(random.randint(2_000, 4_000) * (4 if random.random() < 0.1 else 1)):
         data = hashlib.sha256(data).digest()
     return respond(start_response, "200 OK")
 
@@ -35,7 +35,7 @@ def query(_: Environment, start_response: StartResponse) -> list[bytes]:
         local.libpq.PQconnectdb.restype = local.libpq.PQexec.restype = ctypes.c_void_p
         local.connection = ctypes.c_void_p(local.libpq.PQconnectdb(os.environ["DATABASE"].encode()))
     first = random.randint(1, 150_000)
-    last = first + random.randint(5_000, 30_000)
+    last = first + random.randint(2_000, 14_000)
     text = f"SELECT customer, sum(amount) FROM orders WHERE id BETWEEN {first} AND {last} GROUP BY 1 ORDER BY 2 LIMIT 5"
     result = ctypes.c_void_p(local.libpq.PQexec(local.connection, text.encode()))
     is_ok = local.libpq.PQresultStatus(result) == PGRES_TUPLES_OK

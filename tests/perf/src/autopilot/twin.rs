@@ -16,6 +16,7 @@ use crate::statistics::median;
 
 const SETTLE: Duration = Duration::from_secs(3);
 const PAIR_MIN_COUNT: usize = 20;
+const RECORDING_MIN_COUNT: f64 = 3_000.0;
 
 /// A pool, its traffic, and what is asked about it.
 struct Case {
@@ -116,7 +117,8 @@ async fn pairs(bed: &Bed, case: &mut Case, turn: &Mutex<()>) -> Result<Vec<Pair>
         case.rate_per_s as u64,
     );
     eprintln!("{}: recording", case.name);
-    pause(2 * bed.period).await;
+    pause((2 * bed.period).max(Duration::from_secs_f64(RECORDING_MIN_COUNT / case.rate_per_s)))
+        .await;
     let mut answers = Vec::new();
     let asking = turn.lock().await;
     for question in &case.questions {

@@ -14,6 +14,9 @@ pub(super) fn problem(problem: &AdaptiveProblem) -> String {
                 nodes.join("、")
             )
         }
+        AdaptiveProblem::Frozen { pool } => {
+            format!("服务器池 {pool} 的学习已冻结，权重不再随成员状况调整")
+        }
         AdaptiveProblem::Reverted { pool, nodes } => {
             format!("服务器池 {pool} 的学习权重效果更差，已在 {} 上回退到 P2C", nodes.join("、"))
         }

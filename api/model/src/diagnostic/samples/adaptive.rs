@@ -2,7 +2,7 @@
 
 use crate::diagnostic::AdaptiveProblem;
 
-pub(super) fn all() -> [AdaptiveProblem; 3] {
+pub(super) fn all() -> [AdaptiveProblem; 4] {
     let (pool, member, nodes) =
         (|| "web".to_owned(), || "web-3".to_owned(), || vec!["lb1".to_owned()]);
     [
@@ -13,6 +13,7 @@ pub(super) fn all() -> [AdaptiveProblem; 3] {
             nodes: nodes(),
         },
         AdaptiveProblem::MemberStalled { pool: pool(), member: member(), nodes: nodes() },
+        AdaptiveProblem::Frozen { pool: pool() },
         AdaptiveProblem::Reverted { pool: pool(), nodes: nodes() },
     ]
 }

@@ -10,8 +10,8 @@ use tokio::time::timeout;
 
 use crate::failure::{Answer, Failure};
 
-/// Workers run at -10, so a simulation gets about 1% of a CPU that traffic saturates.
-const NICE: i32 = 10;
+/// Added to the nice value of the API. Workers run at -10, so a simulation gets 3% of a CPU that traffic saturates.
+const NICE_INCREMENT: i32 = 5;
 /// Simulations that may wait for their turn. Each holds a copy of a recording.
 const WAITING_MAX_COUNT: usize = 8;
 /// For the wait and the simulation together. Clients wait for 60 s.
@@ -52,9 +52,8 @@ impl Runner {
             // Not the blocking pool, whose threads could not raise their priority again.
             let thread = std::thread::Builder::new().name("twin".to_owned()).spawn(move || {
                 let _turn = turn;
-                if let Err(error) =
-                    rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE)
-                {
+                // On Linux, this applies to the calling thread alone.
+                if let Err(error) = rustix::process::nice(NICE_INCREMENT) {
                     tracing::debug!(%error, "cannot lower the priority of a simulation");
                 }
                 // The caller may be gone.
@@ -90,8 +89,8 @@ mod tests {
             _ = endless => panic!("it ended by itself"),
             _ = has_started => {}
         }
-        let nice = runner
-            .run(|_| rustix::process::getpriority_process(Some(rustix::thread::gettid())).unwrap());
-        assert!(nice.await.is_ok_and(|nice| nice >= NICE));
+        let nice = || rustix::process::getpriority_process(Some(rustix::thread::gettid())).unwrap();
+        let own = runner.run(move |_| nice()).await.ok();
+        assert_eq!(own, Some((nice() + NICE_INCREMENT).min(19)));
     }
 }

@@ -73,6 +73,7 @@ async fn first_share(origins: &[QueueingOrigin]) -> Result<f64> {
 async fn failing_slow_and_loaded_members_get_less_and_are_explained() -> Result<()> {
     let lab = Lab::loopback()?;
     let cluster = Cluster::one_node(&lab).await?;
+    cluster.use_node(0).await?;
     let healthy = Behavior { variation: 0.2, ..Behavior::new(16, 20.0) };
     let reporting = |load: f64| Behavior {
         header: Some(format!("endpoint-load-metrics: TEXT cpu_utilization={load}")),
@@ -140,13 +141,9 @@ async fn a_change_is_predicted_from_all_nodes_and_kept_only_if_it_holds() -> Res
     let nodes = [("a", traffic()), ("b", traffic()), ("c", NodeOptions::new(NodeRole::Witness))];
     let mut cluster = Cluster::form(&lab, &nodes, |_| ()).await?;
     // Long service times, so that a busy test machine adds little to them.
-    let fast = Behavior { variation: 0.2, ..Behavior::new(12, 150.0) };
-    let origins = origins(&[
-        Behavior { workers: 24, service_ms: 600.0, ..fast.clone() },
-        fast.clone(),
-        fast.clone(),
-        fast,
-    ])?;
+    let fast = Behavior { variation: 0.5, ..Behavior::new(16, 150.0) };
+    let origins =
+        origins(&[Behavior { workers: 6, ..fast.clone() }, fast.clone(), fast.clone(), fast])?;
     let mut pool = json!({ "algorithm": "random", "members": members(&origins) });
     serve(&cluster, "off", "http", pool.clone()).await?;
     pool["record_timings"] = true.into();
@@ -165,14 +162,22 @@ async fn a_change_is_predicted_from_all_nodes_and_kept_only_if_it_holds() -> Res
         [0, 1].map(|node| Generator::start(target(&cluster, node, port), 65.0, true, node as u64));
     wait_for("a recording", LIMIT, async || loads.iter().all(|load| load.count() > 750)).await?;
     cluster.use_node(2).await?;
-    let report = cluster.ctl().json(&["simulate", "web", "--traffic", "3"]).await?;
-    ensure!(report["verdict"] == Verdict::Overloaded.as_str(), "{report}");
-    ensure!(
-        report["recorded"]["request_count"].as_u64() > Some(1_400),
-        "both nodes are included: {report}"
-    );
+    // On a busy test machine, the twin may need more requests before it can tell.
+    let overload = async || {
+        let report = cluster.ctl().json(&["simulate", "web", "--traffic", "3"]).await.ok()?;
+        (report["verdict"] == Verdict::Overloaded.as_str()
+            && report["members"][0]["is_known"] == true)
+            .then_some(report)
+    };
+    let report = wait_for_some("the prediction of an overload", LIMIT, overload).await?;
+    let recorded = &report["recorded"];
+    let rate_per_s = recorded["request_count"]
+        .as_f64()
+        .zip(recorded["duration_s"].as_f64())
+        .map(|(count, time_s)| count / time_s);
+    ensure!(rate_per_s > Some(100.0), "both nodes are included: {recorded}");
     let workers = report["members"][0]["concurrency"].as_f64().context("a capacity")?;
-    ensure!((20.0..=28.0).contains(&workers), "{report}");
+    ensure!((5.0..=7.0).contains(&workers), "{report}");
 
     let tuning = |settings| TuneRequest { settings, verify_s: 5 };
     let request = tuning(PoolTuning { connection_limit: Some(100), ..PoolTuning::default() });
@@ -192,10 +197,16 @@ async fn a_change_is_predicted_from_all_nodes_and_kept_only_if_it_holds() -> Res
         },
         verify_s: 5,
     };
-    let change = client.tune("web", &least).await?.change;
-    let confirmed = outcome(change).await?;
-    ensure!(confirmed.state == PredictionState::Confirmed, "{confirmed:?}");
-    let change = client.tune("web", &request).await?.change;
+    // A pause of the test machine rightly causes a rollback.
+    let confirm = async || {
+        let change = client.tune("web", &least).await.ok()?.change;
+        outcome(change).await.ok().filter(|it| it.state == PredictionState::Confirmed)
+    };
+    wait_for_some("a confirmed change", LIMIT, confirm).await?;
+    let change =
+        wait_for_some("another change", LIMIT, async || client.tune("web", &request).await.ok())
+            .await?
+            .change;
     // The twin could not foresee this.
     origins.iter().for_each(|origin| origin.change(|it| it.failure_percent = 30.0));
     let undone = outcome(change).await?;

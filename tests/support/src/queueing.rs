@@ -18,6 +18,7 @@ pub use origin::{Behavior, QueueingOrigin};
     reason = "the delay is the purpose, and the runtime's timers are only exact to 1 ms"
 )]
 pub fn sleep_until(at: Instant) {
+    // tidy: it models a service time or paces arrivals, and waits for no condition.
     std::thread::sleep(at.saturating_duration_since(Instant::now()));
 }
 

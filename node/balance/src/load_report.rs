@@ -38,7 +38,7 @@ pub fn utilization(value: &[u8]) -> Option<f64> {
         _ if text.contains('_') => parse_text(text),
         _ => parse_binary(text)?,
     };
-    // In protobuf, 0 cannot be told from a missing field.
+    // In protobuf, 0 is the same as a missing field.
     values
         .into_iter()
         .flatten()

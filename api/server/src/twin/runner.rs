@@ -86,7 +86,7 @@ mod tests {
             }
         });
         tokio::select! {
-            _ = endless => panic!("it ended by itself"),
+            _ = endless => panic!("it ended too early"),
             _ = has_started => {}
         }
         let nice = || rustix::process::getpriority_process(Some(rustix::thread::gettid())).unwrap();

@@ -14,7 +14,7 @@ use crate::recorder::{Arm, Basis};
 
 /// Members that are compared.
 const CHOICE_COUNT: usize = 3;
-/// Members that are drawn at most. Outliers do not count as choices, and the search goes on while all choices are busier
+/// Members that are drawn at most. Outliers do not count as choices, and drawing continues while all choices are busier
 /// than usual.
 const DRAW_MAX_COUNT: usize = 8;
 /// The counts of a [`Tally`] are halved at this many selections per member.

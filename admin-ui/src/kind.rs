@@ -132,6 +132,22 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
                 "全局站点是全局域名可以将客户端引导到的数据中心。",
             ],
         ),
+        Kind::Mesh => (
+            ["mesh", "网格"],
+            ["Mesh settings", "网格设置"],
+            [
+                "A mesh has the certificate authority (CA) that gives workloads their identities.",
+                "网格包含为工作负载颁发身份的证书颁发机构（CA）。",
+            ],
+        ),
+        Kind::MeshService => (
+            ["mesh service", "网格服务"],
+            ["Mesh services", "网格服务"],
+            [
+                "A mesh service is an identity for workloads, with the rules for who may call them.",
+                "网格服务是工作负载的身份，并包含允许哪些调用方访问的规则。",
+            ],
+        ),
         Kind::Script => (
             ["script", "脚本"],
             ["Scripts", "脚本"],

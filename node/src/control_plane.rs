@@ -26,6 +26,7 @@ use crate::exposed_keys;
 use crate::fetched::{jwks, ocsp};
 use crate::leaving;
 use crate::measuring::Measuring;
+use crate::mesh;
 use crate::tasks::TaskGroup;
 use crate::tickets;
 use crate::traffic::{self, Traffic};
@@ -202,12 +203,19 @@ fn serve(shared: &Shared, store: &Store, listeners: Vec<TcpListener>) -> (TaskGr
         let share = traffic.sharing.clone();
         group.spawn("runtime state sync", |stop| share.run(store.clone(), stop));
         group.spawn("events", |stop| Arc::clone(view).gather_events(stop));
+        group.spawn("mesh control plane", |stop| {
+            mesh::listener::serve(store.clone(), Arc::clone(traffic), stop)
+        });
+        group.spawn("workload registration", |stop| {
+            mesh::registrar::run(store.clone(), Arc::clone(traffic), stop)
+        });
     }
     if let Some(measuring) = measuring {
         let (node, events) = (store.node_name().to_owned(), view.events());
         group.spawn("chart markers", |stop| Arc::clone(measuring).note(node, events, stop));
         group.spawn("metrics history compaction", |stop| Arc::clone(measuring).merge(stop));
     }
+    group.spawn("workload cleanup", |stop| mesh::reaper::run(store.clone(), traffic.clone(), stop));
     group.spawn("session ticket key rotation", |stop| tickets::rotate(store.clone(), stop));
     group.spawn("ACME orders", |stop| {
         acme::follow(store.clone(), Arc::clone(view), config.acme.clone(), stop)

@@ -87,9 +87,15 @@ const END_LIMIT: Duration = Duration::from_millis(1_500);
 /// dropped which is returned.
 #[must_use = "the log ends with it"]
 pub(crate) fn start(config: &NodeConfig) -> Result<LogEnd> {
+    start_with(&config.log_level, config.log_format)
+}
+
+/// The same without a node configuration file.
+#[must_use = "the log ends with it"]
+pub(crate) fn start_with(level: &str, format: LogFormat) -> Result<LogEnd> {
     let filter = match std::env::var("RUST_LOG") {
         Ok(filter) => filter_of(&filter)?,
-        Err(_) => filter_of(&config.log_level)?,
+        Err(_) => filter_of(level)?,
     };
     // A descriptor of its own: nobody waits for the lock of this one.
     let output = stderr()
@@ -108,7 +114,7 @@ pub(crate) fn start(config: &NodeConfig) -> Result<LogEnd> {
         // It would tell of errors on standard error, and panic where that fails.
         .log_internal_errors(false)
         .with_ansi(stderr().is_terminal());
-    match config.log_format {
+    match format {
         LogFormat::Json => log.json().init(),
         LogFormat::Text => log.with_target(false).init(),
     }

@@ -26,6 +26,7 @@ mod http_client;
 mod leaving;
 mod logging;
 mod measuring;
+mod mesh;
 mod metrics;
 mod otlp;
 mod pool_metrics;
@@ -34,6 +35,7 @@ mod revocation_metrics;
 mod routing;
 mod server_test;
 mod share;
+mod sidecar;
 mod signals;
 mod tasks;
 mod tickets;
@@ -78,6 +80,8 @@ enum Command {
     },
     /// Run a single-node test cluster on loopback; requires neither root nor a configuration file
     Dev(command::dev::Arguments),
+    /// Run a service mesh sidecar beside an application; does not require root
+    Sidecar(Box<command::sidecar::Arguments>),
     /// Check this machine's network for problems and suggest fixes
     CheckNetwork(check_network::Arguments),
     /// Replay a traffic group recording to verify that this version makes the same decisions
@@ -114,6 +118,7 @@ fn main() -> ExitCode {
         Command::Leave(arguments) => command::leave::run(&arguments),
         Command::Run { config } => command::run::run(&config),
         Command::Dev(arguments) => command::dev::run(&arguments),
+        Command::Sidecar(arguments) => command::sidecar::run(*arguments),
         Command::CheckNetwork(arguments) => check_network::run(&arguments),
         Command::Recover(arguments) => command::recover::run(&arguments),
         Command::RecoverAdmin(arguments) => command::recover_admin::run(&arguments),

@@ -37,7 +37,7 @@ mod kernel;
 mod kernel_metrics;
 pub(crate) mod known;
 mod lost_addresses;
-mod machine;
+pub(crate) mod machine;
 mod measure;
 mod members;
 mod metrics;
@@ -84,6 +84,8 @@ pub(crate) struct Traffic {
     carried_elsewhere: ArcSwap<Vec<old_processes::Carried>>,
     /// Where the active members of pools without failback are stored.
     pub(crate) active_members_path: std::path::PathBuf,
+    /// This node's part in the service mesh.
+    pub(crate) mesh: crate::mesh::Mesh,
     /// The GeoIP databases.
     pub(crate) geoip: geoip::NodeGeoip,
     /// The configuration that the planes have applied, with its regions resolved.
@@ -118,6 +120,7 @@ impl Traffic {
         filters.scripts.set_limiter(Arc::clone(&limiter));
         security::start(&filters, limiter, keys, &config.state_dir);
         let active_members_path = failback::path(&config.state_dir);
+        let mesh = crate::mesh::Mesh::new(keys.clone());
         let plane = DataPlane::start_with(
             DataPlaneConfig {
                 worker_count: config.workers,
@@ -132,6 +135,8 @@ impl Traffic {
                 pressure: PressureGauge::system(),
                 filter_services: Arc::clone(&filters),
                 socket_directories: config.unix_socket_directories.as_slice().into(),
+                mesh_credentials: Arc::clone(&mesh.ingress),
+                mesh_gate: None,
             },
             handlers,
             inheritance,
@@ -155,6 +160,7 @@ impl Traffic {
             active_members_path,
             rate_limits,
             geoip,
+            mesh,
             snapshot: watch::Sender::default(),
             lost_addresses: ArcSwap::default(),
             inherited_status: ArcSwapOption::empty(),

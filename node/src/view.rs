@@ -394,6 +394,7 @@ impl NodeView for View {
             let snapshot = self.store().map(|store| store.snapshot()).unwrap_or_default();
             let servers = &snapshot.state.config.virtual_servers;
             self.revocation_lists.write(&mut metrics, servers);
+            crate::mesh::metrics::write(&mut metrics, &traffic.mesh, &snapshot.state);
             let refused = traffic.plane.applied().borrow().refused.clone();
             crate::acme::metrics::write(&mut metrics, &snapshot.state, &refused);
         }
@@ -420,6 +421,10 @@ impl NodeView for View {
 
     fn rule_hits(&self, query: &RuleHitsQuery) -> NodeRuleHits {
         self.traffic.as_ref().map(|traffic| traffic.rule_hits(query)).unwrap_or_default()
+    }
+
+    fn mesh_report(&self, with_traffic: bool) -> ballast_mesh::protocol::NodeReport {
+        self.traffic.as_ref().map(|traffic| traffic.mesh.report(with_traffic)).unwrap_or_default()
     }
 
     fn security(&self) -> Option<&ballast_security::SecurityStore> {

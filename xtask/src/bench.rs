@@ -21,7 +21,7 @@ pub(crate) fn run(
     if name == "console" {
         setup::browser()?;
     }
-    let peers = if matches!(name, "l7" | "waf") { setup::peers::current()? } else { None };
+    let peers = if matches!(name, "l7" | "waf" | "mesh") { setup::peers::current()? } else { None };
     let tools = ["ballast-cli", "ballast-test-support", "ballast-perf"];
     build::packages(Profile::Release, &tools)?;
     // The same build as `cargo install` makes. Together with the tools, it would get their features.

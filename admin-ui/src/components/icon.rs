@@ -164,7 +164,7 @@ pub(crate) fn symbol_of(kind: Kind) -> Symbol {
         Kind::Pool => Symbol::Pools,
         Kind::Region => Symbol::Regions,
         Kind::Script => Symbol::Scripts,
-        Kind::BgpPeer => Symbol::Map,
+        Kind::BgpPeer | Kind::Mesh | Kind::MeshService => Symbol::Map,
         Kind::DnsZone | Kind::GlobalName => Symbol::Language,
         Kind::GlobalSite => Symbol::Regions,
         Kind::WafRuleSet => Symbol::Firewall,

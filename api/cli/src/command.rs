@@ -26,6 +26,7 @@ mod login;
 mod logout;
 mod manual;
 mod member;
+mod mesh;
 mod node;
 mod region;
 mod restore;
@@ -135,6 +136,8 @@ enum Command {
     Manual(manual::Manual),
     #[command(subcommand)]
     Member(member::Member),
+    #[command(subcommand)]
+    Mesh(mesh::Mesh),
     #[command(subcommand)]
     Node(node::Node),
     Password(account::Password),
@@ -249,6 +252,7 @@ impl Cli {
             Command::Simulate(command) => command.run(&context).await,
             Command::Bgp(command) => command.run(&context).await,
             Command::Gslb(command) => command.run(&context).await,
+            Command::Mesh(command) => command.run(&context).await,
             Command::Region(command) => command.run(&context).await,
             Command::Restore(command) => command.run(&context).await,
             Command::Rollback(command) => command.run(&context).await.map_err(history::advised),

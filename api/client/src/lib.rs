@@ -41,6 +41,7 @@ mod ha;
 mod history;
 mod measurements;
 mod members;
+mod mesh;
 mod options;
 mod packets;
 mod preserve;

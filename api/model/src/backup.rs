@@ -12,6 +12,7 @@ use serde_json::{Map, Value, json};
 
 use crate::api::AccountRules;
 use crate::config::{AnyDraft, Config, Kind};
+use crate::mesh::MeshRegistry;
 use crate::message;
 use crate::message::Message;
 use crate::resource::ResourceRef;
@@ -47,6 +48,9 @@ pub struct Backup {
     /// The 2FA requirement. Absent in backups of earlier versions, where [`Backup::read`] looks it up in the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account_rules: Option<AccountRules>,
+    /// The workloads and enrollment tokens of the mesh.
+    #[serde(default, skip_serializing_if = "MeshRegistry::is_empty")]
+    pub mesh: MeshRegistry,
     /// The changes that led there, for people to read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<Value>,
@@ -283,6 +287,7 @@ impl Backup {
             index: snapshot.index,
             resources,
             account_rules: Some(AccountRules { second_factor_role: cluster.second_factor_role }),
+            mesh: MeshRegistry::clone(&snapshot.state.mesh),
             history: Vec::new(),
             missing,
         }

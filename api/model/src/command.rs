@@ -66,6 +66,11 @@ pub enum CommandBody {
         /// The first node, and the first user if there is one already.
         edits: Vec<Edit>,
     },
+    /// Changes the registry of workloads and enrollment tokens. Since format 6.
+    ChangeMesh {
+        /// What to change.
+        change: crate::mesh::MeshChange,
+    },
     /// Lets a change stay that waits to be confirmed. Since format 3.
     Confirm {
         /// The entry that made it.
@@ -409,7 +414,7 @@ impl CommandBody {
                 step: IssuanceStep::Fail { message_key: Some(_), .. }, ..
             } => crate::format::OPERATIONS,
             Self::NoteIssuance { .. } => ACME,
-            Self::RecordMemberChange { .. } => crate::format::OPERATIONS,
+            Self::ChangeMesh { .. } | Self::RecordMemberChange { .. } => crate::format::OPERATIONS,
             Self::RecordAccesses { .. } | Self::NoteAuditExport { .. } => crate::format::OPERATIONS,
             Self::BeginKeyChange
             | Self::Confirm { .. }

@@ -19,6 +19,8 @@ use crate::spec::global_name::GlobalNameSpec;
 use crate::spec::global_site::GlobalSiteSpec;
 use crate::spec::identity_provider::IdentityProviderSpec;
 use crate::spec::jwt_provider::JwtProviderSpec;
+use crate::spec::mesh::MeshSpec;
+use crate::spec::mesh_service::MeshServiceSpec;
 use crate::spec::monitor::MonitorSpec;
 use crate::spec::node::NodeSpec;
 use crate::spec::policy::{PolicySpec, RegionSpec};
@@ -38,6 +40,7 @@ mod indexed;
 mod invariants;
 mod listeners;
 mod member_states;
+mod mesh;
 mod modes;
 mod routing;
 mod table;
@@ -368,6 +371,10 @@ kinds! {
         serde(skip_serializing_if = "Table::is_empty");
     /// An issuer of JSON Web Tokens (JWT) and its public keys.
     JwtProvider, jwt_providers, JwtProviderSpec, "jwt-provider", "jwt-providers";
+    /// The service mesh and its CA.
+    Mesh, meshes, MeshSpec, "mesh", "meshes", serde(skip_serializing_if = "Table::is_empty");
+    /// A service in the mesh.
+    MeshService, mesh_services, MeshServiceSpec, "mesh-service", "mesh-services", serde(skip_serializing_if = "Table::is_empty");
     /// An active health check for pool members.
     Monitor, monitors, MonitorSpec, "monitor", "monitors";
     /// A machine in the cluster.
@@ -430,6 +437,8 @@ impl Kind {
                 | Self::GlobalName
                 | Self::GlobalSite
                 | Self::JwtProvider
+                | Self::Mesh
+                | Self::MeshService
                 | Self::Monitor
                 | Self::Policy
                 | Self::Pool

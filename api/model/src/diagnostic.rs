@@ -70,6 +70,7 @@ mod context;
 mod ha;
 mod identity;
 mod issuance;
+mod mesh;
 mod packets;
 mod routing;
 #[cfg(any(test, feature = "testing"))]
@@ -86,6 +87,7 @@ pub use cluster::{ClusterProblem, QuorumCause};
 pub use ha::{HaFault, HaProblem, Hindrance, Loss, NodeHindrance};
 pub use identity::IdentityProblem;
 pub use issuance::IssuanceProblem;
+pub use mesh::MeshProblem;
 pub use packets::PacketProblem;
 pub use routing::RoutingProblem;
 pub use serving::{Clients, ServingProblem, Shortage, Withheld};

@@ -476,6 +476,8 @@ pub const ADDED: &[Added] = &[
         pointer: "/spec/record_timings",
         is_used: |_| true,
     },
+    Added { since: OPERATIONS, kind: Kind::Mesh, pointer: "/spec", is_used: |_| true },
+    Added { since: OPERATIONS, kind: Kind::MeshService, pointer: "/spec", is_used: |_| true },
     // more ADDED
 ];
 

@@ -274,6 +274,7 @@ impl CommandBody {
             | Self::RotateTicketKey { .. }
             | Self::SetNewKeys { .. }
             | Self::UseOnce { .. } => return None,
+            Self::ChangeMesh { change } => return change.named(),
             Self::BeginKeyChange => ("change_keys", String::new()),
             Self::RecordMemberChange { pool, member, state, .. } => {
                 ("set_member_state", format!("{pool}/{member} {}", state.admin_state.as_str()))

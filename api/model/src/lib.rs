@@ -39,6 +39,7 @@ pub mod key_change;
 pub mod limits;
 pub mod measurements;
 pub mod member_wait;
+pub mod mesh;
 pub mod message;
 pub mod packets;
 pub mod pem;
@@ -86,6 +87,10 @@ pub use spec::identity_provider::ldap::LdapSettings;
 pub use spec::identity_provider::oidc::OidcSettings;
 pub use spec::identity_provider::{GroupRole, IdentityProviderSpec};
 pub use spec::jwt_provider::{JwtAlgorithm, JwtProviderSpec};
+pub use spec::mesh::MeshSpec;
+pub use spec::mesh_service::{
+    ANY_SERVICE, INGRESS, MeshAllowRule, MeshAuthorization, MeshProtocol, MeshServiceSpec,
+};
 pub use spec::monitor::agent::AgentProbe;
 pub use spec::monitor::database::{RedisProbe, ReplicationRole, SqlProbe};
 pub use spec::monitor::encryption::{EncryptionMode, ProbeEncryption};

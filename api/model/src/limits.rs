@@ -299,6 +299,21 @@ limits! {
         pub const SERVER_BAN_MAX_COUNT: usize = 20_000;
     }
 
+    "Service mesh" {
+        /// Maximum mesh services.
+        pub const MESH_SERVICE_MAX_COUNT: usize = 2_000;
+        /// Maximum workloads, including offline and revoked ones.
+        pub const MESH_WORKLOAD_MAX_COUNT: usize = 10_000;
+        /// Maximum entries in each list of a mesh service, such as `allow` and `calls`.
+        pub const MESH_LIST_MAX_COUNT: usize = 256;
+        /// Maximum unexpired enrollment tokens per mesh service.
+        pub const MESH_TOKEN_MAX_COUNT: usize = 256;
+        /// Maximum lifetime of a workload certificate, in seconds.
+        pub const MESH_CERTIFICATE_MAX_S: u32 = 604_800;
+        /// How long a workload can be offline, or its certificate expired, before it must enroll again, in seconds.
+        pub const MESH_OFFLINE_MAX_S: u64 = 1_209_600;
+    }
+
     "History and audit" {
         /// Maximum length of a change note, in bytes.
         pub const NOTE_MAX_BYTES: usize = 1_024;

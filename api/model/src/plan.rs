@@ -21,6 +21,8 @@ use crate::spec::dns_zone::DnsZoneSpec;
 use crate::spec::global_name::GlobalNameSpec;
 use crate::spec::global_site::GlobalSiteSpec;
 use crate::spec::jwt_provider::JwtProviderSpec;
+use crate::spec::mesh::MeshSpec;
+use crate::spec::mesh_service::MeshServiceSpec;
 use crate::spec::monitor::MonitorSpec;
 use crate::spec::policy::{PolicySpec, RegionSpec};
 use crate::spec::pool::{AdminState, PoolSpec};
@@ -35,6 +37,7 @@ mod exposure;
 mod identity;
 mod ignored;
 mod loops;
+mod mesh;
 mod modes;
 mod monitors;
 mod paths;
@@ -79,6 +82,12 @@ pub struct Declaration {
     pub global_sites: Vec<Draft<GlobalSiteSpec>>,
     /// JWT providers.
     pub jwt_providers: Vec<Draft<JwtProviderSpec>>,
+    /// The mesh. Omitted when empty, for compatibility with older clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub meshes: Vec<Draft<MeshSpec>>,
+    /// Mesh services. Omitted when empty, for compatibility with older clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub mesh_services: Vec<Draft<MeshServiceSpec>>,
     /// Monitors.
     pub monitors: Vec<Draft<MonitorSpec>>,
     /// Policies.
@@ -167,6 +176,8 @@ impl Declaration {
             global_names: drafts(&config.global_names),
             global_sites: drafts(&config.global_sites),
             jwt_providers: drafts(&config.jwt_providers),
+            meshes: drafts(&config.meshes),
+            mesh_services: drafts(&config.mesh_services),
             monitors: drafts(&config.monitors),
             policies: drafts(&config.policies),
             pools: drafts(&config.pools),
@@ -196,6 +207,8 @@ impl Declaration {
             .chain(list(Kind::Script, self.scripts, AnyDraft::Script))
             .chain(list(Kind::WafRuleSet, self.waf_rule_sets, AnyDraft::WafRuleSet))
             .chain(list(Kind::Policy, self.policies, AnyDraft::Policy))
+            .chain(list(Kind::Mesh, self.meshes, AnyDraft::Mesh))
+            .chain(list(Kind::MeshService, self.mesh_services, AnyDraft::MeshService))
             .chain(list(Kind::AcmeAccount, self.acme_accounts, AnyDraft::AcmeAccount))
             .chain(list(Kind::Certificate, self.certificates, AnyDraft::Certificate))
             .chain(list(Kind::BgpPeer, self.bgp_peers, AnyDraft::BgpPeer))
@@ -233,6 +246,7 @@ pub fn plan(config: &Config, index: u64, drafts: &[AnyDraft], options: &PlanOpti
     }
     warnings.extend(auth::warnings(config, drafts));
     warnings.extend(loops::warnings(config, drafts));
+    warnings.extend(mesh::warnings(config, drafts));
     warnings.extend(modes::warnings(config, drafts));
     warnings.extend(paths::warnings(config, drafts));
     warnings.extend(quic::warnings(config, drafts));

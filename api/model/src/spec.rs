@@ -10,6 +10,8 @@ pub mod global_name;
 pub mod global_site;
 pub mod identity_provider;
 pub mod jwt_provider;
+pub mod mesh;
+pub mod mesh_service;
 pub mod monitor;
 pub mod node;
 pub mod policy;

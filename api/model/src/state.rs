@@ -16,6 +16,7 @@ use crate::key_change::KeyChange;
 use crate::limits::{
     ACCESS_MAX_COUNT, EDIT_MAX_COUNT, IDEMPOTENCY_KEPT_MS, IDEMPOTENCY_MAX_COUNT, REFUSAL_MAX_COUNT,
 };
+use crate::mesh::MeshRegistry;
 use crate::message;
 use crate::message::Message;
 use crate::resource::ResourceRef;
@@ -59,6 +60,9 @@ pub struct State {
     /// How far certificates are that the cluster gets by itself, by name.
     #[serde(default, skip_serializing_if = "is_empty")]
     pub issuances: Issuances,
+    /// The workloads and enrollment tokens of the mesh.
+    #[serde(default, skip_serializing_if = "MeshRegistry::is_empty")]
+    pub mesh: Arc<MeshRegistry>,
 }
 
 fn is_empty(issuances: &Issuances) -> bool {
@@ -177,6 +181,9 @@ impl State {
             Ok(changed) => {
                 self.settle_key_change();
                 self.forget_issuances();
+                if !self.config.mesh_services.is_same(&before.config.mesh_services) {
+                    self.revoke_orphans(command.at_ms);
+                }
                 if let Some(key) = &command.idempotency {
                     self.remember(key, index, command.at_ms);
                 }
@@ -248,6 +255,9 @@ impl State {
             CommandBody::NoteAuditExport { index: exported } => {
                 Arc::make_mut(&mut self.cluster).audit_exported_index = Some(index.min(*exported));
                 Ok(Vec::new())
+            }
+            CommandBody::ChangeMesh { change } => {
+                self.change_mesh(change, at_ms).map(|()| Vec::new())
             }
             CommandBody::NoteIssuance { .. } => self.note_issuance(rules, index, command),
             CommandBody::RecordMemberChange { pool, pool_uid, .. } => {

@@ -275,6 +275,9 @@ async fn restore(call: &Call) -> Answer {
     let rules = account_rules::decide(&backup, &choice, snapshot.state.cluster.second_factor_role);
     let is_whole = choice.only.is_empty();
     let is_same_cluster = backup.cluster_uid == snapshot.state.cluster.uid;
+    // A registry that has entries is newer than the backup's, which may lack revocations.
+    let workloads = Some(std::mem::take(&mut backup.mesh))
+        .filter(|it| is_whole && !it.is_empty() && snapshot.state.mesh.is_empty());
     let (keys, now) = (call.app.store.keys().clone(), Arc::clone(&snapshot));
     let restored = heavy(call.body.len(), move || {
         let seal = |secret: &[u8], present| seal_again(&keys, secret, present);
@@ -323,6 +326,17 @@ async fn restore(call: &Call) -> Answer {
         required = Some(account_rules::require(call, role).await?);
     }
     let mut done = write::commit_declared(call, body, faults.into_vec(), &declared).await?;
+    if let Some(workloads) = workloads.filter(|_| !call.flag("dry_run").unwrap_or(true)) {
+        let change = ballast_model::mesh::MeshChange::Restore(workloads);
+        call.app
+            .store
+            .propose(ballast_model::Command::new(
+                call.origin(),
+                now_ms(),
+                CommandBody::ChangeMesh { change },
+            ))
+            .await?;
+    }
     if let Some(role) = role.filter(|_| required.is_none()) {
         // A concurrent change made the restore valid after all.
         required = Some(account_rules::require(call, role).await?);

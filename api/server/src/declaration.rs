@@ -32,7 +32,7 @@ use pruning::Pruning;
 pub(crate) use pruning::some;
 
 /// What a declaration may hold, so that what is named stands before what names it.
-const DECLARED: [Kind; 16] = [
+const DECLARED: [Kind; 18] = [
     Kind::Monitor,
     Kind::Pool,
     Kind::Region,
@@ -41,6 +41,8 @@ const DECLARED: [Kind; 16] = [
     Kind::Script,
     Kind::WafRuleSet,
     Kind::Policy,
+    Kind::Mesh,
+    Kind::MeshService,
     Kind::AcmeAccount,
     Kind::Certificate,
     Kind::BgpPeer,

@@ -36,6 +36,7 @@ mod identity;
 mod list;
 mod measurements;
 mod members;
+mod mesh;
 mod nodes;
 pub mod openapi;
 mod outlook;
@@ -243,6 +244,11 @@ pub trait NodeView: Send + Sync + 'static {
     /// This node's hit counts of policy rules.
     fn rule_hits(&self, _query: &RuleHitsQuery) -> NodeRuleHits {
         NodeRuleHits::default()
+    }
+
+    /// The sidecars that are connected to this node, and their traffic if it is wanted.
+    fn mesh_report(&self, _with_traffic: bool) -> ballast_mesh::protocol::NodeReport {
+        ballast_mesh::protocol::NodeReport::default()
     }
 
     /// The node's bans and attack statistics. A witness has none.

@@ -121,7 +121,13 @@ fn expected(now: &Config, next: &Config, node: &NodeReport) -> NodeReport {
 fn carry_out(now: &Config, next: &Config, status: &mut NodeStatus) {
     let revision = |config: &Config, pool: &str| config.pools.get(pool).map(|it| it.revision);
     let stays = |pool: &str| {
-        revision(now, pool) == revision(next, pool) && is_checked_alike(now, next, pool)
+        // The members of a mesh service's pool are its workloads, whatever the pool declares.
+        match [now, next].map(|config| config.mesh_service_of(pool).is_some()) {
+            [false, false] => {
+                revision(now, pool) == revision(next, pool) && is_checked_alike(now, next, pool)
+            }
+            [was_meshed, is_meshed] => was_meshed && is_meshed,
+        }
     };
     let changed: Vec<_> = next.pools.iter().filter(|pool| !stays(&pool.name)).collect();
     if changed.is_empty() {

@@ -131,6 +131,7 @@ pub fn peer_router(node: Arc<dyn NodeView>) -> Router {
         .route(&format!("/{VERIFY_MEMBER}"), post(verify_member))
         .merge(packets::peer::router())
         .merge(crate::cache::peer_router())
+        .merge(crate::mesh::peer_router())
         .merge(crate::scripts::peer_router())
         .merge(crate::security::peer_router())
         .merge(crate::twin::peer_router())

@@ -128,7 +128,17 @@ pub(crate) async fn prepare(
             let previous = config.monitors.get(&draft.name).map(|r| &r.spec);
             in_spec(draft, errors, |spec, errors| monitor(keys, previous, spec, errors));
         }
+        AnyDraft::Mesh(draft)
+            if config.meshes.get(&draft.name).is_none() && is_acceptable(&draft.spec) =>
+        {
+            let authority =
+                ballast_mesh::Authority::generate(&draft.spec.trust_domain, now_s().unsigned_abs());
+            draft.spec.ca_sealed =
+                Some(keys.seal(&authority.map_err(crate::failure::Failure::internal)?));
+        }
         AnyDraft::DnsZone(_)
+        | AnyDraft::Mesh(_)
+        | AnyDraft::MeshService(_)
         | AnyDraft::GlobalName(_)
         | AnyDraft::GlobalSite(_)
         | AnyDraft::Node(_)

@@ -184,7 +184,9 @@ fn pins(scope: &Scope, state: &State, draft: &AnyDraft) -> bool {
         return true;
     }
     match draft {
-        AnyDraft::AcmeAccount(_) | AnyDraft::Token(_) | AnyDraft::User(_) => true,
+        AnyDraft::AcmeAccount(_) | AnyDraft::Mesh(_) | AnyDraft::Token(_) | AnyDraft::User(_) => {
+            true
+        }
         AnyDraft::Certificate(draft) => {
             draft.spec.acme.is_none() && draft.spec.private_key_pem.is_none()
         }
@@ -205,6 +207,7 @@ fn pins(scope: &Scope, state: &State, draft: &AnyDraft) -> bool {
         | AnyDraft::DnsZone(_)
         | AnyDraft::GlobalName(_)
         | AnyDraft::GlobalSite(_)
+        | AnyDraft::MeshService(_)
         | AnyDraft::TrafficGroup(_)
         | AnyDraft::VirtualServer(_) => false,
     }

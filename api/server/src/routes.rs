@@ -57,6 +57,7 @@ pub(crate) fn routes() -> Vec<Route> {
         (Kind::VirtualServer.plural(), crate::cache::routes()),
         (Kind::Script.plural(), crate::scripts::routes()),
         ("security", crate::security::routes()),
+        (Kind::MeshService.plural(), crate::mesh::routes()),
         ("sessions", of_sessions()),
         ("sign-in", identity::routes()),
         ("account", account::routes()),
@@ -303,6 +304,8 @@ fn of_kind(kind: Kind) -> Vec<Route> {
         | Kind::Certificate
         | Kind::CredentialSet
         | Kind::JwtProvider
+        | Kind::Mesh
+        | Kind::MeshService
         | Kind::Monitor
         | Kind::Policy
         | Kind::Pool

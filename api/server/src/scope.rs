@@ -7,6 +7,7 @@ mod domains;
 pub(crate) mod history;
 mod listeners;
 mod made;
+mod mesh;
 mod observed;
 mod requests;
 mod unconfirmed;
@@ -98,7 +99,7 @@ pub(crate) fn owned_config<'a>(scope: &Scope, config: &'a Config) -> Cow<'a, Con
 /// Whether a scoped account can change resources of this kind at all.
 fn is_for_teams(kind: Kind) -> bool {
     kind.is_declarable()
-        && !matches!(kind, Kind::AcmeAccount | Kind::TrafficGroup)
+        && !matches!(kind, Kind::AcmeAccount | Kind::Mesh | Kind::TrafficGroup)
         && !is_routing(kind)
 }
 
@@ -159,6 +160,7 @@ pub(crate) fn check(
                 ))),
             };
         }
+        CommandBody::ChangeMesh { change } => return mesh::check_change(scope, before, change),
         _ => return Err(cluster_wide()),
     };
     let mut errors = FieldErrors::default();
@@ -221,6 +223,12 @@ fn check_before(scope: &Scope, edit: &Edit, was: Option<&AnyResource>) -> Answer
             "scoped accounts cannot change BGP peers, DNS zones or global sites"
         )));
     }
+    if edit.kind == Kind::Mesh {
+        return Err(refused(message!(
+            "scope.mesh",
+            "scoped accounts cannot change the mesh, only their mesh services"
+        )));
+    }
     if edit.kind == Kind::AcmeAccount {
         return Err(refused(message!(
             "scope.acme_accounts",
@@ -254,6 +262,9 @@ fn check_after(
     errors.require(scope.owns(is.labels()), "labels", "outside_scope", || {
         message!("scope.labels_required", "must match your account's scope ({scope})", scope)
     });
+    if was.is_none() && is.kind() == Kind::MeshService {
+        mesh::check_new_name(scope, after, is.name(), errors);
+    }
     let named = |resource: &AnyResource| resource.to_draft().references();
     let before: BTreeSet<_> =
         was.map(named).unwrap_or_default().into_iter().map(|it| it.target).collect();
@@ -264,6 +275,10 @@ fn check_after(
             Kind::Node => true,
             // `cache_purge` changes the virtual server that it names.
             Kind::VirtualServer => target.is_some_and(|it| scope.owns(it.labels())),
+            // The service's workloads become the pool's members.
+            Kind::Pool if is.kind() == Kind::MeshService => {
+                target.is_some_and(|it| scope.owns(it.labels()))
+            }
             _ => target.is_some_and(|it| scope.sees(it.labels())),
         };
         if !is_seen && !before.contains(&reference.target) {

@@ -107,10 +107,15 @@ pub(crate) async fn gather(app: &App) -> ClusterStatus {
     // Read together, so that `leader` and `writable` agree: an election may begin while a silent node is awaited.
     let (raft, leader) = (app.store.status(), leader_name(app));
     let reports = reports_with_clocks(app, &snapshot.state.config);
-    let ((nodes, clocks), audit) = tokio::join!(reports, audit::problems(app, &snapshot.state));
+    let ((nodes, clocks), audit, [mesh_outages, mesh_faults]) = tokio::join!(
+        reports,
+        audit::problems(app, &snapshot.state),
+        crate::mesh::problems(app, &snapshot.state)
+    );
     let mut diagnostics = problems(&snapshot.state.config, &raft, &nodes);
     let without_certificate = missing_certificates::problems(app, &snapshot.state, &nodes).await;
-    diagnostics.splice(..0, without_certificate);
+    diagnostics.splice(..0, without_certificate.into_iter().chain(mesh_outages));
+    diagnostics.extend(mesh_faults);
     diagnostics.extend(clocks.problem().map(Diagnostic::from));
     diagnostics.extend(store::dropped(&snapshot.state));
     diagnostics.extend(unconfirmed::problems(app, &snapshot));
@@ -528,6 +533,8 @@ impl Observed {
             AnyResource::AcmeAccount(_)
             | AnyResource::CredentialSet(_)
             | AnyResource::IdentityProvider(_)
+            | AnyResource::Mesh(_)
+            | AnyResource::MeshService(_)
             | AnyResource::Monitor(_)
             | AnyResource::Policy(_)
             | AnyResource::Region(_)

@@ -152,6 +152,7 @@ async fn attempt(
     }
     if let Some(after) = after {
         released::check_write(call, command.body.edits(), config, after)?;
+        crate::mesh::check_deletions(&snapshot.state, after)?;
         // These bring back what an earlier version may have accepted.
         if !matches!(call.route.id.as_str(), "restore" | "roll_back") {
             after.check_newer_rules(config, command.body.edits()).map_err(|rejection| {

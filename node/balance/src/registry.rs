@@ -1,6 +1,6 @@
 //! Keeps the compiled pools in step with the configuration.
 //!
-//! Invariant: a pool is compiled again only where its revision changed, and a member that keeps
+//! Invariant: a pool is compiled again only where its revision or spec changed, and a member that keeps
 //! pool, name and address keeps its [`MemberState`], whatever else changes.
 
 use std::collections::{BTreeMap, HashMap};
@@ -205,12 +205,10 @@ impl PoolRegistry {
 }
 
 fn is_current(pool: &Pool, resource: &Resource<PoolSpec>) -> bool {
-    // Without a quorum, member states change while the revision stays.
-    let has_same_states = || {
-        std::ptr::eq(&**pool.resource(), resource)
-            || pool.resource().spec.member_states() == resource.spec.member_states()
-    };
-    pool.revision() == resource.revision && pool.uid() == resource.uid && has_same_states()
+    // The revision stays when member states change without a quorum, and when workloads join a mesh service's pool.
+    let has_same_spec =
+        || std::ptr::eq(&**pool.resource(), resource) || pool.resource().spec == resource.spec;
+    pool.revision() == resource.revision && pool.uid() == resource.uid && has_same_spec()
 }
 
 /// What the operator wants of a member that serves.

@@ -80,6 +80,8 @@ struct Record {
     server_name: Option<String>,
     /// What failed, where the reason alone does not tell.
     detail: String,
+    /// The mesh caller, at a sidecar's inbound port.
+    caller: Option<Arc<ballast_mesh::Caller>>,
 }
 
 /// Where a connection goes, and what was read from it to know that.
@@ -100,6 +102,12 @@ struct Connected {
 impl Session {
     async fn run(&self, client: TcpStream, record: &mut Record) -> Result<(), FailureReason> {
         let Some(mut client) = self.accept(client, record).await? else { return Ok(()) };
+        if self.server.gate.is_some()
+            && !record.caller.as_ref().is_some_and(|it| it.authorize(None))
+        {
+            reset(client.tcp());
+            return Err(FailureReason::MeshDenied);
+        }
         let connected = match self.route(&mut client, record).await {
             Ok(routed) => {
                 record.slot = Some(Arc::clone(&routed.slot));
@@ -108,6 +116,9 @@ impl Session {
             }
             Err(reason) => Err(reason),
         };
+        if let Some(caller) = &record.caller {
+            caller.count(record.connect_us, connected.is_err());
+        }
         let (Connected { side, announcement, member, in_flight }, hello) = match connected {
             Ok(connected) => connected,
             Err(reason) => {
@@ -150,6 +161,10 @@ impl Session {
                 let is_resumed =
                     stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
                 self.counters.tls_handshake(is_resumed);
+                if let Some(gate) = &self.server.gate {
+                    let caller = gate.caller(stream.get_ref().1.peer_certificates());
+                    record.caller = caller.inspect(|caller| self.guard.set_caller(caller));
+                }
                 return Ok(Some(Side::secured(stream)));
             }
             Ok(Err(error)) => fault::describe_client(&error),
@@ -457,6 +472,7 @@ impl Session {
         self.worker.log(&AccessRecord {
             host: record.server_name.as_deref().unwrap_or_default().as_bytes(),
             reason: record.reason,
+            user: record.caller.as_ref().map_or("", |caller| caller.spiffe_id()),
             detail: &record.detail,
             pool: record.chosen.as_ref().map_or("", |(pool, _)| pool.name()),
             member: record.chosen.as_ref().map(|(_, member)| &*member.name),

@@ -163,7 +163,12 @@ impl Session {
         let profile = tls.of(server_name.as_deref());
         let facts = Rc::make_mut(&mut self.facts);
         facts.identity = profile.client_identity;
-        if let Some(chain @ [leaf, ..]) = shown {
+        if let Some(gate) = &self.server.gate {
+            if let Some(caller) = gate.caller(shown) {
+                self.guard.set_caller(&caller);
+                facts.set_caller(caller);
+            }
+        } else if let Some(chain @ [leaf, ..]) = shown {
             let is_verified = !profile.accepts_unverified || profile.verifies(chain);
             facts.set_certificate(leaf, is_verified);
             self.shown = Some(chain.into());

@@ -29,7 +29,7 @@ impl Traffic {
         snapshot: &Arc<Snapshot>,
         pools: &mut watch::Receiver<PoolMap>,
     ) {
-        let snapshot = &self.geoip.resolve(snapshot).await;
+        let snapshot = &self.mesh.resolve(self.geoip.resolve(snapshot).await);
         self.plane.apply(Arc::clone(snapshot));
         let mut applied = self.plane.applied();
         // An error means that the plane has ended.

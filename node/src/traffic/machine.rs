@@ -14,7 +14,7 @@ pub(super) fn usable_cpus() -> Vec<usize> {
 }
 
 /// How many client connections may be open at once.
-pub(super) fn connection_max_count() -> usize {
+pub(crate) fn connection_max_count() -> usize {
     let descriptors = raise_descriptor_limit().unwrap_or(u64::MAX);
     let connections = descriptors.saturating_sub(DESCRIPTOR_RESERVE_COUNT) / 2;
     usize::try_from(connections.clamp(64, CONNECTION_MAX_COUNT)).unwrap_or(usize::MAX)

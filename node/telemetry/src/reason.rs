@@ -87,6 +87,9 @@ reasons! {
     /// The client certificate (mTLS) requirements became stricter while the connection was open.
     ClientCertificate, Client, "client_certificate", "421",
         "No action needed. Clients reconnect automatically.";
+    /// No `allow` rule of the mesh service matches the call, or the caller is revoked.
+    MeshDenied, Client, "mesh_denied", "403, reset",
+        "Run `ballastctl mesh denied`, and allow the call if it is intended.";
     /// The client half-closed the connection, and `http.client_half_close` is set to abort such requests.
     ClientAbort, Client, "client_abort", "–",
         "No action needed. Set it to `continue` if these clients still expect a response.";
@@ -284,6 +287,9 @@ reasons! {
     VirtualServerDisabled, Configuration, "virtual_server_disabled", "closed",
         "No action needed if this was intended.";
 
+    /// The sidecar of a mesh workload cannot connect to its application, and no other workload took the request.
+    ApplicationUnavailable, Member, "application_unavailable", "503",
+        "Start the application, or correct the sidecar's `--app`.";
     /// Nothing is listening on the member's port.
     ConnectRefused, Member, "connect_refused", "502",
         "Start the service, or correct the port.";

@@ -112,6 +112,7 @@ pub struct MemberTls {
     template: ClientConfig,
     server_name: Option<ServerName<'static>>,
     follows_host: bool,
+    is_mesh: bool,
 }
 
 impl MemberTls {
@@ -143,7 +144,23 @@ impl MemberTls {
             }
             None => None,
         };
-        Ok(Self { template, server_name, follows_host: settings.server_name_from_host })
+        Ok(Self {
+            template,
+            server_name,
+            follows_host: settings.server_name_from_host,
+            is_mesh: false,
+        })
+    }
+
+    /// For the sidecars of a mesh service. Sessions are not resumed, so each connection checks for revocation.
+    pub fn for_mesh(mut template: ClientConfig) -> Self {
+        template.resumption = Resumption::disabled();
+        Self { template, server_name: None, follows_host: false, is_mesh: true }
+    }
+
+    /// Whether the members are sidecars.
+    pub fn is_mesh(&self) -> bool {
+        self.is_mesh
     }
 
     /// For one user, such as a worker, and one member: it has a table of sessions of its own, so
@@ -152,7 +169,9 @@ impl MemberTls {
         let mut config = self.template.clone();
         config.alpn_protocols = alpn.protocols();
         let name_count = if self.follows_host { NAME_MAX_COUNT } else { 1 };
-        config.resumption = Resumption::in_memory_sessions(SESSION_MAX_COUNT * name_count);
+        if !self.is_mesh {
+            config.resumption = Resumption::in_memory_sessions(SESSION_MAX_COUNT * name_count);
+        }
         Arc::new(config)
     }
 
@@ -163,6 +182,7 @@ impl MemberTls {
             template: self.template.clone(),
             server_name: Some(name.to_owned()),
             follows_host: self.follows_host,
+            is_mesh: self.is_mesh,
         })
     }
 

@@ -8,6 +8,7 @@
 //! nothing: the changed pools get slots of their own, which the virtual servers bring with them.
 
 mod member_tls;
+mod server_tls;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::{Arc, Weak};
@@ -16,6 +17,7 @@ use ballast_balance::{Observed, PersistenceKey, Pool, PoolMap, PoolRegistry};
 use ballast_clock::now_ms;
 use ballast_filters::Services;
 use ballast_l4_packet::server_name::NameRules;
+use ballast_mesh::{Credentials, Gate};
 use ballast_model::config::Table;
 use ballast_model::{
     CertificateSpec, Config, Kind, Persistence, Protocol, Resource, Spec, State, TicketKey,
@@ -25,6 +27,7 @@ use ballast_telemetry::{CounterRegistry, PoolCounters};
 
 use crate::challenges::ChallengeStore;
 use crate::compile::member_tls::MemberTlsStore;
+use crate::compile::server_tls::alpn_protocols;
 use crate::connection_rules::ConnectionRules;
 use crate::connection_scripts::ConnectionScripts;
 use crate::filters::{self, Inputs};
@@ -32,7 +35,7 @@ use crate::passthrough::Passthrough;
 use crate::policy::{PolicySet, PolicyStore, ProviderMap, SetSources};
 use crate::slot::{PoolSlot, VirtualServer, VirtualServerSlot};
 use crate::tls::tickets::TicketKeys;
-use crate::tls::{Certificate, CertificateMap, CertificateStore, TlsSettings, Unseal};
+use crate::tls::{CertificateMap, CertificateStore, TlsProfiles, TlsSettings, Unseal};
 use crate::via::ViaName;
 
 /// Compiles snapshots one after another.
@@ -48,6 +51,8 @@ pub struct Compiler {
     certificates: CertificateStore,
     challenges: ChallengeStore,
     member_tls: MemberTlsStore,
+    /// In a sidecar, the gate of its inbound virtual server.
+    gate: Option<Arc<Gate>>,
     ticket_keys: Arc<TicketKeys>,
     unseal: Unseal,
     filter_services: Arc<Services>,
@@ -116,6 +121,7 @@ impl Compiler {
             certificates: CertificateStore::new(Arc::clone(&unseal)),
             challenges: ChallengeStore::default(),
             member_tls: MemberTlsStore::default(),
+            gate: None,
             ticket_keys: Arc::default(),
             unseal,
             filter_services: Arc::default(),
@@ -133,6 +139,11 @@ impl Compiler {
     /// Gives filters the node's shared state. Call it before the first compilation.
     pub fn set_filter_services(&mut self, services: Arc<Services>) {
         self.filter_services = services;
+    }
+
+    /// Sets this process's identity in the mesh and, in a sidecar, its gate. Call it before the first compilation.
+    pub fn set_mesh(&mut self, credentials: Arc<Credentials>, gate: Option<Arc<Gate>>) {
+        (self.member_tls.credentials, self.gate) = (credentials, gate);
     }
 
     /// Makes and reads session tickets with those keys, the newest first, from now on.
@@ -437,63 +448,6 @@ impl Compiler {
         }
     }
 
-    /// Makes the virtual server's TLS from those of its certificates that can be used.
-    fn compile_tls(
-        &mut self,
-        config: &Config,
-        server: &Resource<VirtualServerSpec>,
-        compiled: &mut Compiled,
-    ) -> Result<(), String> {
-        if !server.spec.protocol.ends_tls() {
-            return Ok(());
-        }
-        let mut usable: Vec<Arc<Certificate>> = Vec::new();
-        let mut is_awaited = false;
-        for name in &server.spec.certificates {
-            let Some(resource) = config.certificates.get(name) else { continue };
-            match self.certificates.certificate(resource) {
-                Ok(certificate) => usable.push(certificate),
-                // Its authority may have to connect here first, and the status tells of it.
-                Err(_) if resource.spec.is_awaited() => is_awaited = true,
-                Err(error) => compiled.error = Some(error),
-            }
-        }
-        // Until the first certificate comes, those of before are shown.
-        let has_former = compiled.tls.as_ref().is_some_and(TlsSettings::has_certificates);
-        if usable.is_empty() && (!is_awaited || has_former || compiled.error.is_some()) {
-            let error = compiled.error.take();
-            return Err(error.unwrap_or_else(|| match is_awaited {
-                true => "its certificate has not been issued yet".to_owned(),
-                false => "it has no certificate".to_owned(),
-            }));
-        }
-        let alpn_protocols = alpn_protocols(&server.spec);
-        let settings = server.spec.tls.clone().unwrap_or_default();
-        let tls = match compiled.tls.take() {
-            Some(tls) if tls.fits(&alpn_protocols, &settings) => tls,
-            previous => {
-                let (keys, uid) = (&self.ticket_keys, &server.uid);
-                match TlsSettings::new(keys, uid, alpn_protocols, &settings) {
-                    Ok(tls) => tls,
-                    Err(error) => {
-                        compiled.tls = previous;
-                        return Err(error);
-                    }
-                }
-            }
-        };
-        tls.set_certificates(&usable);
-        if !usable.is_empty()
-            && let Some(misfit) = tls.misfit(&usable)
-        {
-            compiled.error.get_or_insert(misfit);
-        }
-        compiled.tls = Some(tls);
-        Ok(())
-    }
-}
-
-impl Compiler {
     fn sources(
         &mut self,
         config: &Config,
@@ -531,6 +485,9 @@ impl Compiler {
     ) -> VirtualServer {
         let spec = &server.spec;
         let names = spec.packet_settings().server_names.as_ref();
+        let gate = self.gate.clone().filter(|_| server.uid == Gate::VIRTUAL_SERVER);
+        let of_gate =
+            gate.as_ref().map(|gate| Arc::new(TlsProfiles::of_gate(gate, alpn_protocols(spec))));
         VirtualServer {
             name: server.name.as_str().into(),
             via: ViaName::new(&server.uid),
@@ -548,7 +505,8 @@ impl Compiler {
             policies,
             filters: None,
             rule_hits: self.counters.rule_hits().counters(&server.uid),
-            tls: tls.map(|tls| Arc::clone(tls.profiles())),
+            tls: of_gate.or_else(|| tls.map(|tls| Arc::clone(tls.profiles()))),
+            gate,
             challenges: self.challenges.of(spec.protocol),
             is_http3_down: Arc::default(),
             hsts: spec
@@ -584,16 +542,6 @@ fn is_gone_on_with(former: &Pool, pool: &Pool) -> bool {
     let mut serving =
         members.filter(|it| it.state.admin.state() == ballast_model::AdminState::Enabled);
     serving.any(|member| former.index_of(member.key()).is_some())
-}
-
-/// The default protocols for ALPN (RFC 7301), the preferred one first.
-fn alpn_protocols(spec: &VirtualServerSpec) -> Vec<Vec<u8>> {
-    let names: &[&str] = match spec.protocol {
-        Protocol::Https if spec.http.http2 => &["h2", "http/1.1"],
-        Protocol::Https => &["http/1.1"],
-        _ => &[],
-    };
-    names.iter().map(|name| name.as_bytes().to_vec()).collect()
 }
 
 #[cfg(test)]

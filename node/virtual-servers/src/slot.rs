@@ -62,6 +62,8 @@ pub struct VirtualServer {
     pub rule_hits: Option<RuleCounters>,
     /// The TLS settings, if the TLS of clients ends at the node.
     pub tls: Option<Arc<TlsProfiles>>,
+    /// Authorizes callers, if this is a sidecar's inbound port.
+    pub gate: Option<Arc<ballast_mesh::Gate>>,
     /// What authorities are answered that may ask here; none while no certificate is ordered.
     pub challenges: Option<Arc<Challenges>>,
     /// The `Strict-Transport-Security` value for responses over TLS.
@@ -160,7 +162,7 @@ pub enum ClientIdentity {
 
 impl ClientIdentity {
     /// The header fields that tell it, in lower case.
-    pub const FIELDS: [&str; 8] = [
+    pub const FIELDS: [&str; 9] = [
         "x-client-fingerprint",
         "x-client-issuer",
         "x-client-not-after",
@@ -169,6 +171,7 @@ impl ClientIdentity {
         "x-client-subject",
         "x-client-unverified-cert",
         "x-client-verify",
+        ballast_mesh::IDENTITY_HEADER,
     ];
 
     /// Whether these fields pass as they came: only where a proxy in front vouches for clients. Members can't tell

@@ -38,6 +38,15 @@ pub enum Interrupted {
     Cut,
 }
 
+/// Which connections must end now.
+#[derive(Debug)]
+pub(crate) enum Cut {
+    /// Those to these local addresses.
+    At(BTreeSet<IpAddr>),
+    /// Those of the mesh callers with these tags.
+    Callers(BTreeSet<u64>),
+}
+
 /// How urgently a connection shall end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Signal {
@@ -85,6 +94,8 @@ struct Entry {
     is_quiesced: bool,
     /// The node's address that the connection depends on, whatever its protocol.
     address: Option<IpAddr>,
+    /// The tag of the mesh caller, or 0.
+    caller: u64,
     waker: Option<Waker>,
 }
 
@@ -159,6 +170,13 @@ impl Connections {
     pub fn cut_all(&self) {
         self.everyone.set(Signal::Cut);
         self.raise(Signal::Cut, |_| true);
+    }
+
+    pub(crate) fn cut(&self, cut: &Cut) {
+        match cut {
+            Cut::At(addresses) => self.cut_at(addresses),
+            Cut::Callers(tags) => self.raise(Signal::Cut, |entry| tags.contains(&entry.caller)),
+        }
     }
 
     /// Cuts the connections that are [bound](ConnectionGuard::bind_to) to one of these addresses.
@@ -295,13 +313,20 @@ impl ConnectionGuard {
 
     /// Registers a stream of this connection. It has its own deadline, and is cut together with the connection.
     pub fn of_stream(&self) -> Self {
-        let (group, address) = {
+        let (group, address, caller) = {
             let entry = &self.connections.table.borrow().entries[self.index];
-            (entry.group, entry.address)
+            (entry.group, entry.address, entry.caller)
         };
         let guard = self.connections.open(group, &self.clock);
-        guard.bind_to(address);
+        let mut table = self.connections.table.borrow_mut();
+        (table.entries[guard.index].address, table.entries[guard.index].caller) = (address, caller);
         guard
+    }
+
+    /// Notes the mesh caller, so that the connection is cut when it loses access. Authorize the caller afterward, or a
+    /// revocation could fall in between.
+    pub fn set_caller(&self, caller: &ballast_mesh::Caller) {
+        self.connections.table.borrow_mut().entries[self.index].caller = caller.tag();
     }
 
     /// Moves the deadline to `timeout_ms` after the last reading of the clock.

@@ -22,6 +22,7 @@ use ballast_virtual_servers::{CertificateMap, Pressure, PressureGauge, ProviderM
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::thread::{Plane, PlaneRequest};
+use crate::connections::Cut;
 use crate::control::Control;
 use crate::handler::Handlers;
 use crate::inherited::Inheritance;
@@ -60,6 +61,10 @@ pub struct DataPlaneConfig {
     pub filter_services: Arc<Services>,
     /// The directories whose Unix sockets may be pool members.
     pub socket_directories: ballast_balance::SocketDirectories,
+    /// This process's identity in the mesh.
+    pub mesh_credentials: Arc<ballast_mesh::Credentials>,
+    /// In a sidecar, what authorizes its callers.
+    pub mesh_gate: Option<Arc<ballast_mesh::Gate>>,
 }
 
 impl DataPlaneConfig {
@@ -76,6 +81,8 @@ impl DataPlaneConfig {
             pressure: PressureGauge::system(),
             filter_services: Arc::default(),
             socket_directories: Arc::default(),
+            mesh_credentials: Arc::default(),
+            mesh_gate: None,
         }
     }
 }
@@ -184,6 +191,7 @@ impl DataPlane {
         );
         compiler.set_filter_services(config.filter_services);
         compiler.set_socket_directories(config.socket_directories);
+        compiler.set_mesh(config.mesh_credentials, config.mesh_gate);
         let control = Control::new(compiler, handlers, config.any_address, workers, inheritance);
         let (snapshots, snapshot_receiver) = watch::channel(None);
         let (observed, observed_receiver) = watch::channel(Observed::default());
@@ -360,7 +368,13 @@ impl DataPlane {
     /// Cuts the TCP and QUIC connections to local addresses that leave the node, and with them their member connections.
     pub async fn cut_at(&self, addresses: BTreeSet<IpAddr>) {
         // An error means that the plane has ended.
-        let _ended = self.requests.send(PlaneRequest::CutAt(Arc::new(addresses))).await;
+        let _ended = self.requests.send(PlaneRequest::Cut(Arc::new(Cut::At(addresses)))).await;
+    }
+
+    /// Cuts the connections of the mesh callers with these tags.
+    pub async fn cut_callers(&self, tags: BTreeSet<u64>) {
+        // An error means that the plane has ended.
+        let _ended = self.requests.send(PlaneRequest::Cut(Arc::new(Cut::Callers(tags)))).await;
     }
 
     /// The clients that have sessions of datagrams, each with the address and port that it sends to.

@@ -4,7 +4,7 @@
 //! channel is closed.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
@@ -96,7 +96,7 @@ pub(crate) enum Command {
     /// End all connections now.
     CutAll,
     /// End the connections to these local addresses now.
-    CutAt(Arc<BTreeSet<IpAddr>>),
+    Cut(Arc<crate::connections::Cut>),
 }
 
 /// How listening sockets are closed.
@@ -324,7 +324,7 @@ impl Worker {
                 }));
             }
             Command::CutAll => connections.cut_all(),
-            Command::CutAt(addresses) => connections.cut_at(&addresses),
+            Command::Cut(cut) => connections.cut(&cut),
         }
     }
 

@@ -22,6 +22,7 @@ mod kill;
 mod killed_stores;
 mod life;
 mod linearizable;
+mod mesh;
 mod outside;
 mod provisional;
 mod quorum;

@@ -28,6 +28,7 @@ mod h2load;
 mod latency;
 mod load;
 mod memory;
+pub(crate) mod mesh;
 mod origin;
 mod peers;
 mod program;

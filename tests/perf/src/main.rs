@@ -20,6 +20,7 @@ mod failover;
 mod idle;
 mod l4;
 mod l7;
+mod mesh_control;
 mod procfs;
 mod profile;
 mod propagation;
@@ -63,6 +64,8 @@ enum Bench {
     Waf(Options),
     /// The adaptive algorithm beside HAProxy, and the digital twin against reality.
     Autopilot(autopilot::AutopilotOptions),
+    /// Two sidecars beside two HAProxy processes with mTLS, and a change that reaches 1,000 sidecars.
+    Mesh(Options),
     /// The DNS responder beside Knot with its geoip module.
     Dns(Options),
     /// How long routers and DNS take to notice a dead node or site.
@@ -140,6 +143,9 @@ async fn measure(bench: Bench) -> Result<bool> {
             options.common.clone(),
             autopilot::run(&options, options.common.rounds.unwrap_or(5)).await?,
         ),
+        Bench::Mesh(options) => {
+            (options.clone(), l7::mesh::run(options.rounds.unwrap_or(10)).await?)
+        }
         Bench::Dns(options) => (options.clone(), dns::run(options.rounds.unwrap_or(10)).await?),
         Bench::Routing(options) => {
             (options.clone(), routing::run(options.rounds.unwrap_or(10)).await?)

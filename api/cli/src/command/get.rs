@@ -167,6 +167,16 @@ fn table(kind: Kind, values: Vec<Value>) -> Result<Table, Failure> {
             rows(values, &["TYPE", "URL", "GROUPS", "STATE"], identity_provider)
         }
         Kind::JwtProvider => rows(values, &["ISSUER", "AUDIENCES", "KEYS"], jwt_provider),
+        Kind::Mesh => rows(
+            values,
+            &["TRUST DOMAIN", "PORT", "CERTIFICATE LIFETIME"],
+            super::mesh::render::mesh_row,
+        ),
+        Kind::MeshService => rows(
+            values,
+            &["PROTOCOL", "POOLS", "ALLOWS", "CALLS", "AUTHORIZATION"],
+            super::mesh::render::service_row,
+        ),
         Kind::Monitor => {
             rows(values, &["TYPE", "INTERVAL", "TIMEOUT", "RISE/FALL", "CHECK"], monitor)
         }

@@ -73,6 +73,7 @@ impl Config {
             return Err(Rejection::Invalid { errors: errors.into_vec() });
         }
         next.check_deleted(&deleted)?;
+        next.check_mesh_deleted(&deleted)?;
         Ok(next)
     }
 
@@ -151,6 +152,7 @@ impl Config {
                         });
                     }
                 }
+                self.check_mesh(before, draft, errors);
                 match draft.as_ref() {
                     // Where both were changed at once, the status says why the order fails. Undoing must go on.
                     AnyDraft::AcmeAccount(draft) if is_proposed => {

@@ -166,7 +166,7 @@ fn shares_listener(zone: &DnsZoneSpec, server: &VirtualServerSpec) -> bool {
         && zone.addresses.iter().any(covers)
 }
 
-fn conflict(pointer: &str, kind: Kind, name: &str, errors: &mut FieldErrors) {
+pub(super) fn conflict(pointer: &str, kind: Kind, name: &str, errors: &mut FieldErrors) {
     errors.at(pointer, "duplicate", || {
         message!(
             "routing.conflict",
@@ -176,7 +176,7 @@ fn conflict(pointer: &str, kind: Kind, name: &str, errors: &mut FieldErrors) {
     });
 }
 
-fn check_count(kind: Kind, count: usize, max: usize, errors: &mut FieldErrors) {
+pub(super) fn check_count(kind: Kind, count: usize, max: usize, errors: &mut FieldErrors) {
     if count > max {
         errors.at("/name", "too_many", || {
             message!(

@@ -30,6 +30,7 @@ pub const AREAS: &[Area] = &[
     Area { title: "Identity providers", codes: &[super::IdentityProblem::CODES] },
     Area { title: "Health checks", codes: &[CheckFailure::CODES, MemberProblem::CODES] },
     Area { title: "Adaptive balancing", codes: &[super::AdaptiveProblem::CODES] },
+    Area { title: "Service mesh", codes: &[super::MeshProblem::CODES] },
     Area { title: "BGP and global load balancing", codes: &[super::RoutingProblem::CODES] },
     Area { title: "Traffic groups", codes: &[HaProblem::CODES, HaFault::CODES] },
     Area {

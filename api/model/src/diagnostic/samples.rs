@@ -12,6 +12,7 @@ use super::{
 use crate::ha::TrackedKind;
 
 mod adaptive;
+mod mesh;
 mod routing;
 
 /// One problem of each code; none of its parameters is empty where the sentence would leave it out then.
@@ -29,6 +30,7 @@ pub fn all() -> Vec<Diagnostic> {
     all.extend(identities().map(Diagnostic::from));
     all.extend(audits().map(Diagnostic::from));
     all.extend(adaptive::all().map(Diagnostic::from));
+    all.extend(mesh::all().map(Diagnostic::from));
     all.extend(routing::all().map(Diagnostic::from));
     all.extend(checks().map(Diagnostic::from));
     all.extend(members().map(Diagnostic::from));
@@ -53,6 +55,7 @@ pub fn english(diagnostic: &Diagnostic) -> Option<String> {
         of::<super::IdentityProblem>,
         of::<AuditProblem>,
         of::<super::AdaptiveProblem>,
+        of::<super::MeshProblem>,
         of::<super::RoutingProblem>,
         of::<CheckFailure>,
         of::<MemberProblem>,

@@ -95,6 +95,8 @@ fn what_uses_nothing_new_is_written_as_ever() {
                 | Kind::DnsZone
                 | Kind::GlobalName
                 | Kind::GlobalSite
+                | Kind::Mesh
+                | Kind::MeshService
                 | Kind::Script
                 | Kind::WafRuleSet
         )

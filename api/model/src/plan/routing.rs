@@ -82,7 +82,7 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
 }
 
 /// The specs of one kind after `drafts` are applied, by name.
-fn merged<'a, S: Spec>(
+pub(super) fn merged<'a, S: Spec>(
     table: &'a Table<S>,
     drafts: &'a [AnyDraft],
     of_kind: fn(&AnyDraft) -> Option<&Draft<S>>,

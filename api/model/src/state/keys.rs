@@ -23,6 +23,11 @@ impl AnyDraft {
                     draft.spec.secrets_sealed.clone_from(&present.spec.secrets_sealed);
                 }
             }
+            Self::Mesh(draft) => {
+                if let Some(present) = config.meshes.get(&draft.name) {
+                    draft.spec.ca_sealed.clone_from(&present.spec.ca_sealed);
+                }
+            }
             Self::Certificate(draft) => {
                 if let Some(present) = config.certificates.get(&draft.name)
                     && present.spec.private_key_sealed.is_some()

@@ -29,6 +29,10 @@ struct Lists<'a> {
     #[serde(borrow)]
     jwt_providers: List<'a>,
     #[serde(borrow)]
+    meshes: List<'a>,
+    #[serde(borrow)]
+    mesh_services: List<'a>,
+    #[serde(borrow)]
     monitors: List<'a>,
     #[serde(borrow)]
     policies: List<'a>,
@@ -70,6 +74,8 @@ pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
         (Kind::Script, lists.scripts),
         (Kind::WafRuleSet, lists.waf_rule_sets),
         (Kind::Policy, lists.policies),
+        (Kind::Mesh, lists.meshes),
+        (Kind::MeshService, lists.mesh_services),
         (Kind::AcmeAccount, lists.acme_accounts),
         (Kind::Certificate, lists.certificates),
         (Kind::BgpPeer, lists.bgp_peers),

@@ -16,6 +16,15 @@ use crate::status::reports;
 pub(super) async fn refuse(call: &Call, address: Option<SocketAddr>) -> Answer<()> {
     let (snapshot, name) = (call.snapshot(), member_name(call));
     let config = &snapshot.state.config;
+    if let Some(service) = config.mesh_service_of(call.name()) {
+        let detail = message!(
+            "mesh.member_is_workload",
+            "the members of this pool are the workloads of mesh service {service}; use `ballastctl mesh drain` and \
+             `ballastctl mesh enable`, or the Service mesh page",
+            service = service.name
+        );
+        return Err(Failure::new(409, "not_able", "Member is a workload", detail));
+    }
     let Some(pool) = config.pools.get(call.name()).map(|pool| &pool.spec) else { return Ok(()) };
     if pool.dns_members.is_empty() || pool.member(&name).is_some() {
         return Ok(());

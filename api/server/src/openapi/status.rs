@@ -92,6 +92,8 @@ fn status_of(kind: Kind) -> Option<Value> {
         Kind::AcmeAccount
         | Kind::CredentialSet
         | Kind::IdentityProvider
+        | Kind::Mesh
+        | Kind::MeshService
         | Kind::Monitor
         | Kind::Region
         | Kind::User => {

@@ -77,6 +77,8 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
         | Kind::DnsZone
         | Kind::GlobalName
         | Kind::GlobalSite
+        | Kind::Mesh
+        | Kind::MeshService
         | Kind::TrafficGroup
         | Kind::VirtualServer => None,
     }

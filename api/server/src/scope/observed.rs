@@ -216,6 +216,7 @@ pub(crate) fn limit_metrics(scope: &Scope, config: &Config, text: String) -> Str
             ("pool", Kind::Pool),
             ("policy", Kind::Policy),
             ("script", Kind::Script),
+            ("service", Kind::MeshService),
         ];
         let mut named =
             named.into_iter().filter_map(|(label, kind)| Some((kind, value_of(line, label)?)));

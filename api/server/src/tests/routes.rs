@@ -53,7 +53,8 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             _,
             "acme-accounts" | "certificates" | "jwt-providers" | "monitors" | "policies" | "pools"
             | "credential-sets" | "regions" | "scripts" | "waf-rule-sets" | "traffic-groups"
-            | "virtual-servers" | "bgp-peers" | "dns-zones" | "global-names" | "global-sites",
+            | "virtual-servers" | "bgp-peers" | "dns-zones" | "global-names" | "global-sites"
+            | "meshes" | "mesh-services",
         ) => Some(Role::Editor),
         _ => Some(Role::Admin),
     }

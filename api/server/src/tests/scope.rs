@@ -16,6 +16,7 @@ use crate::scope::Limited;
 
 mod history;
 mod listeners;
+mod mesh;
 mod streams;
 
 /// A pool with these labels.

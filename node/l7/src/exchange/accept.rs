@@ -145,6 +145,9 @@ pub(crate) fn accept<'a>(
     if let Some(reason) = session.exceeded_limit() {
         return Err(refuse(Failure::with_status(reason, 429)));
     }
+    if server.gate.is_some() && !super::mesh::authorize(session, &parsed, raw) {
+        return Err(refuse(FailureReason::MeshDenied.into()));
+    }
     let inbound = Inbound { server, client: facts, source: peer.ip(), raw, head: &parsed, fields };
     let traffic = Traffic { session, record };
     stages::admit(&inbound, &traffic).map_err(refuse)?;

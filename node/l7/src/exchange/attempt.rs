@@ -244,6 +244,16 @@ impl Asked<'_> {
         let Self { session, request, routing, .. } = self;
         let fields = &mut *session.worker.fields.borrow_mut();
         let response = relay.member.parse_head(options, fields).map_err(broken_response)?;
+        if response.status == 503
+            && super::mesh::reports_undelivered(record, relay.member.head_bytes(), fields)
+        {
+            let failure = FailureReason::ApplicationUnavailable.into();
+            return Err(if relay.can_be_replayed() {
+                AttemptError::Retry(failure)
+            } else {
+                AttemptError::Failed(failure)
+            });
+        }
         if retry::allows_status(session, record, relay, response.status) {
             let failure = Failure::with_status(FailureReason::UpstreamStatus, response.status);
             return Err(AttemptError::Retry(failure));

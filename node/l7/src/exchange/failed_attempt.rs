@@ -88,6 +88,11 @@ impl Exchange<'_> {
             AttemptError::Retry(failure) if failure.reason == FailureReason::UpstreamStatus => {
                 (AttemptFailure::Status, failure)
             }
+            AttemptError::Retry(failure)
+                if failure.reason == FailureReason::ApplicationUnavailable =>
+            {
+                (AttemptFailure::Unreached, failure)
+            }
             AttemptError::Retry(failure) => (AttemptFailure::Late, failure),
             AttemptError::Tls { fault, text, is_repeatable } => {
                 self.note_error(member_tls::text(tried.chosen.member.address, &text));

@@ -400,6 +400,11 @@ impl<'a> Relay<'a> {
         self.can_be_repeated_if(self.settings.is_idempotent)
     }
 
+    /// Whether the request can be sent again, given that nobody has processed it.
+    pub(super) fn can_be_replayed(&self) -> bool {
+        self.can_be_repeated_if(true)
+    }
+
     fn can_be_repeated_on_reset(&self) -> bool {
         !self.member.has_input() && self.can_be_repeated_if(self.settings.repeats_on_reset)
     }

@@ -98,6 +98,9 @@ impl LocalResponse {
         headers: Headers,
     ) -> Self {
         let response = match grpc {
+            _ if session.server.gate.is_some() && super::mesh::is_undelivered(failure.reason) => {
+                super::mesh::undelivered_response()
+            }
             Some(form) => form.response(failure),
             None => failure.response(&session.server.http.error_pages, headers),
         };

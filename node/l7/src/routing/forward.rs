@@ -115,7 +115,7 @@ pub(crate) fn build_request(
         FieldName::Other => {
             let name = field.name_of(raw);
             if is_client_identity(name) {
-                return client.identity.may_come(forwarded_for);
+                return client.identity.may_come(forwarded_for) || client.relays(name);
             }
             let is_counted =
                 request.max_forwards.is_some() && name.eq_ignore_ascii_case(b"max-forwards");

@@ -4,6 +4,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use ballast_telemetry::address::push_ip;
 use ballast_virtual_servers::ClientIdentity;
@@ -35,6 +36,8 @@ pub(crate) struct ClientFacts {
     pub(crate) identity: ClientIdentity,
     /// What its certificate says; none where it has shown none.
     pub(crate) identity_lines: Option<Rc<[u8]>>,
+    /// The mesh caller, at a sidecar's inbound port.
+    pub(crate) caller: Option<Arc<ballast_mesh::Caller>>,
 }
 
 impl ClientFacts {
@@ -72,6 +75,7 @@ impl ClientFacts {
             local,
             identity: ClientIdentity::default(),
             identity_lines: None,
+            caller: None,
         }
     }
 
@@ -81,6 +85,19 @@ impl ClientFacts {
             true => certificate::lines(leaf),
             false => Some(certificate::unverified_lines(leaf)),
         };
+    }
+
+    /// Records that it is this mesh caller.
+    pub(super) fn set_caller(&mut self, caller: Arc<ballast_mesh::Caller>) {
+        let line = format!("X-Mesh-Identity: {}\r\n", caller.spiffe_id());
+        (self.identity_lines, self.caller) = (Some(line.into_bytes().into()), Some(caller));
+    }
+
+    /// Whether a sidecar passes on the `X-Client-*` field `name`. Ingress sets those for its own clients.
+    #[cold]
+    pub(crate) fn relays(&self, name: &[u8]) -> bool {
+        self.caller.as_ref().is_some_and(|caller| caller.is_ingress())
+            && name.get(..9).is_some_and(|start| start.eq_ignore_ascii_case(b"x-client-"))
     }
 
     /// Its TLS connection, as filters see it. `version` is empty without TLS.

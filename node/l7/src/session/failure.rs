@@ -51,7 +51,7 @@ impl From<FailureReason> for Failure {
             R::ClientCertificate | R::MisdirectedHost => 421,
             R::NoMember | R::MemberOffline | R::Overload | R::Shed | R::Shutdown => 503,
             R::ConnectionLimit | R::SourceConnectionLimit | R::SourceRateLimit => 503,
-            R::PoolTlsUnusable => 503,
+            R::PoolTlsUnusable | R::ApplicationUnavailable => 503,
             R::QueueFull | R::QueueTimeout => 503,
             R::CircuitOpen | R::ConcurrencyLimit => 503,
             R::DeadlineExceeded | R::FilterFailed | R::ConnectTimeout | R::ResponseTimeout => 504,
@@ -61,7 +61,7 @@ impl From<FailureReason> for Failure {
             R::Internal => 500,
             // RFC 5842 §7.2.
             R::RequestLoop => 508,
-            R::Banned | R::PolicyDenied | R::TokenInsufficient => 403,
+            R::Banned | R::MeshDenied | R::PolicyDenied | R::TokenInsufficient => 403,
             R::RateLimited => 429,
             R::TokenKeysMissing => 503,
             R::TokenRejected => 401,

@@ -325,6 +325,9 @@ impl Record {
         if self.reason.is_some() || session.server.guard.bans_automatically() {
             self.notify_guard(session);
         }
+        if let Some(caller) = &session.facts.caller {
+            crate::exchange::mesh::count(caller, self);
+        }
         let phases = self.phases(total_us);
         counters.phases(&phases);
         if session.is_observed() || self.access_log == Some(true) {
@@ -422,7 +425,7 @@ impl Record {
             reason: self.reason,
             detail: if detail.is_empty() { &filters.detail } else { detail },
             filter: filters.filter,
-            user: &filters.user,
+            user: session.facts.caller.as_ref().map_or(&filters.user, |caller| caller.spiffe_id()),
             cache: filters.cache,
             compression: filters.compression,
             // Names of rules are text.

@@ -437,6 +437,23 @@ families! {
         ADAPTIVE_MEMBER_ERROR_RATIO = Gauge "ballast_adaptive_member_error_ratio" ["pool", "member"];
     }
 
+    "Service mesh" {
+        /// Workloads of the mesh service in each state.
+        MESH_WORKLOADS = Gauge "ballast_mesh_workloads" ["service", "state"];
+        /// Sidecars of the service that are connected to this node. On a sidecar, 1 while it is connected.
+        MESH_SIDECARS_CONNECTED = Gauge "ballast_mesh_sidecars_connected" ["service"];
+        /// When the first certificate of those sidecars expires, as a Unix timestamp.
+        MESH_CERTIFICATE_EXPIRY = Gauge "ballast_mesh_certificate_expiry_timestamp_seconds" ["service"];
+        /// Requests or TCP connections from `caller` to `service`, as reported to this node. Sum over all nodes.
+        MESH_CALLS_TOTAL = Counter "ballast_mesh_calls_total" ["service", "caller"];
+        /// Calls that got a 5xx status or a gRPC server error, or that reached no workload.
+        MESH_ERRORS_TOTAL = Counter "ballast_mesh_errors_total" ["service", "caller"];
+        /// Calls that no rule allows, including those that `log_only` lets through.
+        MESH_DENIED_TOTAL = Counter "ballast_mesh_denied_total" ["service", "caller"];
+        /// Total time that calls waited for the start of their response.
+        MESH_WAIT_TOTAL = Counter "ballast_mesh_wait_seconds_total" ["service", "caller"];
+    }
+
     "BGP" {
         /// 1 while the session with the peer is established.
         BGP_SESSION_UP = Gauge "ballast_bgp_session_up" ["peer"];

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use ballast_balance::PoolRegistry;
+use ballast_mesh::Credentials;
 use ballast_model::{Config, PoolSpec, PoolTls, Resource};
 use ballast_tls::{MemberTls, MemberTlsError, Security, SystemRoots};
 
@@ -18,6 +19,10 @@ pub(super) struct MemberTlsStore {
     /// By the pool's name.
     pools: BTreeMap<String, Made>,
     system: SystemRoots,
+    /// This process's identity in the mesh. Renewing it changes nothing here, so connections stay open.
+    pub(super) credentials: Arc<Credentials>,
+    /// For the pools of mesh services, by pool: the service, and the mTLS that expects its identity.
+    meshed: BTreeMap<String, (String, Arc<Security>)>,
 }
 
 #[derive(Debug)]
@@ -63,6 +68,24 @@ impl MemberTlsStore {
             }
             if !was_compiled {
                 compiled.push(pool.name.clone());
+            }
+        }
+        let mut previous = std::mem::take(&mut self.meshed);
+        for service in config.mesh_services.iter() {
+            for pool in &service.spec.pools {
+                let kept = previous.remove(pool).filter(|(name, _)| *name == service.name);
+                let (is_new, was_compiled) = (kept.is_none(), just_compiled.contains(pool));
+                let (name, security) = kept.unwrap_or_else(|| {
+                    let tls = MemberTls::for_mesh(self.credentials.client_config(&service.name));
+                    (service.name.clone(), Arc::new(Security::Tls(Arc::new(tls))))
+                });
+                if is_new || was_compiled {
+                    registry.attach(pool, Arc::<Security>::clone(&security));
+                }
+                if is_new && !was_compiled {
+                    compiled.push(pool.clone());
+                }
+                self.meshed.insert(pool.clone(), (name, security));
             }
         }
     }

@@ -67,6 +67,14 @@ impl TlsProfiles {
         Ok(Self { by_name, default })
     }
 
+    /// The mTLS of a sidecar's inbound port.
+    pub(crate) fn of_gate(gate: &Arc<ballast_mesh::Gate>, alpn_protocols: Vec<Vec<u8>>) -> Self {
+        let mut config = gate.server_config();
+        config.alpn_protocols = alpn_protocols;
+        let default = Arc::new(TlsProfile::new(config, None, None, false, ClientIdentity::Told));
+        Self { by_name: ServerNames::default(), default }
+    }
+
     /// What holds for clients that ask for that name (SNI), which is in lower case, or for none.
     pub fn of(&self, server_name: Option<&str>) -> &Arc<TlsProfile> {
         server_name.and_then(|name| self.by_name.matching(name).next()).unwrap_or(&self.default)

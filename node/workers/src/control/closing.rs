@@ -2,8 +2,7 @@
 //!
 //! Invariant: whoever has begun to connect, or has sent a datagram, is served by who has the address now.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -179,10 +178,10 @@ impl Control {
         }
     }
 
-    /// Cuts the connections to these local addresses on every worker.
-    pub(crate) async fn cut_at(&self, addresses: &Arc<BTreeSet<IpAddr>>) {
+    /// Cuts these connections on every worker.
+    pub(crate) async fn cut_some(&self, cut: &Arc<crate::connections::Cut>) {
         for worker in &self.workers {
-            send(worker, Command::CutAt(Arc::clone(addresses))).await;
+            send(worker, Command::Cut(Arc::clone(cut))).await;
         }
     }
 

@@ -2,7 +2,6 @@
 //!
 //! Invariant: it does one thing after the other, and waits for workers only as long as they may take.
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -40,7 +39,7 @@ pub(super) enum PlaneRequest {
         done: oneshot::Sender<()>,
     },
     Settle,
-    CutAt(Arc<BTreeSet<IpAddr>>),
+    Cut(Arc<crate::connections::Cut>),
     Share {
         done: oneshot::Sender<HandoverSockets>,
     },
@@ -129,7 +128,7 @@ impl Plane {
                         }
                         let _ = done.send(self.control.share().await);
                     }
-                    Some(PlaneRequest::CutAt(addresses)) => self.control.cut_at(&addresses).await,
+                    Some(PlaneRequest::Cut(cut)) => self.control.cut_some(&cut).await,
                     Some(PlaneRequest::Inherit { sockets }) => self.control.inherit(sockets),
                     Some(PlaneRequest::AdoptSessions { sessions }) => {
                         self.control.adopt_sessions(sessions);

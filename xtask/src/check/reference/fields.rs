@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 /// The kinds in the order of the page: their schema's name, and their heading.
-const KINDS: [(&str, &str); 20] = [
+const KINDS: [(&str, &str); 22] = [
     ("VirtualServer", "Virtual server"),
     ("Pool", "Pool"),
     ("Monitor", "Monitor"),
@@ -25,6 +25,8 @@ const KINDS: [(&str, &str); 20] = [
     ("DnsZone", "DNS zone"),
     ("GlobalSite", "Global site"),
     ("GlobalName", "Global name"),
+    ("Mesh", "Mesh"),
+    ("MeshService", "Mesh service"),
     ("Node", "Node"),
     ("User", "User"),
     ("Token", "Token"),

@@ -1,0 +1,245 @@
+//! `ballastctl mesh`: the services of the mesh, their workloads, and who may call them.
+
+pub(super) mod render;
+
+use ballast_client::WriteOptions;
+use ballast_model::mesh::{MeshExplainRequest, MeshTokenRequest};
+use ballast_model::{MeshAllowRule, MeshServiceSpec};
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use super::{Context, print_written};
+use crate::failure::Failure;
+use crate::output;
+use crate::text::{safe, utc};
+
+/// Inspect the service mesh, allow calls, and manage workloads (see also: get mesh-services)
+#[derive(Debug, Subcommand)]
+pub(crate) enum Mesh {
+    /// Show the services and the traffic between them
+    Status,
+    /// List workloads
+    Workloads {
+        /// Only those of this service
+        service: Option<String>,
+    },
+    /// List the calls of the last hour that no rule allows
+    Denied,
+    /// Add a rule that allows calls to a service
+    Allow(Allow),
+    /// Show whether a call would be allowed, and why
+    Explain(Explain),
+    /// Manage enrollment tokens for sidecars
+    #[command(subcommand)]
+    Token(Token),
+    /// Stop sending new calls to a workload
+    Drain {
+        #[command(flatten)]
+        workload: Workload,
+        /// Drain it even if it is the last healthy workload in its pool
+        #[arg(long)]
+        force: bool,
+    },
+    /// End the drain of a workload
+    Enable(Workload),
+    /// Permanently cut a workload off from the mesh, and delete the token that it enrolled with
+    Revoke(Workload),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Allow {
+    /// Name of the called service
+    service: String,
+    /// Calling service; `ingress` for virtual servers, or `*` for every service
+    #[arg(long, value_name = "SERVICE")]
+    from: String,
+    /// Allow only this HTTP method; can be repeated
+    #[arg(long = "method", value_name = "METHOD")]
+    methods: Vec<String>,
+    /// Allow only this path and those below it; can be repeated
+    #[arg(long = "path-prefix", value_name = "PATH")]
+    path_prefixes: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Explain {
+    /// Name of the called service
+    service: String,
+    /// Calling service, or `ingress` for virtual servers
+    #[arg(long, value_name = "SERVICE")]
+    from: String,
+    /// HTTP method [default: GET]
+    #[arg(long)]
+    method: Option<String>,
+    /// Path [default: /]
+    #[arg(long)]
+    path: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Workload {
+    /// Name of the mesh service
+    service: String,
+    /// Name of the workload
+    workload: String,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Token {
+    /// Create a token; it is shown only once
+    Create {
+        /// Name of the mesh service
+        service: String,
+        /// How long sidecars can enroll with it, in seconds (10 to 31536000)
+        #[arg(long, value_name = "SECONDS", default_value_t = MeshTokenRequest::default().valid_s)]
+        valid_s: u64,
+        /// Let only one sidecar enroll with it
+        #[arg(long)]
+        single_use: bool,
+    },
+    /// List the unexpired tokens of a service
+    List {
+        /// Name of the mesh service
+        service: String,
+    },
+    /// Delete a token; workloads that have enrolled with it are not affected
+    Delete {
+        /// Name of the mesh service
+        service: String,
+        /// ID of the token
+        id: String,
+    },
+}
+
+impl Mesh {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (client, output) = (context.client()?, context.output);
+        match self {
+            Self::Status => {
+                let status = client.mesh_status().await?;
+                if output.is_json() {
+                    return output.json(&status);
+                }
+                let problems = super::bgp::problems(&client.status().await?, &["mesh_"]);
+                output.print(&(render::status(&status, output.colours()) + &problems))
+            }
+            Self::Workloads { service } => {
+                if let Some(service) = &service {
+                    client.get::<MeshServiceSpec>(service).await?;
+                }
+                let mut workloads = client.mesh_status().await?.workloads;
+                workloads.retain(|it| service.as_ref().is_none_or(|name| *name == it.service));
+                match output.is_json() {
+                    true => output.json(&workloads),
+                    false => output.print(&render::workloads(&workloads).render(output.colours())),
+                }
+            }
+            Self::Denied => match client.mesh_status().await?.denied {
+                denied if output.is_json() => output.json(&denied),
+                denied if denied.is_empty() => {
+                    output.print("No calls of the last hour lack a rule.")
+                }
+                denied => output.print(&render::denied(&denied).render(output.colours())),
+            },
+            Self::Allow(command) => command.run(context).await,
+            Self::Explain(Explain { service, from, method, path }) => {
+                let request = MeshExplainRequest { from, method, path };
+                let explanation = client.explain_mesh_call(&service, &request).await?;
+                match output.is_json() {
+                    true => output.json(&explanation),
+                    false => output.print(&render::explanation(&request.from, &explanation)),
+                }
+            }
+            Self::Token(command) => command.run(context).await,
+            Self::Drain { workload, force } => {
+                client.drain_workload(&workload.service, &workload.workload, force).await?;
+                workload.report(context, "drained")
+            }
+            Self::Enable(workload) => {
+                client.enable_workload(&workload.service, &workload.workload).await?;
+                workload.report(context, "enabled")
+            }
+            Self::Revoke(workload) => {
+                client.revoke_workload(&workload.service, &workload.workload).await?;
+                workload.report(context, "revoked")
+            }
+        }
+    }
+}
+
+impl Workload {
+    fn report(&self, context: &Context, outcome: &str) -> Result<(), Failure> {
+        let Self { service, workload } = self;
+        match context.output.is_json() {
+            true => context
+                .output
+                .json(&json!({ "service": service, "workload": workload, "outcome": outcome })),
+            false => {
+                context.output.print(&safe(&format!("workload {workload} of {service} {outcome}")))
+            }
+        }
+    }
+}
+
+impl Allow {
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client()?;
+        let service = client.get_fresh::<MeshServiceSpec>(&self.service).await?;
+        let methods = self.methods.iter().map(|it| it.to_ascii_uppercase()).collect();
+        let (rule, mut rules) =
+            (MeshAllowRule::new(&self.from, methods, self.path_prefixes), service.spec.allow);
+        if !rules.contains(&rule) {
+            rules.push(rule);
+        }
+        let options = WriteOptions::new().if_revision(service.revision);
+        let written = client
+            .patch::<MeshServiceSpec>(
+                &self.service,
+                &json!({ "spec": { "allow": rules } }),
+                &options,
+            )
+            .await?;
+        print_written(
+            context.output,
+            &written,
+            &format!("{} allows these calls from {}", self.service, self.from),
+        )
+    }
+}
+
+impl Token {
+    async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (client, output) = (context.client()?, context.output);
+        match self {
+            Self::Create { service, valid_s, single_use } => {
+                let created = client
+                    .create_mesh_token(&service, &MeshTokenRequest { valid_s, single_use })
+                    .await?;
+                if output.is_json() {
+                    return output.json(&created);
+                }
+                output::note(&format!(
+                    "Created token {} for {}, valid until {}. Save it for `ballastd sidecar --token-file`; it will not be \
+                     shown again.",
+                    safe(&created.id),
+                    safe(&service),
+                    utc(created.expires_at_ms)
+                ));
+                output.print(&safe(&created.token.unwrap_or_default()))
+            }
+            Self::List { service } => match client.mesh_tokens(&service).await? {
+                tokens if output.is_json() => output.json(&tokens),
+                tokens => output.print(&render::tokens(&tokens).render(output.colours())),
+            },
+            Self::Delete { service, id } => {
+                client.delete_mesh_token(&service, &id).await?;
+                match output.is_json() {
+                    true => {
+                        output.json(&json!({ "service": service, "id": id, "outcome": "deleted" }))
+                    }
+                    false => output.print(&safe(&format!("token {id} of {service} deleted"))),
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,399 @@
+//! The replicated registry of workloads and enrollment tokens.
+//!
+//! Invariant: a revoked workload stays revoked until its last certificate has expired.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::command::Rejection;
+use crate::config::Kind;
+use crate::limits::{MESH_TOKEN_MAX_COUNT, MESH_WORKLOAD_MAX_COUNT};
+use crate::message;
+use crate::resource::ResourceRef;
+use crate::state::State;
+
+/// Workloads and enrollment tokens, by ID.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct MeshRegistry {
+    /// Enrolled workloads. Only these get certificates.
+    pub workloads: BTreeMap<String, Arc<Workload>>,
+    /// Enrollment tokens.
+    pub tokens: BTreeMap<String, EnrollmentToken>,
+}
+
+/// An enrolled sidecar.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Workload {
+    /// Unique within the service.
+    pub name: String,
+    /// Its service.
+    pub service: String,
+    /// What it enrolled with.
+    pub credential: Credential,
+    /// What it last registered.
+    pub registration: Registration,
+    /// Whether an operator has drained it.
+    pub drained: bool,
+    /// When its state last changed, in ms since the Unix epoch.
+    pub since_ms: u64,
+}
+
+/// What a workload enrolled with.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Credential {
+    /// The enrollment token with this ID.
+    Token(String),
+    /// The service account token of the pod with this UID.
+    Pod(String),
+}
+
+/// Where a workload serves, and whether it does.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Registration {
+    /// Rises with each connection to the cluster, so that a stale connection cannot undo what a newer one registered.
+    pub session: u64,
+    /// Its state.
+    pub state: WorkloadState,
+    /// The pool that it joins; none if it only makes calls.
+    pub pool: Option<String>,
+    /// Its mTLS port.
+    pub address: Option<SocketAddr>,
+}
+
+/// The state of a workload.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum WorkloadState {
+    /// The application passes its health checks, or the workload only makes calls.
+    Healthy,
+    /// The application fails its health checks, or has not passed them yet.
+    Unhealthy,
+    /// The sidecar is not running, or is shutting down.
+    #[default]
+    Offline,
+    /// The workload is cut off from the mesh.
+    Revoked,
+}
+
+/// Lets sidecars enroll as one service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnrollmentToken {
+    /// The service.
+    pub service: String,
+    /// SHA-256 of its secret, in hexadecimal.
+    pub secret_hash: String,
+    /// When it expires, in ms since the Unix epoch.
+    pub expires_at_ms: u64,
+    /// Whether the first enrollment uses it up.
+    pub single_use: bool,
+}
+
+/// A change of the registry.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants explain their fields")]
+pub enum MeshChange {
+    /// Adds an enrollment token.
+    CreateToken { id: String, token: EnrollmentToken },
+    /// Deletes one. Workloads that have enrolled with it are not affected.
+    DeleteToken { service: String, id: String },
+    /// Adds a workload. If `name` is taken, it gets a suffix.
+    Enroll { id: String, service: String, name: String, credential: Credential },
+    /// Updates workloads, by ID. Unknown and revoked ones are skipped.
+    Register(BTreeMap<String, Registration>),
+    /// Takes a workload out of its pool, or puts it back.
+    SetDrained { service: String, workload: String, drained: bool },
+    /// Cuts off a workload, and deletes the token that it enrolled with.
+    Revoke { service: String, workload: String },
+    /// Forgets revoked workloads' addresses, and removes the `expired` workloads, by ID.
+    CleanUp { unaddressed: Vec<String>, expired: Vec<String> },
+    /// Adds the workloads and tokens of a backup that the registry lacks.
+    Restore(MeshRegistry),
+}
+
+impl WorkloadState {
+    /// Every state.
+    pub const ALL: [Self; 4] = [Self::Healthy, Self::Unhealthy, Self::Offline, Self::Revoked];
+
+    /// The name used in the API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Healthy => "healthy",
+            Self::Unhealthy => "unhealthy",
+            Self::Offline => "offline",
+            Self::Revoked => "revoked",
+        }
+    }
+
+    /// Whether its sidecar is expected to be connected.
+    pub fn is_running(self) -> bool {
+        matches!(self, Self::Healthy | Self::Unhealthy)
+    }
+}
+
+impl Workload {
+    /// Its state.
+    pub fn state(&self) -> WorkloadState {
+        self.registration.state
+    }
+
+    fn revoke(&mut self, at_ms: u64) {
+        (self.registration.state, self.since_ms) = (WorkloadState::Revoked, at_ms);
+    }
+}
+
+impl MeshChange {
+    /// The service that an operator's change is about.
+    pub fn service(&self) -> Option<&str> {
+        match self {
+            Self::CreateToken { token, .. } => Some(&token.service),
+            Self::DeleteToken { service, .. }
+            | Self::SetDrained { service, .. }
+            | Self::Revoke { service, .. } => Some(service),
+            Self::Enroll { .. } | Self::Register(_) | Self::CleanUp { .. } | Self::Restore(_) => {
+                None
+            }
+        }
+    }
+
+    /// Its action and subject in the history. What sidecars do is left out, because it would push out everything else.
+    pub(crate) fn named(&self) -> Option<(&'static str, String)> {
+        Some(match self {
+            Self::CreateToken { id, token } => {
+                ("create_mesh_token", format!("{}/{id}", token.service))
+            }
+            Self::DeleteToken { service, id } => ("delete_mesh_token", format!("{service}/{id}")),
+            Self::SetDrained { service, workload, drained } => (
+                if *drained { "drain_workload" } else { "enable_workload" },
+                format!("{service}/{workload}"),
+            ),
+            Self::Revoke { service, workload } => {
+                ("revoke_workload", format!("{service}/{workload}"))
+            }
+            Self::Enroll { .. } | Self::Register(_) | Self::CleanUp { .. } | Self::Restore(_) => {
+                return None;
+            }
+        })
+    }
+}
+
+impl MeshRegistry {
+    /// Whether it has neither workloads nor tokens.
+    pub fn is_empty(&self) -> bool {
+        self.workloads.is_empty() && self.tokens.is_empty()
+    }
+
+    /// The workload of `service` with that name, and its ID.
+    pub fn find(&self, service: &str, name: &str) -> Option<(&String, &Arc<Workload>)> {
+        self.workloads.iter().find(|(_, it)| it.service == service && it.name == name)
+    }
+
+    /// The IDs of the revoked workloads.
+    pub fn revoked(&self) -> impl Iterator<Item = &String> {
+        self.workloads
+            .iter()
+            .filter(|(_, it)| it.state() == WorkloadState::Revoked)
+            .map(|(id, _)| id)
+    }
+
+    fn find_mut(&mut self, service: &str, name: &str) -> Result<&mut Workload, Rejection> {
+        let found = self.workloads.values_mut().find(|it| it.service == service && it.name == name);
+        found.map(Arc::make_mut).ok_or_else(|| not_found(format!("{service}/workloads/{name}")))
+    }
+
+    fn enroll(&mut self, id: &str, mut workload: Workload) -> Result<(), Rejection> {
+        let same_credential = |it: &Workload| it.credential == workload.credential;
+        match &workload.credential {
+            Credential::Token(token_id) => {
+                let is_valid = |it: &&EnrollmentToken| {
+                    it.service == workload.service && it.expires_at_ms > workload.since_ms
+                };
+                let token =
+                    self.tokens.get(token_id).filter(is_valid).ok_or(Rejection::AlreadyUsed)?;
+                if token.single_use {
+                    self.tokens.remove(token_id);
+                }
+            }
+            Credential::Pod(_) => {
+                if self
+                    .workloads
+                    .values()
+                    .any(|it| same_credential(it) && it.state() == WorkloadState::Revoked)
+                {
+                    return Err(Rejection::AlreadyUsed);
+                }
+            }
+        }
+        if self.workloads.len() >= MESH_WORKLOAD_MAX_COUNT {
+            let what = message!("rejection.limit_workloads", "workloads");
+            return Err(Rejection::too_many(what, MESH_WORKLOAD_MAX_COUNT));
+        }
+        if self.find(&workload.service, &workload.name).is_some() {
+            workload.name = format!("{}-{}", workload.name, id.get(..6).unwrap_or(id));
+        }
+        self.workloads.insert(id.to_owned(), Arc::new(workload));
+        Ok(())
+    }
+
+    fn restore(&mut self, saved: &Self) {
+        let present = self.clone();
+        for (id, workload) in
+            saved.workloads.iter().filter(|(_, it)| present.find(&it.service, &it.name).is_none())
+        {
+            self.workloads.entry(id.clone()).or_insert_with(|| Arc::clone(workload));
+        }
+        self.tokens.extend(saved.tokens.clone());
+    }
+
+    fn register(&mut self, id: &str, registration: &Registration, at_ms: u64) {
+        let is_current = |it: &&mut Arc<Workload>| {
+            it.state() != WorkloadState::Revoked && it.registration.session <= registration.session
+        };
+        let workload = self.workloads.get_mut(id).filter(is_current);
+        let Some(workload) = workload.filter(|_| registration.state != WorkloadState::Revoked)
+        else {
+            return;
+        };
+        let workload = Arc::make_mut(workload);
+        if workload.state() != registration.state {
+            workload.since_ms = at_ms;
+        }
+        workload.registration = registration.clone();
+    }
+
+    fn revoke(&mut self, service: &str, name: &str, at_ms: u64) -> Result<(), Rejection> {
+        let workload = self.find_mut(service, name)?;
+        workload.revoke(at_ms);
+        match workload.credential.clone() {
+            // Otherwise it could enroll again.
+            Credential::Token(id) => _ = self.tokens.remove(&id),
+            // A pod has enrolled once for each time that it lost its state directory.
+            pod @ Credential::Pod(_) => {
+                let same_pod = self.workloads.values_mut().filter(|it| it.credential == pod);
+                same_pod.for_each(|it| Arc::make_mut(it).revoke(at_ms));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    pub(crate) fn change_mesh(&mut self, change: &MeshChange, at_ms: u64) -> Result<(), Rejection> {
+        let service = match change {
+            MeshChange::Enroll { service, .. } => Some(service.as_str()),
+            other => other.service(),
+        };
+        if let Some(service) = service.filter(|it| self.config.mesh_services.get(it).is_none()) {
+            return Err(not_found(service.to_owned()));
+        }
+        let registry = Arc::make_mut(&mut self.mesh);
+        match change {
+            MeshChange::CreateToken { id, token } => {
+                registry.tokens.retain(|_, it| it.expires_at_ms > at_ms);
+                if registry.tokens.values().filter(|it| it.service == token.service).count()
+                    >= MESH_TOKEN_MAX_COUNT
+                {
+                    let what = message!(
+                        "rejection.limit_mesh_tokens",
+                        "enrollment tokens for one service"
+                    );
+                    return Err(Rejection::too_many(what, MESH_TOKEN_MAX_COUNT));
+                }
+                registry.tokens.insert(id.clone(), token.clone());
+            }
+            MeshChange::DeleteToken { service, id } => {
+                let removed = registry.tokens.remove(id).filter(|it| it.service == *service);
+                removed.ok_or_else(|| not_found(format!("{service}/tokens/{id}")))?;
+            }
+            MeshChange::Enroll { id, service, name, credential } => {
+                let (name, service, credential) =
+                    (name.clone(), service.clone(), credential.clone());
+                let registration = Registration::default();
+                registry.enroll(
+                    id,
+                    Workload {
+                        name,
+                        service,
+                        credential,
+                        registration,
+                        drained: false,
+                        since_ms: at_ms,
+                    },
+                )?;
+            }
+            MeshChange::Register(registrations) => {
+                registrations.iter().for_each(|(id, it)| registry.register(id, it, at_ms));
+            }
+            MeshChange::SetDrained { service, workload, drained } => {
+                registry.find_mut(service, workload)?.drained = *drained;
+            }
+            MeshChange::Revoke { service, workload } => {
+                registry.revoke(service, workload, at_ms)?
+            }
+            MeshChange::CleanUp { unaddressed, expired } => {
+                for id in unaddressed {
+                    if let Some(workload) = registry.workloads.get_mut(id) {
+                        Arc::make_mut(workload).registration.address = None;
+                    }
+                }
+                for id in expired {
+                    // It may have come back, or have been revoked, since the leader looked.
+                    if registry.workloads.get(id).is_some_and(|it| it.has_expired(at_ms)) {
+                        registry.workloads.remove(id);
+                    }
+                }
+            }
+            MeshChange::Restore(saved) => registry.restore(saved),
+        }
+        Ok(())
+    }
+
+    /// Revokes the workloads and tokens of deleted services, which would otherwise pass for a later service of that name.
+    pub(crate) fn revoke_orphans(&mut self, at_ms: u64) {
+        let services = &self.config.mesh_services;
+        let is_orphan = |it: &Workload| {
+            services.get(&it.service).is_none() && it.state() != WorkloadState::Revoked
+        };
+        let is_live = |it: &EnrollmentToken| services.get(&it.service).is_some();
+        if self.mesh.workloads.values().any(|it| is_orphan(it))
+            || !self.mesh.tokens.values().all(is_live)
+        {
+            let registry = Arc::make_mut(&mut self.mesh);
+            registry.tokens.retain(|_, it| is_live(it));
+            let orphans = registry.workloads.values_mut().filter(|it| is_orphan(it));
+            orphans.for_each(|it| Arc::make_mut(it).revoke(at_ms));
+        }
+    }
+}
+
+impl Workload {
+    /// Whether the registry can forget it.
+    pub fn has_expired(&self, now_ms: u64) -> bool {
+        const HOUR_MS: u64 = 3_600_000;
+        let kept_ms = match (self.state(), &self.credential) {
+            (WorkloadState::Healthy | WorkloadState::Unhealthy, _) => return false,
+            (WorkloadState::Revoked, _) => {
+                u64::from(crate::limits::MESH_CERTIFICATE_MAX_S) * 1_000 + 24 * HOUR_MS
+            }
+            // Pods come and go by the thousand, and one that returns can enroll again.
+            (WorkloadState::Offline, Credential::Pod(_)) => HOUR_MS,
+            (WorkloadState::Offline, Credential::Token(_)) => {
+                crate::limits::MESH_OFFLINE_MAX_S * 1_000
+            }
+        };
+        now_ms > self.since_ms.saturating_add(kept_ms)
+    }
+}
+
+fn not_found(name: String) -> Rejection {
+    Rejection::NotFound { resource: ResourceRef { kind: Kind::MeshService, name } }
+}

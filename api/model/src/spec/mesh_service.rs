@@ -1,0 +1,278 @@
+//! Mesh services: an identity, who may call it, and what it calls.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::{Kind, Reference};
+use crate::limits::{MESH_LIST_MAX_COUNT, POLICY_SPLIT_MAX_COUNT, SERVER_POLICY_MAX_COUNT};
+use crate::message;
+use crate::resource::Spec;
+use crate::validate::{self, FieldErrors};
+
+/// The caller that stands for the cluster's virtual servers. No service can have this name.
+pub const INGRESS: &str = "ingress";
+/// The caller that stands for every service, but not for [`INGRESS`].
+pub const ANY_SERVICE: &str = "*";
+
+/// A service in the mesh. Its name is the identity of its workloads, each of which is an application with a sidecar.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct MeshServiceSpec {
+    /// Protocol that the application serves.
+    pub protocol: MeshProtocol,
+    /// Names of the pools that the service's workloads join (up to 32). The first receives calls unless a policy routes
+    /// them to another. The pools must have no members of their own, and each sidecar runs their monitors against its
+    /// application. If empty, the service only makes calls.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<String>,
+    /// Names of the policies that callers' sidecars apply to HTTP requests to this service, for splits, timeouts and
+    /// rewrites (up to 16). They can refer only to the service's pools, and cannot use filters or secrets.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<String>,
+    /// Rules for who may call the service (up to 256). A call that matches none is denied.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allow: Vec<MeshAllowRule>,
+    /// What happens to calls that no rule allows.
+    pub authorization: MeshAuthorization,
+    /// Services that this service calls (up to 256). Its sidecars open a local port for each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<MeshCall>,
+    /// Lets pods enroll with their Kubernetes service account token. If omitted, sidecars need an enrollment token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<MeshKubernetes>,
+}
+
+/// The protocol of a mesh service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum MeshProtocol {
+    /// HTTP/1.1, HTTP/2 and gRPC, balanced per request. For gRPC, set the pool's `protocol` to `http2`.
+    #[default]
+    Http,
+    /// Any TCP stream, balanced per connection.
+    Tcp,
+}
+
+/// What happens to calls that no rule allows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum MeshAuthorization {
+    /// They are denied and reported.
+    #[default]
+    Enforce,
+    /// They are reported, but reach the application. Callers still need a valid identity.
+    LogOnly,
+}
+
+/// A rule that allows calls to a mesh service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MeshAllowRule {
+    /// Names of the calling services (1 to 256). `ingress` stands for the cluster's virtual servers, and `*` for every
+    /// service except `ingress`.
+    pub from: Vec<String>,
+    /// HTTP methods, such as `GET` (up to 256). If empty, every method is allowed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub methods: Vec<String>,
+    /// Path prefixes (up to 256). `/api` matches `/api` and `/api/x`, but not `/apix`. For gRPC, use `/package.Service`
+    /// or `/package.Service/Method`. If empty, every path is allowed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub path_prefixes: Vec<String>,
+}
+
+/// A service that a mesh service calls.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MeshCall {
+    /// Name of the service.
+    pub service: String,
+    /// Loopback port on which the application reaches that service.
+    #[cfg_attr(feature = "openapi", schema(value_type = crate::schema::Port))]
+    pub port: u16,
+}
+
+/// Enrollment with Kubernetes service account tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MeshKubernetes {
+    /// Name of the JWT provider that has the Kubernetes cluster's signing keys. It must set `audiences`.
+    pub jwt_provider: String,
+    /// Service accounts that may enroll, as `NAMESPACE/NAME` (1 to 256).
+    pub service_accounts: Vec<String>,
+}
+
+impl MeshProtocol {
+    /// The name used in the API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Http => "http",
+            Self::Tcp => "tcp",
+        }
+    }
+}
+
+impl MeshAuthorization {
+    /// The name used in the API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Enforce => "enforce",
+            Self::LogOnly => "log_only",
+        }
+    }
+}
+
+impl MeshAllowRule {
+    /// A rule for one caller.
+    pub fn new(from: &str, methods: Vec<String>, path_prefixes: Vec<String>) -> Self {
+        Self { from: vec![from.to_owned()], methods, path_prefixes }
+    }
+
+    /// Whether `from` covers `caller`.
+    pub fn applies_to(&self, caller: &str) -> bool {
+        self.from.iter().any(|it| it == caller || (it == ANY_SERVICE && caller != INGRESS))
+    }
+
+    fn validate(&self, protocol: MeshProtocol, errors: &mut FieldErrors) {
+        errors.count("from", self.from.len(), 1, MESH_LIST_MAX_COUNT);
+        each(errors, "from", &self.from, |errors, i, name| {
+            if name != ANY_SERVICE {
+                validate::name(errors, &i.to_string(), name);
+            }
+        });
+        for (field, list) in [("methods", &self.methods), ("path_prefixes", &self.path_prefixes)] {
+            errors.count(field, list.len(), 0, MESH_LIST_MAX_COUNT);
+            require_http(errors, field, protocol, !list.is_empty());
+        }
+        each(errors, "methods", &self.methods, |errors, i, method| {
+            let is_allowed = |byte: u8| byte.is_ascii_uppercase() || byte == b'-';
+            let is_valid = (1..=32).contains(&method.len()) && method.bytes().all(is_allowed);
+            errors.require(is_valid, i, "invalid_value", || {
+                message!("mesh.invalid_method", "must be an HTTP method in uppercase, such as GET")
+            });
+        });
+        each(errors, "path_prefixes", &self.path_prefixes, |errors, i, prefix| {
+            let is_allowed = |byte: u8| byte.is_ascii_graphic() && !b"*?#;\\".contains(&byte);
+            let is_valid = prefix.starts_with('/')
+                && prefix.len() <= 1_024
+                && prefix.bytes().all(is_allowed)
+                && !prefix.split('/').any(|segment| segment == "..");
+            errors.require(is_valid, i, "invalid_value", || {
+                message!(
+                    "mesh.invalid_path_prefix",
+                    "must be a path of up to 1,024 ASCII characters without wildcards or a query, such as /api; \
+                     it also matches every path below it"
+                )
+            });
+        });
+    }
+}
+
+impl MeshServiceSpec {
+    /// Whether at least some calls of `caller` reach the application.
+    pub fn admits(&self, caller: &str) -> bool {
+        self.authorization == MeshAuthorization::LogOnly
+            || self.allow.iter().any(|rule| rule.applies_to(caller))
+    }
+
+    fn validate_calls(&self, errors: &mut FieldErrors) {
+        errors.count("calls", self.calls.len(), 0, MESH_LIST_MAX_COUNT);
+        let (mut services, mut ports) = (BTreeSet::new(), BTreeSet::new());
+        each(errors, "calls", &self.calls, |errors, i, call| {
+            errors.within(i, |errors| {
+                validate::name(errors, "service", &call.service);
+                errors.range("port", call.port, 1, u16::MAX);
+                require_unique(errors, "service", services.insert(&call.service));
+                require_unique(errors, "port", ports.insert(call.port));
+            });
+        });
+    }
+}
+
+impl Spec for MeshServiceSpec {
+    const KIND: Kind = Kind::MeshService;
+
+    fn validate(&self, errors: &mut FieldErrors) {
+        errors.count("pools", self.pools.len(), 0, POLICY_SPLIT_MAX_COUNT);
+        errors.count("policies", self.policies.len(), 0, SERVER_POLICY_MAX_COUNT);
+        for (field, list) in [("pools", &self.pools), ("policies", &self.policies)] {
+            let mut seen = BTreeSet::new();
+            each(errors, field, list, |errors, i, name| {
+                require_unique(errors, i, seen.insert(name))
+            });
+        }
+        require_http(errors, "policies", self.protocol, !self.policies.is_empty());
+        errors.count("allow", self.allow.len(), 0, MESH_LIST_MAX_COUNT);
+        each(errors, "allow", &self.allow, |errors, i, rule| {
+            errors.within(i, |errors| rule.validate(self.protocol, errors));
+        });
+        self.validate_calls(errors);
+        let Some(MeshKubernetes { service_accounts, .. }) = &self.kubernetes else { return };
+        errors.within("kubernetes", |errors| {
+            errors.count("service_accounts", service_accounts.len(), 1, MESH_LIST_MAX_COUNT);
+            each(errors, "service_accounts", service_accounts, |errors, i, account| {
+                let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'-');
+                let is_name =
+                    |it: &str| (1..=253).contains(&it.len()) && it.bytes().all(is_allowed);
+                let is_valid =
+                    account.split_once('/').is_some_and(|it| is_name(it.0) && is_name(it.1));
+                errors.require(is_valid, i, "invalid_value", || {
+                    message!(
+                        "mesh.invalid_service_account",
+                        "must have the form NAMESPACE/NAME, such as shop/web"
+                    )
+                });
+            });
+        });
+    }
+
+    fn references(&self) -> Vec<Reference> {
+        let provider = self.kubernetes.iter().map(|it| {
+            Reference::new("/spec/kubernetes/jwt_provider", Kind::JwtProvider, &it.jwt_provider)
+        });
+        Reference::list("/spec/pools", Kind::Pool, &self.pools)
+            .chain(Reference::list("/spec/policies", Kind::Policy, &self.policies))
+            .chain(provider)
+            .collect()
+    }
+}
+
+fn each<'a, T>(
+    errors: &mut FieldErrors,
+    field: &str,
+    list: &'a [T],
+    mut check: impl FnMut(&mut FieldErrors, usize, &'a T),
+) {
+    errors.within(field, |errors| {
+        for (i, item) in list.iter().enumerate().take(MESH_LIST_MAX_COUNT) {
+            check(errors, i, item);
+        }
+    });
+}
+
+fn require_unique(errors: &mut FieldErrors, segment: impl std::fmt::Display, is_new: bool) {
+    errors.require(is_new, segment, "duplicate", || {
+        message!("field.duplicate", "is a duplicate of an earlier entry")
+    });
+}
+
+fn require_http(errors: &mut FieldErrors, field: &str, protocol: MeshProtocol, is_set: bool) {
+    errors.require(protocol == MeshProtocol::Http || !is_set, field, "not_allowed", || {
+        message!(
+            "field.requires_value",
+            "is only allowed when {field} is {value}",
+            field = "protocol",
+            value = "http"
+        )
+    });
+}

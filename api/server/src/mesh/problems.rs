@@ -1,0 +1,128 @@
+//! What the cluster's status says about the service mesh.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ballast_clock::now_ms;
+use ballast_mesh::WINDOW_S;
+use ballast_model::diagnostic::MeshProblem;
+use ballast_model::mesh::{MeshStatus, WorkloadState};
+use ballast_model::{Action, Config, Diagnostic, INGRESS, MeshServiceSpec, State};
+
+use super::status;
+use crate::app::App;
+
+/// Maximum problems of each of the two sorts, and workloads that one names.
+const LISTED_MAX_COUNT: usize = 20;
+/// Fewer errors than this in the window are not a problem, whatever their share.
+const ERROR_MIN_COUNT: f64 = 3.0;
+
+/// The problems that make calls fail, and the others.
+pub(crate) async fn problems(app: &App, state: &State) -> [Vec<Diagnostic>; 2] {
+    let Some(mesh) = state.config.mesh() else { return Default::default() };
+    let reports = status::reports(app, &state.config).await;
+    let status = status::combine(state, &reports);
+    let not_listening = reports.iter().filter_map(|(node, report)| {
+        Some(MeshProblem::NotListening {
+            mesh: mesh.name.clone(),
+            node: node.name.clone(),
+            error: report.as_ref()?.error.clone()?,
+        })
+    });
+    let faults = not_listening.chain(of_workloads(&status)).collect();
+    [outages(&state.config, &status), faults]
+        .map(|it: Vec<_>| it.into_iter().take(LISTED_MAX_COUNT).map(Diagnostic::from).collect())
+}
+
+fn outages(config: &Config, status: &MeshStatus) -> Vec<MeshProblem> {
+    let running: BTreeSet<_> =
+        status.services.iter().filter(|it| it.running_count > 0).map(|it| &it.name).collect();
+    let healthy =
+        status.workloads.iter().filter(|it| it.state == WorkloadState::Healthy && !it.drained);
+    let served: BTreeSet<_> = healthy.filter_map(|it| it.pool.as_ref()).collect();
+    let called: BTreeSet<_> =
+        status.edges.iter().filter(|it| running.contains(&it.from)).map(|it| &it.to).collect();
+    let (mut problems, mut explained) = (Vec::new(), BTreeSet::new());
+    for service in called.into_iter().filter_map(|name| config.mesh_services.get(name)) {
+        for pool in
+            pools_in_use(config, &service.spec).into_iter().filter(|pool| !served.contains(pool))
+        {
+            explained.insert(&service.name);
+            problems.push(MeshProblem::NoWorkload {
+                service: service.name.clone(),
+                pool: pool.clone(),
+            });
+        }
+    }
+    let is_recent = |at_ms: u64| at_ms + WINDOW_S * 1_000 > now_ms();
+    let denied = status.denied.iter().filter(|it| it.enforced && is_recent(it.last_at_ms));
+    let denied: BTreeSet<_> = denied.map(|it| (&it.from, &it.to)).collect();
+    for edge in &status.edges {
+        let (service, caller) = (edge.to.clone(), edge.from.clone());
+        // Anyone on the internet can ask ingress for a path that it is not meant to reach.
+        if denied.contains(&(&edge.from, &edge.to)) && (edge.from != INGRESS || !edge.allowed) {
+            problems.push(MeshProblem::CallsDenied { service, caller });
+        } else if edge.errors_per_s * WINDOW_S as f64 >= ERROR_MIN_COUNT
+            && edge.errors_per_s >= edge.calls_per_s / 10.0
+            && !explained.contains(&edge.to)
+        {
+            let error_percent = (100.0 * edge.errors_per_s / edge.calls_per_s).round() as u32;
+            problems.push(MeshProblem::CallsFailing { service, caller, error_percent });
+        }
+    }
+    let failed = status.workloads.iter().filter_map(|it| {
+        Some(MeshProblem::SidecarFailed {
+            service: it.service.clone(),
+            workload: it.name.clone(),
+            error: it.error.clone()?,
+        })
+    });
+    problems.extend(failed);
+    problems
+}
+
+/// The pools that callers' sidecars send calls to.
+fn pools_in_use<'a>(config: &'a Config, service: &'a MeshServiceSpec) -> BTreeSet<&'a String> {
+    let mut pools = BTreeSet::new();
+    for rule in service
+        .policies
+        .iter()
+        .filter_map(|name| config.policies.get(name))
+        .flat_map(|it| &it.spec.rules)
+    {
+        match &rule.action {
+            Action::Pool(pool) => pools.extend([pool]),
+            Action::Split(split) => {
+                pools.extend(split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool))
+            }
+            Action::Stop => pools.extend(service.pools.first()),
+            Action::Continue => continue,
+            Action::Close | Action::Redirect(_) | Action::Respond(_) => {}
+        }
+        if rule.when.is_none() {
+            return pools;
+        }
+    }
+    pools.extend(service.pools.first());
+    pools
+}
+
+fn of_workloads(status: &MeshStatus) -> Vec<MeshProblem> {
+    let mut disconnected = BTreeMap::<_, Vec<_>>::new();
+    let mut unhealthy = Vec::new();
+    for workload in status.workloads.iter().filter(|it| it.state.is_running()) {
+        if workload.node.is_none() {
+            disconnected.entry(&workload.service).or_default().push(workload.name.clone());
+        } else if let Some(reason) = workload.health_reason.clone().filter(|_| !workload.drained) {
+            unhealthy.push(MeshProblem::WorkloadUnhealthy {
+                service: workload.service.clone(),
+                workload: workload.name.clone(),
+                reason,
+            });
+        }
+    }
+    let disconnected = disconnected.into_iter().map(|(service, mut workloads)| {
+        workloads.truncate(LISTED_MAX_COUNT);
+        MeshProblem::SidecarsDisconnected { service: service.clone(), workloads }
+    });
+    disconnected.chain(unhealthy).collect()
+}

@@ -1,0 +1,225 @@
+//! The mesh's CA, which issues X.509-SVIDs.
+//!
+//! Invariant: nothing but the public key is taken from a signing request.
+
+use std::time::Duration;
+
+use ballast_model::mesh::spiffe_id;
+use ballast_model::{Config, INGRESS, Sealed};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateSigningRequestParams, DistinguishedName,
+    DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
+    SanType,
+};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use serde::{Deserialize, Serialize};
+
+use crate::credentials::Credentials;
+use crate::identity::{CONTROL_PLANE, WorkloadId};
+
+/// Certificates are backdated by this much, for peers whose clocks are behind.
+pub(crate) const CLOCK_SKEW_S: u64 = 300;
+const CA_LIFETIME_S: u64 = 20 * 365 * 86_400;
+/// Nodes hold the CA's key, so a short lifetime of their own certificates would protect nothing.
+const NODE_LIFETIME_S: u64 = 7 * 86_400;
+
+/// Why a certificate cannot be issued or used.
+#[derive(Debug, thiserror::Error)]
+pub enum CertificateError {
+    /// Generating or signing failed, or a signing request is invalid.
+    #[error("cannot create the certificate: {0}")]
+    Issue(#[from] rcgen::Error),
+    /// Stored data cannot be read.
+    #[error("cannot read {0}")]
+    Unreadable(&'static str),
+}
+
+/// The CA of a mesh.
+pub struct Authority {
+    trust_domain: String,
+    certificate_pem: String,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+/// What `ca_sealed` holds.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    certificate_pem: String,
+    key_pem: String,
+}
+
+impl Authority {
+    /// Generates a CA, in the form that is to be encrypted and stored.
+    ///
+    /// # Errors
+    /// Generating or signing failed.
+    pub fn generate(trust_domain: &str, now_s: u64) -> Result<Vec<u8>, CertificateError> {
+        let key = KeyPair::generate()?;
+        let mut params =
+            params("Ballast mesh CA", &format!("spiffe://{trust_domain}"), now_s, CA_LIFETIME_S)?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let stored = Stored {
+            certificate_pem: params.self_signed(&key)?.pem(),
+            key_pem: key.serialize_pem(),
+        };
+        serde_json::to_vec(&stored).map_err(|_| CertificateError::Unreadable("the new CA"))
+    }
+
+    /// The CA of the mesh in `config`, if there is a mesh.
+    ///
+    /// # Errors
+    /// It cannot be decrypted or read.
+    pub fn of(
+        config: &Config,
+        unseal: impl Fn(&Sealed) -> Option<Vec<u8>>,
+    ) -> Result<Option<Self>, CertificateError> {
+        let Some(mesh) = config.mesh() else { return Ok(None) };
+        let stored = mesh.spec.ca_sealed.as_ref().and_then(unseal);
+        Self::open(&mesh.spec.trust_domain, &stored.unwrap_or_default()).map(Some)
+    }
+
+    pub(crate) fn open(trust_domain: &str, stored: &[u8]) -> Result<Self, CertificateError> {
+        let Stored { certificate_pem, key_pem } = serde_json::from_slice(stored)
+            .map_err(|_| CertificateError::Unreadable("the mesh's CA"))?;
+        let issuer = Issuer::from_ca_cert_pem(&certificate_pem, KeyPair::from_pem(&key_pem)?)?;
+        Ok(Self { trust_domain: trust_domain.to_owned(), certificate_pem, issuer })
+    }
+
+    /// Its certificate.
+    pub fn certificate_pem(&self) -> &str {
+        &self.certificate_pem
+    }
+
+    /// The SHA-256 of its certificate, in hexadecimal.
+    pub fn fingerprint(&self) -> String {
+        let der = CertificateDer::from_pem_slice(self.certificate_pem.as_bytes());
+        der.map(|der| ballast_trust::fingerprint(&der)).unwrap_or_default()
+    }
+
+    /// Issues a workload's certificate. Returns it in PEM, followed by the CA's.
+    ///
+    /// # Errors
+    /// The signing request is invalid.
+    pub fn issue(
+        &self,
+        (service, name, id): (&str, &str, WorkloadId),
+        request_pem: &str,
+        now_s: u64,
+        lifetime_s: u64,
+    ) -> Result<String, CertificateError> {
+        let key = CertificateSigningRequestParams::from_pem(request_pem)?.public_key;
+        self.sign(
+            params(name, &spiffe_id(&self.trust_domain, service), now_s, lifetime_s)?,
+            id,
+            &key,
+        )
+    }
+
+    /// Gives a node the identity with which virtual servers call services, unless it has a current one.
+    ///
+    /// # Errors
+    /// Generating or signing failed.
+    pub fn certify_ingress(
+        &self,
+        credentials: &Credentials,
+        now_s: u64,
+    ) -> Result<(), CertificateError> {
+        self.certify(credentials, INGRESS, now_s)
+    }
+
+    /// The same for the identity that it shows to sidecars.
+    ///
+    /// # Errors
+    /// Generating or signing failed.
+    pub fn certify_control_plane(
+        &self,
+        credentials: &Credentials,
+        now_s: u64,
+    ) -> Result<(), CertificateError> {
+        self.certify(credentials, CONTROL_PLANE, now_s)
+    }
+
+    fn certify(
+        &self,
+        credentials: &Credentials,
+        path: &str,
+        now_s: u64,
+    ) -> Result<(), CertificateError> {
+        let is_fresh = credentials
+            .identity()
+            .is_some_and(|it| (it.not_before_s..it.renewal_s()).contains(&now_s));
+        if is_fresh && credentials.ca_fingerprint() == Some(self.fingerprint()) {
+            return Ok(());
+        }
+        let key = KeyPair::generate()?;
+        let params = params(
+            path,
+            &format!("spiffe://{}/{path}", self.trust_domain),
+            now_s,
+            NODE_LIFETIME_S,
+        )?;
+        credentials.set(&self.sign(params, WorkloadId::random(), &key)?, &key.serialize_pem())
+    }
+
+    fn sign(
+        &self,
+        mut params: CertificateParams,
+        id: WorkloadId,
+        key: &impl PublicKeyData,
+    ) -> Result<String, CertificateError> {
+        params.serial_number = Some(id.serial_number().into());
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+        Ok(params.signed_by(key, &self.issuer)?.pem() + &self.certificate_pem)
+    }
+}
+
+impl std::fmt::Debug for Authority {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Authority")
+            .field("trust_domain", &self.trust_domain)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A new private key, which stays with the sidecar, and a request to certify it.
+pub struct KeyRequest {
+    /// The private key.
+    pub key_pem: String,
+    /// The certificate signing request.
+    pub request_pem: String,
+}
+
+impl KeyRequest {
+    /// Generates an ECDSA P-256 key.
+    ///
+    /// # Errors
+    /// Generating or signing failed.
+    pub fn generate() -> Result<Self, CertificateError> {
+        let key = KeyPair::generate()?;
+        let request_pem = CertificateParams::default().serialize_request(&key)?.pem()?;
+        Ok(Self { key_pem: key.serialize_pem(), request_pem })
+    }
+}
+
+fn params(
+    name: &str,
+    spiffe_id: &str,
+    now_s: u64,
+    lifetime_s: u64,
+) -> Result<CertificateParams, rcgen::Error> {
+    let at = |s: u64| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(s);
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    // RFC 5280 limits a common name to 64 characters.
+    params.distinguished_name.push(DnType::CommonName, name.get(..64).unwrap_or(name));
+    params.subject_alt_names = vec![SanType::URI(spiffe_id.try_into()?)];
+    (params.not_before, params.not_after) =
+        (at(now_s.saturating_sub(CLOCK_SKEW_S)), at(now_s + lifetime_s));
+    Ok(params)
+}

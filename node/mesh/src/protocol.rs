@@ -1,0 +1,188 @@
+//! The protocol between a sidecar and a node: JSON messages, each after its length in four bytes, over mTLS.
+//!
+//! ```text
+//!  enrollment   Enroll ─►        ◄─ Certificate or Refused
+//!  session      Status ─►        ◄─ Welcome, Revoked, Configuration
+//!               then any time:   Status ─► ◄─ Registered      Renew ─► ◄─ Certificate
+//!                                Traffic ─► and ◄─ Heartbeat, every 2 s      ◄─ Revoked, Configuration on a change
+//! ```
+//!
+//! Invariant: a message that cannot be decoded does not affect the next, so a sidecar that is too old for its
+//! configuration still receives revocations and certificates.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use ballast_model::mesh::{SidecarConfig, WorkloadState};
+use futures_util::StreamExt;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
+
+use crate::traffic::{EdgeReport, TrafficReport};
+
+/// How often each side sends something.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a side may be silent, or not read, before the other closes the connection.
+pub const SILENCE_LIMIT: Duration = Duration::from_secs(8);
+/// Largest message from an enrolled sidecar, in bytes.
+pub const SIDECAR_MESSAGE_MAX_BYTES: usize = 1 << 20;
+/// Largest enrollment request, in bytes.
+pub const ENROLLMENT_MAX_BYTES: usize = 32 << 10;
+/// Largest message from a node, in bytes.
+pub const NODE_MESSAGE_MAX_BYTES: usize = 64 << 20;
+/// The path below `/peer/v1/` at which a node returns its [`NodeReport`].
+pub const PEER_PATH: &str = "mesh";
+
+/// What a sidecar sends.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FromSidecar {
+    /// Asks for a first certificate.
+    Enroll(Enrollment),
+    /// Starts a session, or reports a change.
+    Status(SidecarStatus),
+    /// Asks for the next certificate, with a signing request in PEM.
+    Renew(String),
+    /// Reports calls.
+    Traffic(TrafficReport),
+}
+
+/// A request for a first certificate.
+#[derive(Serialize, Deserialize)]
+pub struct Enrollment {
+    /// An enrollment token, or a Kubernetes service account token.
+    pub token: String,
+    /// The service. An enrollment token already names one.
+    pub service: Option<String>,
+    /// The workload's name. A pod gets its own name instead.
+    pub name: String,
+    /// The signing request, in PEM.
+    pub request_pem: String,
+}
+
+/// What a sidecar says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SidecarStatus {
+    /// Its state. None until it has checked its application: what it registered earlier then stays.
+    pub state: Option<WorkloadState>,
+    /// The pool that it joins.
+    pub pool: Option<String>,
+    /// Its mTLS port.
+    pub address: Option<SocketAddr>,
+    /// Its version.
+    pub version: String,
+    /// Why its application is unhealthy.
+    pub health_reason: Option<String>,
+    /// What it cannot apply.
+    pub error: Option<String>,
+}
+
+/// What a node sends.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FromNode {
+    /// A certificate and the CA's, in PEM.
+    Certificate(String),
+    /// Ends the connection.
+    Refused(Refusal, String),
+    /// Starts a session.
+    Welcome {
+        /// Whether the node has confirmed that its configuration is the cluster's latest.
+        is_current: bool,
+        /// The Raft index of that configuration.
+        index: u64,
+    },
+    /// The IDs of all revoked workloads.
+    Revoked(Vec<String>),
+    /// The configuration of the sidecar's service.
+    Configuration(Box<SidecarConfig>),
+    /// The state that the cluster has stored for the workload.
+    Registered(WorkloadState),
+    /// Shows that the node is alive, and that everything up to `index` has been sent.
+    Heartbeat {
+        /// Whether it is part of a quorum.
+        has_quorum: bool,
+        /// The Raft index of its configuration.
+        index: u64,
+    },
+}
+
+/// Why a node refuses a sidecar.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Refusal {
+    /// The token or the request is invalid.
+    Invalid,
+    /// The workload is not in the registry, and must enroll again.
+    Unknown,
+    /// The workload is revoked.
+    Revoked,
+    /// Another node, or a later attempt, may succeed.
+    #[serde(other)]
+    Unavailable,
+}
+
+/// What a node knows about the sidecars that are connected to it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeReport {
+    /// Where it accepts sidecars.
+    pub listening: Vec<SocketAddr>,
+    /// Why it cannot accept sidecars.
+    pub error: Option<String>,
+    /// The sidecars, by workload ID, each with the expiry of its certificate in seconds since the Unix epoch.
+    pub sidecars: Vec<(String, SidecarStatus, u64)>,
+    /// Their traffic.
+    pub edges: Vec<EdgeReport>,
+}
+
+/// A message as it is sent.
+pub fn encode(message: &impl Serialize) -> Vec<u8> {
+    let json = serde_json::to_vec(message).unwrap_or_default();
+    [&u32::try_from(json.len()).unwrap_or(u32::MAX).to_be_bytes()[..], &json].concat()
+}
+
+/// One side of a connection.
+#[derive(Debug)]
+pub struct Channel<S>(FramedRead<S, LengthDelimitedCodec>);
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Channel<S> {
+    /// A channel that receives messages of up to `max_bytes`.
+    pub fn new(stream: S, max_bytes: usize) -> Self {
+        Self(LengthDelimitedCodec::builder().max_frame_length(max_bytes).new_read(stream))
+    }
+
+    /// The next message, or why it cannot be decoded. Cancel-safe.
+    ///
+    /// # Errors
+    /// The connection has ended, or the message is too large.
+    pub async fn receive<M: DeserializeOwned>(&mut self) -> io::Result<serde_json::Result<M>> {
+        let frame = self.0.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
+        Ok(serde_json::from_slice(&frame))
+    }
+
+    /// Sends a message.
+    ///
+    /// # Errors
+    /// The connection has ended, or the other side does not read.
+    pub async fn send(&mut self, message: &(impl Serialize + Sync)) -> io::Result<()> {
+        self.send_encoded(&encode(message)).await
+    }
+
+    /// Sends the result of [`encode`].
+    ///
+    /// # Errors
+    /// As for [`Self::send`].
+    pub async fn send_encoded(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let stream = self.0.get_mut();
+        let sending = async {
+            stream.write_all(bytes).await?;
+            stream.flush().await
+        };
+        tokio::time::timeout(SILENCE_LIMIT, sending).await?
+    }
+}

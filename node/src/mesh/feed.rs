@@ -1,0 +1,65 @@
+//! What sidecars are sent for one snapshot. It is encoded once per service, however many sidecars that has.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use ballast_mesh::protocol::{self, FromNode};
+use ballast_model::mesh::SidecarConfig;
+use ballast_model::{Config, Resource, Sealed, Snapshot};
+use ballast_raft_store::{ClusterKey, Store};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+/// Keeps the feed of the latest snapshot.
+#[derive(Default)]
+pub(super) struct Feeds(Mutex<Option<Arc<Feed>>>);
+
+pub(super) struct Feed {
+    pub(super) snapshot: Arc<Snapshot>,
+    /// The encoded [`FromNode::Revoked`].
+    pub(super) revoked: Arc<[u8]>,
+    resolved: Config,
+    by_service: Mutex<HashMap<String, Option<Arc<[u8]>>>>,
+}
+
+impl Feeds {
+    pub(super) fn latest(&self, store: &Store) -> Arc<Feed> {
+        let mut latest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let snapshot = store.snapshot();
+        latest.take_if(|feed| !Arc::ptr_eq(&feed.snapshot, &snapshot));
+        Arc::clone(latest.get_or_insert_with(|| {
+            let revoked = FromNode::Revoked(snapshot.state.mesh.revoked().cloned().collect());
+            Arc::new(Feed {
+                revoked: protocol::encode(&revoked).into(),
+                resolved: snapshot.state.config_with_workloads(),
+                snapshot,
+                by_service: Mutex::default(),
+            })
+        }))
+    }
+}
+
+impl Feed {
+    /// The encoded [`FromNode::Configuration`] of `service`.
+    pub(super) fn configuration(&self, service: &str, keys: &ClusterKey) -> Option<Arc<[u8]>> {
+        let mut by_service = self.by_service.lock().unwrap_or_else(PoisonError::into_inner);
+        let encode = || {
+            let mut config =
+                SidecarConfig::of(service, &self.snapshot.state.config, &self.resolved)?;
+            decrypt_passwords(&mut config.resources, keys);
+            Some(protocol::encode(&FromNode::Configuration(Box::new(config))).into())
+        };
+        by_service.entry(service.to_owned()).or_insert_with(encode).clone()
+    }
+}
+
+/// A sidecar has no cluster key, so the passwords of its own monitors reach it only base64-encoded.
+fn decrypt_passwords(config: &mut Config, keys: &ClusterKey) {
+    for monitor in config.monitors.clone().iter() {
+        let Some(sealed) = &monitor.spec.password_sealed else { continue };
+        let ciphertext = STANDARD.encode(keys.open(sealed).unwrap_or_default());
+        let mut monitor = Resource::clone(monitor);
+        monitor.spec.password_sealed = Some(Sealed { key_id: 0, nonce: String::new(), ciphertext });
+        config.monitors = config.monitors.clone().with(Arc::new(monitor));
+    }
+}

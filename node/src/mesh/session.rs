@@ -1,0 +1,275 @@
+//! The connection of an enrolled sidecar: sends it every change that concerns it, and takes its reports.
+//!
+//! Invariant: a workload that is revoked or unknown gets neither configuration nor certificates.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ballast_clock::since_epoch;
+use ballast_mesh::protocol::{
+    self, Channel, FromNode, FromSidecar, HEARTBEAT_INTERVAL, Refusal, SIDECAR_MESSAGE_MAX_BYTES,
+    SILENCE_LIMIT, SidecarStatus,
+};
+use ballast_mesh::{Identity, WorkloadId};
+use ballast_model::diagnostic::short;
+use ballast_model::mesh::{Workload, WorkloadState};
+use ballast_model::{INGRESS, State};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
+use tokio_rustls::server::TlsStream;
+use tokio_util::sync::CancellationToken;
+
+use super::Connected;
+use super::listener::Server;
+
+/// How long a new session waits to learn whether this node's configuration is the latest.
+const BARRIER_LIMIT: Duration = Duration::from_secs(2);
+/// Shortest time between two status changes or renewals of one sidecar, which bounds its Raft writes and signatures.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
+
+struct Session<'a> {
+    server: &'a Server,
+    channel: Channel<TlsStream<TcpStream>>,
+    id: WorkloadId,
+    /// `id`, as the registry has it.
+    key: String,
+    service: String,
+    number: u64,
+    replaced: CancellationToken,
+    next_request: Instant,
+    sent_revoked: Option<Arc<[u8]>>,
+    sent_configuration: Option<Arc<[u8]>>,
+    sent_state: Option<WorkloadState>,
+}
+
+/// `anonymous` is held until the workload is known to be in the registry.
+pub(super) async fn serve(
+    server: &Server,
+    stream: TlsStream<TcpStream>,
+    identity: &Identity,
+    anonymous: impl Send,
+) -> io::Result<()> {
+    let mut channel = Channel::new(stream, SIDECAR_MESSAGE_MAX_BYTES);
+    let FromSidecar::Status(status) = timeout(SILENCE_LIMIT, channel.receive()).await??? else {
+        return Err(io::ErrorKind::InvalidData.into());
+    };
+    let is_current = server.store.status().has_quorum
+        && matches!(timeout(BARRIER_LIMIT, server.store.read_barrier()).await, Ok(Ok(_)));
+    let (snapshot, key) = (server.store.snapshot(), identity.workload.to_string());
+    let workload = match admit(&snapshot.state, &key) {
+        Ok(workload) => workload,
+        Err(Refusal::Unknown) if !is_current => {
+            return channel.send(&refused(Refusal::Unavailable)).await;
+        }
+        Err(refusal) => return channel.send(&refused(refusal)).await,
+    };
+    drop(anonymous);
+    let (service, number, replaced) =
+        (workload.service.clone(), workload.registration.session + 1, CancellationToken::new());
+    let connected = Connected {
+        service: service.clone(),
+        session: number,
+        status: bounded(status),
+        certificate_expires_s: identity.not_after_s,
+        replaced: replaced.clone(),
+    };
+    let mesh = &server.traffic.mesh;
+    {
+        let mut observed = mesh.observed();
+        // Under the lock, so that the previous session knows that the entry is not its own.
+        observed
+            .sidecars
+            .insert(key.clone(), connected)
+            .inspect(|previous| previous.replaced.cancel());
+    }
+    mesh.status_changed.notify_one();
+    let mut session = Session {
+        server,
+        channel,
+        id: identity.workload,
+        key,
+        service,
+        number,
+        replaced,
+        next_request: Instant::now(),
+        sent_revoked: None,
+        sent_configuration: None,
+        sent_state: None,
+    };
+    session.channel.send(&FromNode::Welcome { is_current, index: snapshot.index }).await?;
+    drop(snapshot);
+    session.run().await
+}
+
+impl Session<'_> {
+    async fn run(&mut self) -> io::Result<()> {
+        let mut snapshots = self.server.store.watch();
+        let mut heartbeats = interval_at(Instant::now() + HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL);
+        heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut heard_at = Instant::now();
+        self.push(true).await?;
+        loop {
+            // Cancel-safe: all branches only wait.
+            tokio::select! {
+                biased;
+                () = self.replaced.cancelled() => return self.channel.send(&replaced()).await,
+                Ok(()) = snapshots.changed() => self.push(false).await?,
+                _ = heartbeats.tick() => self.push(true).await?,
+                message = self.channel.receive() => {
+                    heard_at = Instant::now();
+                    // A newer sidecar may send messages that this version does not know.
+                    if let Ok(message) = message? {
+                        self.handle(message).await?;
+                    }
+                }
+                () = sleep_until(heard_at + SILENCE_LIMIT) => return Err(io::ErrorKind::TimedOut.into()),
+            }
+        }
+    }
+
+    /// Sends what has changed, and a heartbeat after it or if one `is_due`.
+    async fn push(&mut self, is_due: bool) -> io::Result<()> {
+        let store = &self.server.store;
+        let feed = self.server.feeds.latest(store);
+        let state = match admit(&feed.snapshot.state, &self.key) {
+            Ok(workload) if workload.registration.session > self.number => Err(replaced()),
+            Ok(workload) => Ok(workload.state()),
+            Err(refusal) => Err(refused(refusal)),
+        };
+        let state = match state {
+            Ok(state) => state,
+            Err(refusal) => {
+                return self
+                    .channel
+                    .send(&refusal)
+                    .await
+                    .and(Err(io::ErrorKind::PermissionDenied.into()));
+            }
+        };
+        let mut bytes = Vec::new();
+        let configuration = feed.configuration(&self.service, store.keys());
+        for (sent, current) in [
+            (&mut self.sent_revoked, Some(Arc::clone(&feed.revoked))),
+            (&mut self.sent_configuration, configuration),
+        ] {
+            if *sent != current {
+                bytes.extend_from_slice(current.as_deref().unwrap_or_default());
+            }
+            // Also if it is equal, so that the sessions of a service share one copy.
+            *sent = current;
+        }
+        if self.sent_state.replace(state) != Some(state) {
+            bytes.extend(protocol::encode(&FromNode::Registered(state)));
+        }
+        if bytes.is_empty() && !is_due {
+            return Ok(());
+        }
+        bytes.extend(protocol::encode(&FromNode::Heartbeat {
+            has_quorum: store.status().has_quorum,
+            index: feed.snapshot.index,
+        }));
+        drop(feed);
+        self.channel.send_encoded(&bytes).await
+    }
+
+    async fn handle(&mut self, message: FromSidecar) -> io::Result<()> {
+        if matches!(message, FromSidecar::Status(_) | FromSidecar::Renew(_)) {
+            sleep_until(self.next_request).await;
+            self.next_request = Instant::now() + REQUEST_INTERVAL;
+        }
+        let (mesh, snapshot) = (&self.server.traffic.mesh, self.server.store.snapshot());
+        let config = &snapshot.state.config;
+        match message {
+            FromSidecar::Status(status) => {
+                self.update(|connected| connected.status = bounded(status));
+                mesh.status_changed.notify_one();
+            }
+            FromSidecar::Traffic(report) => {
+                let is_known =
+                    |name: &str| name == INGRESS || config.mesh_services.get(name).is_some();
+                mesh.observed().traffic.add(
+                    &self.service,
+                    &report,
+                    is_known,
+                    since_epoch().as_secs(),
+                );
+            }
+            FromSidecar::Renew(request_pem) => {
+                let Ok(workload) = admit(&snapshot.state, &self.key) else { return Ok(()) };
+                let lifetime_s =
+                    config.mesh().map_or(0, |mesh| mesh.spec.certificate_lifetime_s.into());
+                let authority = mesh.authority(config).map_err(io::Error::other)?;
+                let issued = authority.issue(
+                    (&self.service, &workload.name, self.id),
+                    &request_pem,
+                    since_epoch().as_secs(),
+                    lifetime_s,
+                );
+                self.channel
+                    .send(&FromNode::Certificate(issued.map_err(io::Error::other)?))
+                    .await?;
+                self.update(|connected| {
+                    connected.certificate_expires_s = since_epoch().as_secs() + lifetime_s
+                });
+            }
+            FromSidecar::Enroll(_) => return Err(io::ErrorKind::InvalidData.into()),
+        }
+        Ok(())
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Connected)) {
+        let mut observed = self.server.traffic.mesh.observed();
+        if let Some(connected) =
+            observed.sidecars.get_mut(&self.key).filter(|_| !self.replaced.is_cancelled())
+        {
+            change(connected);
+        }
+    }
+}
+
+impl Drop for Session<'_> {
+    fn drop(&mut self) {
+        let mut observed = self.server.traffic.mesh.observed();
+        if !self.replaced.is_cancelled() {
+            observed.sidecars.remove(&self.key);
+        }
+    }
+}
+
+fn admit<'a>(state: &'a State, key: &str) -> Result<&'a Workload, Refusal> {
+    match state.mesh.workloads.get(key) {
+        None => Err(Refusal::Unknown),
+        Some(workload) if workload.state() == WorkloadState::Revoked => Err(Refusal::Revoked),
+        Some(workload) => Ok(workload),
+    }
+}
+
+fn refused(refusal: Refusal) -> FromNode {
+    let reason = match refusal {
+        Refusal::Revoked => "this workload has been revoked",
+        Refusal::Unknown => "the cluster does not know this workload, so it must enroll again",
+        Refusal::Invalid | Refusal::Unavailable => "the node has no quorum",
+    };
+    FromNode::Refused(refusal, reason.to_owned())
+}
+
+fn replaced() -> FromNode {
+    let reason = "another sidecar has connected with this identity; do not copy a state directory between machines";
+    FromNode::Refused(Refusal::Unavailable, reason.to_owned())
+}
+
+/// Limits what a sidecar can put into the registry and the status.
+fn bounded(status: SidecarStatus) -> SidecarStatus {
+    let text = |text: String| short(&text.replace(char::is_control, " "));
+    SidecarStatus {
+        state: status.state.filter(|it| *it != WorkloadState::Revoked),
+        pool: status.pool.map(text),
+        address: status
+            .address
+            .filter(|it| !it.ip().is_unspecified() && !it.ip().is_multicast() && it.port() != 0),
+        version: text(status.version),
+        health_reason: status.health_reason.map(text),
+        error: status.error.map(text),
+    }
+}

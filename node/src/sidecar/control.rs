@@ -1,0 +1,278 @@
+//! A sidecar's connection to the cluster: enrolls, receives changes, reports, and renews the certificate.
+//!
+//! Invariant: a node that has fallen behind cannot undo a change or a revocation that the sidecar already has.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use ballast_clock::since_epoch;
+use ballast_mesh::protocol::{
+    Channel, FromNode, FromSidecar, NODE_MESSAGE_MAX_BYTES, Refusal, SILENCE_LIMIT, SidecarStatus,
+};
+use ballast_mesh::{Credentials, KeyRequest};
+use rand::seq::SliceRandom;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use super::state_dir::Received;
+use super::{Sidecar, enrollment};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause after all nodes have been tried, in ms. It is random, so that sidecars do not return all at once.
+const PAUSE_MS: std::ops::Range<u64> = 250..1_500;
+/// How long a sidecar stays with a node that has no quorum or is behind, before it tries another.
+const STALE_LIMIT: Duration = Duration::from_secs(3);
+/// Shortest time between two renewals, in case this machine's clock is far ahead.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often failures to connect are logged while they continue.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+type NodeChannel = Channel<TlsStream<TcpStream>>;
+
+/// A node has refused the sidecar.
+#[derive(Debug, thiserror::Error)]
+#[error("{1}")]
+pub(super) struct Refused(pub(super) Refusal, pub(super) String);
+
+/// Keeps a connection to any node. Returns only with a reason to exit.
+pub(super) async fn run(sidecar: &Sidecar) -> anyhow::Error {
+    let mut must_enroll = sidecar.credentials.identity().is_none();
+    let mut next_log = Instant::now();
+    loop {
+        let (servers, mut errors) = resolve(&sidecar.arguments.servers).await;
+        for server in &servers {
+            let Err(error) = attend(sidecar, *server, servers.len() > 1, &mut must_enroll).await;
+            match error.downcast_ref::<Refused>().map(|it| it.0) {
+                Some(Refusal::Revoked) => {
+                    sidecar.state_dir.clear();
+                    return anyhow!(
+                        "this workload has been revoked; it needs a new token to enroll again"
+                    );
+                }
+                Some(Refusal::Invalid) if sidecar.credentials.identity().is_none() => {
+                    return error.context("cannot enroll");
+                }
+                // One that has a certificate keeps serving, and the cluster may yet be restored from a backup.
+                Some(Refusal::Invalid) => must_enroll = false,
+                Some(Refusal::Unknown) => must_enroll = true,
+                Some(Refusal::Unavailable) | None => {}
+            }
+            if sidecar.registered.send_replace(None).is_some() {
+                tracing::warn!(%server, "disconnected from the cluster: {error:#}");
+            } else {
+                errors.push(format!("{server}: {error:#}"));
+            }
+        }
+        if errors.len() >= servers.len() && Instant::now() >= next_log {
+            let is_serving = sidecar.received.borrow().config.is_some();
+            tracing::warn!(is_serving, "cannot reach the cluster; retrying: {}", errors.join("; "));
+            next_log = Instant::now() + LOG_INTERVAL;
+        }
+        sleep(Duration::from_millis(rand::random_range(PAUSE_MS))).await;
+    }
+}
+
+/// Connects to a node that the CA with that fingerprint has certified. Also returns the local address.
+pub(super) async fn connect(
+    credentials: &Arc<Credentials>,
+    ca_fingerprint: String,
+    server: SocketAddr,
+) -> Result<(NodeChannel, IpAddr)> {
+    let connector = TlsConnector::from(Arc::new(credentials.control_client_config(ca_fingerprint)));
+    let connecting = async {
+        let stream = TcpStream::connect(server).await?;
+        stream.set_nodelay(true)?;
+        let local = stream.local_addr()?.ip();
+        let stream = connector.connect(server.ip().into(), stream).await.map_err(explain_tls)?;
+        Ok((Channel::new(stream, NODE_MESSAGE_MAX_BYTES), local))
+    };
+    timeout(CONNECT_TIMEOUT, connecting).await.ok().context("the connection timed out")?
+}
+
+fn explain_tls(error: io::Error) -> anyhow::Error {
+    match error.get_ref().and_then(|it| it.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => {
+            anyhow!(
+                "the server's certificate is not from this mesh's CA; use the mesh port of the right cluster, not the API port"
+            )
+        }
+        _ => anyhow::Error::from(error).context("the TLS handshake failed"),
+    }
+}
+
+/// Every address of every server, in random order; and the names that cannot be resolved.
+async fn resolve(names: &[String]) -> (Vec<SocketAddr>, Vec<String>) {
+    let (mut servers, mut errors) = (Vec::new(), Vec::new());
+    for name in names {
+        match timeout(CONNECT_TIMEOUT, lookup_host(name))
+            .await
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+        {
+            Ok(addresses) => servers.extend(addresses),
+            Err(error) => errors.push(format!("{name}: {error}")),
+        }
+    }
+    servers.shuffle(&mut rand::rng());
+    (servers, errors)
+}
+
+async fn attend(
+    sidecar: &Sidecar,
+    server: SocketAddr,
+    has_alternative: bool,
+    must_enroll: &mut bool,
+) -> Result<std::convert::Infallible> {
+    let is_beyond_renewal = sidecar.credentials.identity().is_some_and(|it| {
+        since_epoch().as_secs() > it.not_after_s + ballast_model::limits::MESH_OFFLINE_MAX_S
+    });
+    if std::mem::take(must_enroll) || is_beyond_renewal || sidecar.credentials.identity().is_none()
+    {
+        enrollment::enroll(sidecar, server, enrollment::read_ticket(&sidecar.arguments)?).await?;
+    }
+    let ca_fingerprint = sidecar.credentials.ca_fingerprint().unwrap_or_default();
+    let (channel, local) = connect(&sidecar.credentials, ca_fingerprint, server).await?;
+    let pending = sidecar.received.borrow().clone();
+    let now = Instant::now();
+    let mut session = Session {
+        sidecar,
+        channel,
+        local,
+        has_alternative,
+        pending,
+        is_behind: false,
+        in_sync_at: now,
+        next_renewal: now,
+        new_key_pem: None,
+    };
+    session.run(server).await
+}
+
+struct Session<'a> {
+    sidecar: &'a Sidecar,
+    channel: NodeChannel,
+    local: IpAddr,
+    has_alternative: bool,
+    /// What has been received. It takes effect with the next heartbeat, all at once.
+    pending: Received,
+    /// Whether the node's configuration is older than the sidecar's.
+    is_behind: bool,
+    in_sync_at: Instant,
+    next_renewal: Instant,
+    /// The key for the certificate that has been requested.
+    new_key_pem: Option<String>,
+}
+
+impl Session<'_> {
+    async fn run(&mut self, server: SocketAddr) -> Result<std::convert::Infallible> {
+        let (mut status, mut report) =
+            (self.sidecar.status.subscribe(), self.sidecar.report.subscribe());
+        self.send_status().await?;
+        let mut heard_at = Instant::now();
+        loop {
+            // Cancel-safe: all branches only wait.
+            tokio::select! {
+                biased;
+                _ = status.changed() => self.send_status().await?,
+                _ = report.changed() => {
+                    let report = FromSidecar::Traffic(report.borrow_and_update().clone());
+                    self.channel.send(&report).await?;
+                }
+                message = self.channel.receive() => {
+                    heard_at = Instant::now();
+                    match message.context("the connection was closed")? {
+                        Ok(message) => self.handle(message, server).await?,
+                        Err(error) => self.pending.error = Some(format!("upgrade this sidecar to the cluster's version ({error})")),
+                    }
+                }
+                () = sleep_until(heard_at + SILENCE_LIMIT) => bail!("the node does not respond"),
+            }
+        }
+    }
+
+    async fn send_status(&mut self) -> io::Result<()> {
+        let arguments = &self.sidecar.arguments;
+        let ip =
+            Some(arguments.listen.ip()).filter(|it| !it.is_unspecified()).unwrap_or(self.local);
+        let mut address = arguments.advertise.unwrap_or(SocketAddr::new(ip, 0));
+        if address.port() == 0 {
+            address.set_port(arguments.listen.port());
+        }
+        let address = arguments.app.map(|_| address);
+        let status = SidecarStatus {
+            address,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..self.sidecar.status.borrow().clone()
+        };
+        self.channel.send(&FromSidecar::Status(status)).await
+    }
+
+    async fn handle(&mut self, message: FromNode, server: SocketAddr) -> Result<()> {
+        match message {
+            FromNode::Welcome { is_current, index } => {
+                self.is_behind = !is_current && index < self.pending.index;
+                tracing::info!(%server, "connected to the cluster");
+            }
+            FromNode::Refused(refusal, reason) => return Err(Refused(refusal, reason).into()),
+            FromNode::Certificate(chain_pem) => {
+                let key_pem = self
+                    .new_key_pem
+                    .take()
+                    .context("received a certificate that was not requested")?;
+                enrollment::install(self.sidecar, chain_pem, key_pem).await?;
+                self.next_renewal = Instant::now() + RENEWAL_INTERVAL;
+                tracing::info!("renewed the certificate");
+            }
+            FromNode::Revoked(revoked) => self.pending.revoked = revoked,
+            FromNode::Configuration(config) => {
+                (self.pending.config, self.pending.error) = (Some(config.into()), None)
+            }
+            FromNode::Registered(state) => _ = self.sidecar.registered.send_replace(Some(state)),
+            FromNode::Heartbeat { has_quorum, index } => {
+                self.renew_if_due().await?;
+                if !self.is_behind {
+                    self.publish(index).await;
+                    if has_quorum || !self.has_alternative {
+                        self.in_sync_at = Instant::now();
+                    }
+                }
+                ensure!(
+                    self.in_sync_at.elapsed() < STALE_LIMIT,
+                    "the node has no quorum, or its configuration is out of date"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    async fn publish(&mut self, index: u64) {
+        if *self.sidecar.received.borrow() == self.pending {
+            return;
+        }
+        self.pending.index = index;
+        self.sidecar.received.send_replace(self.pending.clone());
+        if let Err(error) = self.sidecar.state_dir.write(&self.pending).await {
+            tracing::error!(
+                "{error:#}; a restart without the cluster would use an older configuration"
+            );
+        }
+    }
+
+    async fn renew_if_due(&mut self) -> Result<()> {
+        let is_due = self
+            .sidecar
+            .credentials
+            .identity()
+            .is_some_and(|it| since_epoch().as_secs() >= it.renewal_s());
+        if is_due && self.new_key_pem.is_none() && Instant::now() >= self.next_renewal {
+            let KeyRequest { key_pem, request_pem } = KeyRequest::generate()?;
+            self.new_key_pem = Some(key_pem);
+            self.channel.send(&FromSidecar::Renew(request_pem)).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,250 @@
+//! A sidecar's data plane and health checks.
+//!
+//! Invariant: the gate has the new rules and revocations before any listener or pool changes.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use ballast_clock::since_epoch;
+use ballast_health::{Environment, Prober, ProberOptions};
+use ballast_l4::TcpHandlers;
+use ballast_l7::HttpHandlers;
+use ballast_mesh::Gate;
+use ballast_mesh::protocol::SidecarStatus;
+use ballast_model::event::EventBody;
+use ballast_model::mesh::WorkloadState;
+use ballast_model::status::Health;
+use ballast_model::{MeshProtocol, Sealed, Snapshot, State};
+use ballast_telemetry::prometheus::{self, Metrics};
+use ballast_telemetry::{AccessLog, CounterRegistry, FailureReason};
+use ballast_workers::{DataPlane, DataPlaneConfig, Handlers};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use tokio::runtime::Handle;
+use tokio::sync::broadcast;
+
+use super::state_dir::Received;
+use super::{Sidecar, local};
+use crate::traffic::machine;
+
+/// How long the last access records may take to be written.
+const ACCESS_LOG_LIMIT: Duration = Duration::from_secs(2);
+
+/// How far a shutdown has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Phase {
+    Serving,
+    /// It is leaving its pool, and still serves every call.
+    Deregistering,
+    /// It refuses handshakes, and ends each HTTP connection with its next response.
+    Refusing,
+    /// It only finishes what has started.
+    Closed,
+}
+
+pub(super) struct Proxy {
+    plane: DataPlane,
+    prober: Prober,
+    gate: Arc<Gate>,
+    counters: Arc<CounterRegistry>,
+    access_log: AccessLog,
+    /// Counts the configurations that were applied.
+    index: Cell<u64>,
+    /// By called service: the failed calls that have been reported.
+    failed_totals: RefCell<BTreeMap<String, u64>>,
+}
+
+impl Proxy {
+    pub(super) fn start(sidecar: &Sidecar) -> Result<Self> {
+        let arguments = &sidecar.arguments;
+        let options =
+            crate::config::access_log_to(arguments.access_log.as_deref().unwrap_or_default());
+        let access_log = AccessLog::start_with(options).context("cannot open --access-log")?;
+        let handlers = Handlers::default()
+            .with_streams(Arc::new(HttpHandlers::new(access_log.clone())))
+            .with_streams(Arc::new(TcpHandlers::new(access_log.clone())));
+        let gate = Arc::new(Gate::new(Arc::clone(&sidecar.credentials)));
+        let config = DataPlaneConfig {
+            connection_max_count: machine::connection_max_count(),
+            mesh_credentials: Arc::clone(&sidecar.credentials),
+            mesh_gate: Some(Arc::clone(&gate)),
+            ..DataPlaneConfig::for_trial(arguments.workers.into())
+        };
+        let counters = Arc::clone(&config.counters);
+        let plane =
+            DataPlane::start(config, handlers).context("cannot start the data plane threads")?;
+        let decode = |sealed: &Sealed| {
+            STANDARD.decode(&sealed.ciphertext).map_err(|error| error.to_string())
+        };
+        let environment = Environment::new(Arc::new(decode), ballast_health::Programs::default());
+        let prober =
+            Prober::start(ProberOptions::new(rand::random()), environment, &Handle::current());
+        Ok(Self {
+            plane,
+            prober,
+            gate,
+            counters,
+            access_log,
+            index: Cell::new(0),
+            failed_totals: RefCell::default(),
+        })
+    }
+
+    /// Returns when the data plane has applied `received`.
+    pub(super) async fn apply(&self, sidecar: &Sidecar, received: &Received, phase: Phase) {
+        sidecar.credentials.set_revoked(&received.revoked);
+        let Some(config) = &received.config else { return };
+        let cut_off = self.gate.update(&config.service);
+        if !cut_off.is_empty() {
+            self.plane.cut_callers(cut_off).await;
+        }
+        let index = self.index.get() + 1;
+        let config = local::config(&sidecar.arguments, config, phase);
+        let snapshot = Arc::new(Snapshot { index, state: State { config, ..State::default() } });
+        self.plane.apply(Arc::clone(&snapshot));
+        // An error means that the plane has ended.
+        let _ended =
+            self.plane.applied().wait_for(|applied| applied.index >= index).await.map(drop);
+        let pools = Arc::clone(&self.plane.pools().borrow());
+        self.prober.apply(index, &snapshot.state.config, pools);
+        self.index.set(index);
+    }
+
+    /// Whether the application can make its calls.
+    pub(super) fn is_ready(&self) -> bool {
+        self.index.get() > 0 && self.plane.applied().borrow().errors.is_empty()
+    }
+
+    pub(super) fn health_events(&self) -> broadcast::Receiver<EventBody> {
+        self.prober.events()
+    }
+
+    /// Opens or closes the gate according to the application's health, and returns what the cluster is to be told.
+    pub(super) fn update_status(&self, sidecar: &Sidecar, phase: Phase) -> SidecarStatus {
+        let received = sidecar.received.borrow();
+        let offline = (phase > Phase::Serving).then_some(WorkloadState::Offline);
+        let Some(config) = received.config.as_ref().filter(|_| self.index.get() > 0) else {
+            return SidecarStatus {
+                state: offline,
+                error: received.error.clone(),
+                ..SidecarStatus::default()
+            };
+        };
+        let pool = local::pool(&sidecar.arguments, config);
+        let (state, health_reason) = match &pool {
+            Ok(Some(_)) => self.health(),
+            Ok(None) => (Some(WorkloadState::Healthy), None),
+            Err(error) => (Some(WorkloadState::Unhealthy), Some(error.clone())),
+        };
+        // Over HTTP, callers learn from the response that they can try elsewhere.
+        let is_down =
+            config.service.protocol == MeshProtocol::Tcp && state != Some(WorkloadState::Healthy);
+        self.gate.set_closed(is_down || phase >= Phase::Refusing);
+        SidecarStatus {
+            state: offline.or(state),
+            pool: pool.ok().flatten().map(|it| it.name.clone()),
+            health_reason,
+            error: received
+                .error
+                .clone()
+                .or_else(|| self.plane.applied().borrow().errors.first().cloned()),
+            ..SidecarStatus::default()
+        }
+    }
+
+    fn health(&self) -> (Option<WorkloadState>, Option<String>) {
+        let listeners = self.plane.listener_statuses();
+        if let Some(closed) =
+            listeners.iter().find(|it| it.virtual_server == Gate::VIRTUAL_SERVER && !it.listening)
+        {
+            let reason = format!(
+                "cannot listen on {}: {}",
+                closed.address,
+                closed.error.as_deref().unwrap_or_default()
+            );
+            return (Some(WorkloadState::Unhealthy), Some(reason));
+        }
+        let pools = Arc::clone(&self.plane.pools().borrow());
+        let status = pools
+            .get(local::APPLICATION)
+            .and_then(|pool| pool.statuses(ballast_clock::now_ms()).next());
+        match status {
+            Some(status) if status.health == Health::Up => (Some(WorkloadState::Healthy), None),
+            Some(status) if status.health == Health::Down => (
+                Some(WorkloadState::Unhealthy),
+                Some(format!("{}: {}", status.address, status.reason)),
+            ),
+            _ => (None, None),
+        }
+    }
+
+    /// Publishes the calls since the last report.
+    pub(super) fn report(&self, sidecar: &Sidecar) {
+        let mut report = self.gate.take_report();
+        let mut before = self.failed_totals.take();
+        for server in self.counters.all().iter().filter(|it| it.name() != Gate::VIRTUAL_SERVER) {
+            let totals = server.totals_without_phases();
+            let reasons = FailureReason::ALL.iter().filter(|it| is_unanswered(**it));
+            let total: u64 = reasons.map(|reason| totals.failures_for(*reason)).sum();
+            let count = total.saturating_sub(before.remove(server.name()).unwrap_or(0));
+            if count > 0 {
+                report.failed.insert(server.name().to_owned(), count);
+            }
+            self.failed_totals.borrow_mut().insert(server.name().to_owned(), total);
+        }
+        if let Some(identity) = sidecar.credentials.identity() {
+            let mut traffic = sidecar.traffic.lock().unwrap_or_else(PoisonError::into_inner);
+            traffic.add(
+                identity.service().unwrap_or_default(),
+                &report,
+                |_| true,
+                since_epoch().as_secs(),
+            );
+        }
+        sidecar.report.send_replace(report);
+    }
+
+    pub(super) fn write_metrics(&self, metrics: &mut Metrics) {
+        prometheus::write_virtual_servers(metrics, &self.counters);
+        let pools = Arc::clone(&self.plane.pools().borrow());
+        crate::pool_metrics::write(metrics, &pools, &self.counters);
+    }
+
+    /// The open connections of callers.
+    pub(super) fn inbound_count(&self) -> u64 {
+        self.counters
+            .all()
+            .iter()
+            .filter(|it| it.name() == Gate::VIRTUAL_SERVER)
+            .map(|it| it.connections())
+            .sum()
+    }
+
+    pub(super) fn reopen_log(&self) {
+        self.access_log.reopen();
+    }
+
+    /// Returns how many connections were cut at the end of `limit`.
+    pub(super) async fn drain(&self, limit: Duration) -> usize {
+        self.plane.drain(limit).await
+    }
+
+    pub(super) async fn shutdown(&self) {
+        self.prober.shutdown().await;
+        self.plane.shutdown().await;
+        self.access_log.shutdown(ACCESS_LOG_LIMIT);
+    }
+}
+
+/// Whether an outbound call that failed for `reason` is an error that the called sidecar has not counted.
+fn is_unanswered(reason: FailureReason) -> bool {
+    use FailureReason as R;
+    let is_refused_here = matches!(
+        reason,
+        R::CircuitOpen | R::ConcurrencyLimit | R::NoMember | R::QueueFull | R::QueueTimeout
+    );
+    is_refused_here || (reason.is_members_fault() && reason != R::UpstreamStatus)
+}

@@ -1,0 +1,105 @@
+//! What a sidecar keeps on disk, so that it can restart without the cluster.
+//!
+//! Invariant: a file is replaced atomically and is readable only by its owner, and one process uses the directory.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use ballast_model::mesh::SidecarConfig;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// A file in the state directory.
+pub(super) trait Stored: Serialize + DeserializeOwned {
+    const NAME: &str;
+}
+
+/// The workload's identity.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StoredIdentity {
+    /// The name that it enrolled with. Another name means that the directory was copied, as with a VM image.
+    pub(super) name: String,
+    pub(super) chain_pem: String,
+    pub(super) key_pem: String,
+}
+
+/// The latest that the cluster has sent.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Received {
+    /// The Raft index at which it last changed.
+    pub(super) index: u64,
+    pub(super) config: Option<Arc<SidecarConfig>>,
+    pub(super) revoked: Vec<String>,
+    /// Why a later configuration could not be decoded.
+    #[serde(skip)]
+    pub(super) error: Option<String>,
+}
+
+impl Stored for StoredIdentity {
+    const NAME: &str = "identity.json";
+}
+
+impl Stored for Received {
+    const NAME: &str = "configuration.json";
+}
+
+pub(super) struct StateDir {
+    path: PathBuf,
+    _lock: File,
+}
+
+impl StateDir {
+    pub(super) fn open(path: &Path) -> Result<Self> {
+        let unusable = || {
+            format!(
+                "cannot use the state directory {}; set --state-dir to one that this user can write to",
+                path.display()
+            )
+        };
+        DirBuilder::new().recursive(true).mode(0o700).create(path).with_context(unusable)?;
+        let lock = File::options()
+            .create(true)
+            .append(true)
+            .open(path.join("lock"))
+            .with_context(unusable)?;
+        lock.try_lock().ok().with_context(|| {
+            format!("another sidecar is using the state directory {}", path.display())
+        })?;
+        Ok(Self { path: path.to_owned(), _lock: lock })
+    }
+
+    /// None if the file is missing or damaged. The cluster can replace either.
+    pub(super) fn read<T: Stored>(&self) -> Option<T> {
+        let path = self.path.join(T::NAME);
+        let read = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        if let Some(error) = read.as_ref().err().filter(|it| it.kind() != io::ErrorKind::NotFound) {
+            tracing::warn!(path = %path.display(), %error, "ignoring an unreadable file");
+        }
+        read.ok()
+    }
+
+    pub(super) async fn write<T: Stored>(&self, value: &T) -> Result<()> {
+        let (directory, bytes) = (self.path.clone(), serde_json::to_vec(value)?);
+        let write = move || -> io::Result<()> {
+            let mut file = tempfile::NamedTempFile::new_in(&directory)?;
+            file.write_all(&bytes)?;
+            file.as_file().sync_all()?;
+            file.persist(directory.join(T::NAME))?;
+            File::open(&directory)?.sync_all()
+        };
+        let written = tokio::task::spawn_blocking(write).await?;
+        written.with_context(|| format!("cannot write {}", self.path.join(T::NAME).display()))
+    }
+
+    /// Removes the identity and the configuration.
+    pub(super) fn clear(&self) {
+        for name in [StoredIdentity::NAME, Received::NAME] {
+            // What remains is refused again at the next start.
+            let _failed = fs::remove_file(self.path.join(name));
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Compiles the TLS that a virtual server terminates.
+
+use std::sync::Arc;
+
+use ballast_mesh::Gate;
+use ballast_model::{Config, Protocol, Resource, VirtualServerSpec};
+
+use super::{Compiled, Compiler};
+use crate::tls::{Certificate, TlsSettings};
+
+impl Compiler {
+    /// Makes the virtual server's TLS from those of its certificates that can be used.
+    pub(super) fn compile_tls(
+        &mut self,
+        config: &Config,
+        server: &Resource<VirtualServerSpec>,
+        compiled: &mut Compiled,
+    ) -> Result<(), String> {
+        if !server.spec.protocol.ends_tls() || server.uid == Gate::VIRTUAL_SERVER {
+            return Ok(());
+        }
+        let mut usable: Vec<Arc<Certificate>> = Vec::new();
+        let mut is_awaited = false;
+        for name in &server.spec.certificates {
+            let Some(resource) = config.certificates.get(name) else { continue };
+            match self.certificates.certificate(resource) {
+                Ok(certificate) => usable.push(certificate),
+                // Its authority may have to connect here first, and the status tells of it.
+                Err(_) if resource.spec.is_awaited() => is_awaited = true,
+                Err(error) => compiled.error = Some(error),
+            }
+        }
+        // Until the first certificate comes, those of before are shown.
+        let has_former = compiled.tls.as_ref().is_some_and(TlsSettings::has_certificates);
+        if usable.is_empty() && (!is_awaited || has_former || compiled.error.is_some()) {
+            let error = compiled.error.take();
+            return Err(error.unwrap_or_else(|| match is_awaited {
+                true => "its certificate has not been issued yet".to_owned(),
+                false => "it has no certificate".to_owned(),
+            }));
+        }
+        let alpn_protocols = alpn_protocols(&server.spec);
+        let settings = server.spec.tls.clone().unwrap_or_default();
+        let tls = match compiled.tls.take() {
+            Some(tls) if tls.fits(&alpn_protocols, &settings) => tls,
+            previous => {
+                let (keys, uid) = (&self.ticket_keys, &server.uid);
+                match TlsSettings::new(keys, uid, alpn_protocols, &settings) {
+                    Ok(tls) => tls,
+                    Err(error) => {
+                        compiled.tls = previous;
+                        return Err(error);
+                    }
+                }
+            }
+        };
+        tls.set_certificates(&usable);
+        if !usable.is_empty()
+            && let Some(misfit) = tls.misfit(&usable)
+        {
+            compiled.error.get_or_insert(misfit);
+        }
+        compiled.tls = Some(tls);
+        Ok(())
+    }
+}
+
+/// The default protocols for ALPN (RFC 7301), the preferred one first.
+pub(super) fn alpn_protocols(spec: &VirtualServerSpec) -> Vec<Vec<u8>> {
+    let names: &[&str] = match spec.protocol {
+        Protocol::Https if spec.http.http2 => &["h2", "http/1.1"],
+        Protocol::Https => &["http/1.1"],
+        _ => &[],
+    };
+    names.iter().map(|name| name.as_bytes().to_vec()).collect()
+}

@@ -1,0 +1,158 @@
+//! What happens to traffic while workloads, certificates and the cluster come and go.
+
+use anyhow::{Result, ensure};
+use ballast_model::mesh::WorkloadState;
+use ballast_test_support::{Cluster, Lab, Load, LoadOptions, wait_for};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::{LIMIT, Shop, connect_to_db, curl, status_of, wait_for_close, wait_for_status};
+
+/// POST requests, which are not safe to repeat, over connections that are renewed now and then.
+async fn post(shop: &Shop, url: String) -> Result<Load> {
+    let options = LoadOptions {
+        connections: 4,
+        rate: Some(100.0),
+        requests_per_connection: Some(20),
+        post_bytes: Some(100),
+        timeout_ms: 20_000,
+        ..LoadOptions::new(url)
+    };
+    let mut load = Load::start(&shop.lab.host("client", 31)?, &options).await?;
+    load.wait_for_requests(50).await?;
+    Ok(load)
+}
+
+async fn ensure_no_loss(mut load: Load) -> Result<()> {
+    load.wait_for_requests(100).await?;
+    let report = load.stop().await?;
+    ensure!(report.failed_count() == 0, "{report}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn certificate_rotation_and_a_rolling_restart_lose_no_request() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::one_node(&lab).await?, lab, 15).await?;
+    let mut connection = connect_to_db(shop.web[0].local(shop.ports.db)).await?;
+    let load = post(&shop, shop.url("/echo")).await?;
+    // By then its first certificate has expired.
+    wait_for("four renewals", LIMIT, async || {
+        shop.db.log().matches("renewed the certificate").count() >= 4
+    })
+    .await?;
+    connection.write_all(b"x").await?;
+    ensure!(connection.read_u8().await? == b'x');
+    drop((connection, connect_to_db(shop.web[1].local(shop.ports.db)).await?));
+
+    for sidecar in shop.web.iter_mut().chain(shop.orders.iter_mut().map(|(sidecar, _)| sidecar)) {
+        ensure!(sidecar.sigterm(LIMIT).await?.success(), "{}", sidecar.log());
+        sidecar.wait_for_state(&shop.cluster, WorkloadState::Offline).await?;
+        sidecar.resume()?;
+        sidecar.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+        ensure!(sidecar.log().contains("using the stored identity"));
+    }
+    ensure_no_loss(load).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn losing_the_whole_control_plane_loses_no_request() -> Result<()> {
+    let lab = Lab::loopback()?;
+    let mut shop = Shop::start(Cluster::three_nodes(&lab).await?, lab, 3_600).await?;
+    let mut load = post(&shop, shop.orders_url(&shop.web[0], "/echo")).await?;
+    shop.cluster.sigkill_all()?;
+    wait_for("the sidecar to notice", LIMIT, async || {
+        shop.web[0].log().contains("cannot reach the cluster")
+    })
+    .await?;
+
+    // Each sidecar restarts from its state directory.
+    for (sidecar, origin) in &mut shop.orders {
+        ensure!(sidecar.sigterm(LIMIT).await?.success());
+        sidecar.resume()?;
+        origin.wait_for_requests(10, LIMIT).await?;
+    }
+    shop.web[1].process()?.kill()?;
+    shop.web[1].resume()?;
+    wait_for_status(&format!("http://{}/ready", shop.web[1].admin()), &[], "200").await?;
+    ensure!(status_of(&shop.orders_url(&shop.web[1], "/"), &[]).await? == "200");
+    ensure!(status_of(&shop.orders_url(&shop.web[1], "/"), &["-d", "x"]).await? == "403");
+    load.wait_for_requests(100).await?;
+
+    shop.cluster.start_all().await?;
+    for sidecar in shop.web.iter().chain(shop.orders.iter().map(|(sidecar, _)| sidecar)) {
+        sidecar.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    }
+    ensure!(status_of(&shop.url("/"), &[]).await? == "200");
+    ensure_no_loss(load).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_avoid_a_dead_application_or_sidecar_and_the_status_names_it() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    let url = shop.orders_url(&shop.web[0], "/echo");
+    let ensure_served = async || {
+        for _ in 0..6 {
+            let response = curl(&url, &["-d", "a body"]).await?;
+            ensure!(response.ends_with("a body"), "{response}");
+        }
+        Ok(())
+    };
+    shop.orders[0].1.kill()?;
+    ensure_served().await?;
+    shop.wait_for_problem("mesh_workload_unhealthy").await?;
+    let refused = shop.cluster.client().drain_workload("orders", "orders-2", false).await;
+    ensure!(refused.is_err_and(|it| it.to_string().contains("last healthy workload")));
+    shop.orders[0].1.resume().await?;
+    shop.orders[0].0.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    wait_for("calls to orders-1", LIMIT, async || {
+        curl(&url, &[]).await.is_ok_and(|it| it.contains("orders-1"))
+    })
+    .await?;
+
+    shop.orders[1].0.process()?.kill()?;
+    ensure_served().await?;
+    shop.orders[1].0.wait_for_state(&shop.cluster, WorkloadState::Offline).await?;
+    shop.cluster.ctl().run(["mesh", "drain", "orders", "orders-1", "--force"]).await?;
+    wait_for_status(&url, &[], "503").await?;
+    shop.wait_for_problem("mesh_no_workload").await?;
+    shop.cluster.ctl().run(["mesh", "enable", "orders", "orders-1"]).await?;
+    wait_for_status(&url, &[], "200").await
+}
+
+/// The sidecars are frozen or cut off from the cluster, because a compromised one would not exit when it is told to.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_workload_is_cut_off_without_its_cooperation() -> Result<()> {
+    let mut shop = Shop::on_one_node().await?;
+    shop.web[0].process()?.kill()?;
+    let nowhere = shop.web[0].host().socket(shop.web[0].host().free_port()?);
+    shop.web[0].set_server(nowhere);
+    shop.web[0].resume()?;
+    let url = shop.orders_url(&shop.web[0], "/");
+    wait_for_status(&url, &[], "200").await?;
+    let [revoked, other] = [0, 1].map(|it| connect_to_db(shop.web[it].local(shop.ports.db)));
+    let (revoked, mut other) = (revoked.await?, other.await?);
+
+    shop.cluster.ctl().run(["mesh", "revoke", "web", "web-1"]).await?;
+    wait_for_close(revoked).await?;
+    wait_for("its calls to fail", LIMIT, async || {
+        status_of(&url, &[]).await.is_ok_and(|it| it.starts_with('5'))
+    })
+    .await?;
+    ensure!(connect_to_db(shop.web[0].local(shop.ports.db)).await.is_err());
+    other.write_all(b"x").await?;
+    ensure!(other.read_u8().await? == b'x');
+    for _ in 0..4 {
+        ensure!(status_of(&shop.url("/"), &[]).await? == "200");
+    }
+
+    // As a server, it loses its callers' connections.
+    shop.db.process()?.sigstop()?;
+    shop.cluster.client().revoke_workload("db", "db-1").await?;
+    wait_for_close(other).await?;
+    shop.db.process()?.sigcont()?;
+    ensure!(shop.db.process()?.wait(LIMIT).await?.code() == Some(1));
+    shop.db.resume()?;
+    ensure!(!shop.db.process()?.wait(LIMIT).await?.success());
+    ensure!(shop.db.log().contains("the enrollment token is unknown"), "{}", shop.db.log());
+    Ok(())
+}

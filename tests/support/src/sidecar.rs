@@ -1,0 +1,202 @@
+//! A real `ballastd sidecar` on a host of the lab.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use ballast_model::mesh::{MeshTokenRequest, WorkloadState};
+use rustix::process::Signal;
+
+use crate::cluster::{Cluster, READY_LIMIT};
+use crate::lab::Host;
+use crate::process::Process;
+use crate::programs;
+use crate::wait::{wait_for, wait_for_some};
+
+/// Runs a program without any capability, even as root.
+const UNPRIVILEGED: [&str; 3] = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"];
+
+/// A sidecar whose workload is named like its host.
+#[derive(Debug)]
+pub struct Sidecar {
+    host: Host,
+    wrapper: Vec<&'static str>,
+    arguments: Vec<String>,
+    listen: SocketAddr,
+    admin: SocketAddr,
+    process: Option<Process>,
+}
+
+impl Sidecar {
+    /// Starts a sidecar of `service`, and waits until its workload is healthy.
+    ///
+    /// # Errors
+    /// It cannot enroll, or does not become healthy.
+    pub async fn start(
+        cluster: &Cluster,
+        host: &Host,
+        service: &str,
+        app: Option<SocketAddr>,
+    ) -> Result<Self> {
+        let mut sidecar = Self::prepare(cluster, host, service, app).await?;
+        sidecar.resume()?;
+        sidecar.wait_for_state(cluster, WorkloadState::Healthy).await?;
+        Ok(sidecar)
+    }
+
+    /// Creates its token, but does not start it.
+    ///
+    /// # Errors
+    /// The cluster has no mesh or no such service.
+    pub async fn prepare(
+        cluster: &Cluster,
+        host: &Host,
+        service: &str,
+        app: Option<SocketAddr>,
+    ) -> Result<Self> {
+        let token =
+            cluster.client().create_mesh_token(service, &MeshTokenRequest::default()).await?;
+        let (token_file, state_dir) =
+            (host.dir()?.join("sidecar.token"), host.dir()?.join("sidecar"));
+        std::fs::write(&token_file, token.token.context("the token is missing")?)?;
+        let (listen, admin) = (host.socket(host.free_port()?), host.socket(host.free_port()?));
+        let options = [
+            ("server", servers(cluster).await?.join(",")),
+            ("token-file", token_file.display().to_string()),
+            ("state-dir", state_dir.display().to_string()),
+            ("name", host.name().to_owned()),
+            ("listen", listen.to_string()),
+            ("admin", admin.to_string()),
+            ("outbound-address", outbound_address(host).to_string()),
+        ];
+        let options = options.into_iter().chain(app.map(|app| ("app", app.to_string())));
+        Ok(Self {
+            host: host.clone(),
+            wrapper: if rustix::process::geteuid().is_root() {
+                UNPRIVILEGED.to_vec()
+            } else {
+                Vec::new()
+            },
+            arguments: options.map(|(name, value)| format!("--{name}={value}")).collect(),
+            listen,
+            admin,
+            process: None,
+        })
+    }
+
+    /// Adds a program in front of it, such as `taskset`, and arguments of its own.
+    #[must_use]
+    pub fn with(mut self, wrapper: &[&'static str], arguments: &[&str]) -> Self {
+        self.wrapper.extend(wrapper);
+        self.arguments.extend(arguments.iter().map(|it| (*it).to_owned()));
+        self
+    }
+
+    /// Makes it use only this server from its next start.
+    pub fn set_server(&mut self, server: SocketAddr) {
+        self.arguments[0] = format!("--server={server}");
+    }
+
+    /// Starts the process, with the state directory that it had before.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn resume(&mut self) -> Result<()> {
+        let mut command = self.host.command_with(&self.wrapper, programs::find("ballastd")?);
+        command.arg("sidecar").args(&self.arguments);
+        self.process =
+            Some(Process::start("sidecar", command, &self.host.dir()?.join("sidecar.log"))?);
+        Ok(())
+    }
+
+    /// Waits until the cluster has its workload in `state`.
+    ///
+    /// # Errors
+    /// It does not in time.
+    pub async fn wait_for_state(&self, cluster: &Cluster, state: WorkloadState) -> Result<()> {
+        let what = format!("workload {} to be {}", self.host.name(), state.as_str());
+        let waited = wait_for(&what, READY_LIMIT, async || {
+            let workloads =
+                cluster.client().mesh_status().await.map(|it| it.workloads).unwrap_or_default();
+            workloads.iter().any(|it| {
+                it.name == self.host.name()
+                    && it.state == state
+                    && it.node.is_some() == state.is_running()
+            })
+        });
+        waited.await.with_context(|| self.log())
+    }
+
+    /// The running process.
+    ///
+    /// # Errors
+    /// It has not been started.
+    pub fn process(&mut self) -> Result<&mut Process> {
+        self.process.as_mut().context("the sidecar has not been started")
+    }
+
+    /// Sends SIGTERM, and waits for the exit.
+    ///
+    /// # Errors
+    /// It does not exit in time.
+    pub async fn sigterm(&mut self, limit: Duration) -> Result<ExitStatus> {
+        self.process()?.signal(Signal::TERM)?;
+        self.process()?.wait(limit).await
+    }
+
+    /// Where its application reaches the service that has `port` in `calls`.
+    pub fn local(&self, port: u16) -> SocketAddr {
+        (outbound_address(&self.host), port).into()
+    }
+
+    /// Its mTLS port.
+    pub fn listen(&self) -> SocketAddr {
+        self.listen
+    }
+
+    /// Where it serves `/ready` and `/metrics`.
+    pub fn admin(&self) -> SocketAddr {
+        self.admin
+    }
+
+    /// Where it runs.
+    pub fn host(&self) -> &Host {
+        &self.host
+    }
+
+    /// What it has logged.
+    pub fn log(&self) -> String {
+        self.process
+            .as_ref()
+            .and_then(|it| std::fs::read_to_string(it.log()).ok())
+            .unwrap_or_default()
+    }
+}
+
+/// Waits until every running traffic node accepts sidecars, and returns their addresses.
+///
+/// # Errors
+/// They do not in time.
+pub async fn servers(cluster: &Cluster) -> Result<Vec<String>> {
+    let nodes = cluster
+        .nodes
+        .iter()
+        .filter(|it| it.is_started() && it.role() == ballast_model::NodeRole::Traffic);
+    let count = nodes.count();
+    wait_for_some("the nodes to accept sidecars", READY_LIMIT, async || {
+        cluster
+            .client()
+            .mesh_status()
+            .await
+            .ok()
+            .map(|it| it.servers)
+            .filter(|it| it.len() >= count)
+    })
+    .await
+}
+
+/// Hosts on loopback share 127.0.0.1.
+fn outbound_address(host: &Host) -> IpAddr {
+    host.namespace().map_or(host.ip(), |_| Ipv4Addr::LOCALHOST).into()
+}

@@ -128,7 +128,7 @@ fn log_change(before: &SidecarStatus, status: &SidecarStatus) {
     match status.state.filter(|_| before.state != status.state) {
         Some(WorkloadState::Healthy) => tracing::info!(pool = status.pool, "workload is healthy"),
         Some(WorkloadState::Unhealthy) => {
-            tracing::warn!(reason = status.health_reason, "workload is unhealthy")
+            tracing::warn!(reason = status.health_reason, "workload is unhealthy");
         }
         _ => {}
     }
@@ -146,7 +146,7 @@ async fn stop_on_signal(
             SignalEvent::Stop(stop) => return stop,
             SignalEvent::ReopenLogs => proxy.reopen_log(),
             SignalEvent::Upgrade => {
-                tracing::warn!("ignoring SIGUSR2: restart a sidecar to upgrade it")
+                tracing::warn!("ignoring SIGUSR2: restart a sidecar to upgrade it");
             }
         }
     };

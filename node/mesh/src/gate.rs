@@ -65,6 +65,11 @@ impl Gate {
         }
     }
 
+    /// The SPIFFE ID of the service that it guards.
+    pub fn spiffe_id(&self) -> Option<String> {
+        self.credentials.identity().map(|it| it.spiffe_id)
+    }
+
     /// The TLS configuration of the inbound port.
     pub fn server_config(self: &Arc<Self>) -> ServerConfig {
         self.credentials.accepting(false, Arc::<Self>::clone(self))

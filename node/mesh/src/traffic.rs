@@ -263,7 +263,7 @@ impl Edge {
     fn add_denial(&mut self, mut denial: Denial, now_s: u64) {
         match self.denials.iter().position(|(it, _)| it.is_same_call(&denial)) {
             Some(index) => {
-                denial.count = denial.count.saturating_add(self.denials.remove(index).0.count)
+                denial.count = denial.count.saturating_add(self.denials.remove(index).0.count);
             }
             None if self.denials.len() >= DENIAL_MAX_COUNT => _ = self.denials.remove(0),
             None => {}

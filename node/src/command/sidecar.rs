@@ -73,7 +73,8 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<()> {
-    let _log = logging::start_with("info", LogFormat::Text)?;
+    // Workers advise granting a capability, which a sidecar is not meant to have.
+    let _log = logging::start_with("info,ballast_workers::worker=warn", LogFormat::Text)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(sidecar::run(arguments));
     // A DNS lookup may still be blocking.

@@ -15,7 +15,7 @@ use ballast_raft_store::Store;
 use ballast_raft_store::source::Shares;
 use futures_util::FutureExt;
 use futures_util::future::{pending, select_all};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -30,6 +30,8 @@ use crate::traffic::Traffic;
 const ANONYMOUS_MAX_COUNT: usize = 1_024;
 /// The same for one source address.
 const ANONYMOUS_PER_SOURCE_MAX_COUNT: usize = 128;
+/// When a node fails, its sidecars all connect to the others at once.
+const BACKLOG_COUNT: u32 = 4_096;
 /// How often binding is retried, and this node's certificates are checked.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a failed accept, which usually means that file descriptors have run out.
@@ -82,7 +84,7 @@ async fn accept(server: &Arc<Server>, stop: &CancellationToken) {
         tokio::select! {
             () = stop.cancelled() => break,
             Some(_ended) = connections.join_next() => {}
-            _ = retries.tick() => bind(server, &server.store.snapshot().state.config, &mut listeners).await,
+            _ = retries.tick() => bind(server, &server.store.snapshot().state.config, &mut listeners),
             Ok(()) = snapshots.changed() => {
                 let current = snapshots.borrow_and_update().state.config.meshes.clone();
                 if !std::mem::replace(&mut meshes, current).is_same(&meshes) {
@@ -110,7 +112,7 @@ async fn next(
     }
 }
 
-async fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketAddr, TcpListener>) {
+fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketAddr, TcpListener>) {
     let Some(mesh) = config.mesh() else { return };
     let addresses = mesh.spec.addresses.iter().map(|it| SocketAddr::new(*it, mesh.spec.port));
     let wanted: Vec<_> = addresses.map(|it| server.traffic.any_address.resolve(it)).collect();
@@ -120,7 +122,7 @@ async fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketA
         if listeners.contains_key(&address) {
             continue;
         }
-        match TcpListener::bind(address).await {
+        match listen(address) {
             Ok(listener) => _ = listeners.insert(address, listener),
             // Another node's address, or a floating one that is elsewhere.
             Err(cause) if cause.kind() == io::ErrorKind::AddrNotAvailable => {}
@@ -133,6 +135,17 @@ async fn bind(server: &Server, config: &Config, listeners: &mut BTreeMap<SocketA
     }
     (observed.listening, observed.error) = (listeners.keys().copied().collect(), error);
     observed.traffic.retain(|name| name == INGRESS || config.mesh_services.get(name).is_some());
+}
+
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    if address.is_ipv6() {
+        // Otherwise `::` would conflict with `0.0.0.0`.
+        rustix::net::sockopt::set_ipv6_v6only(&socket, true)?;
+    }
+    socket.bind(address)?;
+    socket.listen(BACKLOG_COUNT)
 }
 
 async fn serve_connection(server: Arc<Server>, stream: TcpStream, peer: SocketAddr) {

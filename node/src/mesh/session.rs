@@ -210,7 +210,7 @@ impl Session<'_> {
                     .send(&FromNode::Certificate(issued.map_err(io::Error::other)?))
                     .await?;
                 self.update(|connected| {
-                    connected.certificate_expires_s = since_epoch().as_secs() + lifetime_s
+                    connected.certificate_expires_s = since_epoch().as_secs() + lifetime_s;
                 });
             }
             FromSidecar::Enroll(_) => return Err(io::ErrorKind::InvalidData.into()),

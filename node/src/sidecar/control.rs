@@ -229,7 +229,7 @@ impl Session<'_> {
             }
             FromNode::Revoked(revoked) => self.pending.revoked = revoked,
             FromNode::Configuration(config) => {
-                (self.pending.config, self.pending.error) = (Some(config.into()), None)
+                (self.pending.config, self.pending.error) = (Some(config.into()), None);
             }
             FromNode::Registered(state) => _ = self.sidecar.registered.send_replace(Some(state)),
             FromNode::Heartbeat { has_quorum, index } => {

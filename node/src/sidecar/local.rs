@@ -11,8 +11,8 @@ use ballast_model::config::Table;
 use ballast_model::mesh::{ApplicationPool, SidecarConfig};
 use ballast_model::resource::Labels;
 use ballast_model::{
-    Config, ForwardedFor, MemberSpec, MeshProtocol, MonitorKind, MonitorSpec, PoolSpec,
-    Protocol, Resource, Spec, VirtualServerSpec,
+    Config, ForwardedFor, MemberSpec, MeshProtocol, MonitorKind, MonitorSpec, PoolSpec, Protocol,
+    Resource, Spec, VirtualServerSpec,
 };
 
 use super::proxy::Phase;

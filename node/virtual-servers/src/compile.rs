@@ -488,9 +488,11 @@ impl Compiler {
         let gate = self.gate.clone().filter(|_| server.uid == Gate::VIRTUAL_SERVER);
         let of_gate =
             gate.as_ref().map(|gate| Arc::new(TlsProfiles::of_gate(gate, alpn_protocols(spec))));
+        // Inbound ports share their uid, so a chain of services would look like a loop.
+        let service_id = gate.as_ref().and_then(|gate| gate.spiffe_id());
         VirtualServer {
             name: server.name.as_str().into(),
-            via: ViaName::new(&server.uid),
+            via: ViaName::new(service_id.as_ref().unwrap_or(&server.uid)),
             protocol: spec.protocol,
             http: spec.http.clone(),
             tcp: spec.tcp.clone(),

@@ -337,7 +337,7 @@ impl State {
                 registry.find_mut(service, workload)?.drained = *drained;
             }
             MeshChange::Revoke { service, workload } => {
-                registry.revoke(service, workload, at_ms)?
+                registry.revoke(service, workload, at_ms)?;
             }
             MeshChange::CleanUp { unaddressed, expired } => {
                 for id in unaddressed {

@@ -208,7 +208,7 @@ impl Spec for MeshServiceSpec {
         for (field, list) in [("pools", &self.pools), ("policies", &self.policies)] {
             let mut seen = BTreeSet::new();
             each(errors, field, list, |errors, i, name| {
-                require_unique(errors, i, seen.insert(name))
+                require_unique(errors, i, seen.insert(name));
             });
         }
         require_http(errors, "policies", self.protocol, !self.policies.is_empty());

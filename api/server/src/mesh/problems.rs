@@ -92,7 +92,7 @@ fn pools_in_use<'a>(config: &'a Config, service: &'a MeshServiceSpec) -> BTreeSe
         match &rule.action {
             Action::Pool(pool) => pools.extend([pool]),
             Action::Split(split) => {
-                pools.extend(split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool))
+                pools.extend(split.pools.iter().filter(|it| it.percent > 0).map(|it| &it.pool));
             }
             Action::Stop => pools.extend(service.pools.first()),
             Action::Continue => continue,

@@ -35,6 +35,10 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             Some(Role::Viewer)
         }
         ("support-bundle", _) => Some(Role::Admin),
+        ("mesh-services/{name}/explain", _) => Some(Role::Viewer),
+        (path, "mesh-services") if path.ends_with("/drain") || path.ends_with("/enable") => {
+            Some(Role::Operator)
+        }
         _ if is_read => Some(Role::Viewer),
         ("apply" | "rollback", _) | (_, "unconfirmed") => Some(Role::Editor),
         (path, "pools") if path.contains("/{member}/") => Some(Role::Operator),

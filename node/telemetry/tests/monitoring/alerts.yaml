@@ -448,6 +448,33 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="BallastMemberFailsRequests", alertstate="firing", severity="warning", job="lb", cluster="a", pool="web", member="m1"}', value: 1 }
 
+  - name: service mesh
+    interval: 15s
+    input_series:
+      - { series: 'ballast_mesh_calls_total{job="lb", cluster="a", instance="a1", service="orders", caller="web"}', values: "0+100x60" }
+      - { series: 'ballast_mesh_errors_total{job="lb", cluster="a", instance="a1", service="orders", caller="web"}', values: "0+20x60" }
+      - { series: 'ballast_mesh_calls_total{job="lb", cluster="a", instance="a1", service="web", caller="ingress"}', values: "0+100x60" }
+      - { series: 'ballast_mesh_errors_total{job="lb", cluster="a", instance="a1", service="web", caller="ingress"}', values: "0+5x60" }
+      - { series: 'ballast_mesh_denied_total{job="lb", cluster="a", instance="a1", service="web", caller="ingress"}', values: "0+5x60" }
+      - { series: 'ballast_mesh_denied_total{job="lb", cluster="a", instance="a1", service="db", caller="web"}', values: "0+5x60" }
+      - { series: 'ballast_mesh_workloads{job="lb", cluster="a", instance="a1", service="web", state="healthy"}', values: "2x60" }
+      - { series: 'ballast_mesh_workloads{job="lb", cluster="a", instance="a1", service="db", state="healthy"}', values: "1x60" }
+      - { series: 'ballast_mesh_sidecars_connected{job="lb", cluster="a", instance="a1", service="web"}', values: "1x60" }
+      - { series: 'ballast_mesh_sidecars_connected{job="lb", cluster="a", instance="a2", service="web"}', values: "1x60" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="BallastMeshCallsFailing", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastMeshCallsFailing", alertstate="firing", severity="critical", job="lb", cluster="a", service="orders", caller="web"}', value: 1 }
+      - expr: 'ALERTS{alertname="BallastMeshCallsDenied", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastMeshCallsDenied", alertstate="firing", severity="warning", job="lb", cluster="a", service="db", caller="web"}', value: 1 }
+      - expr: 'ALERTS{alertname="BallastMeshSidecarsDisconnected", alertstate="firing"}'
+        eval_time: 12m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="BallastMeshSidecarsDisconnected", alertstate="firing", severity="warning", job="lb", cluster="a", service="db"}', value: 1 }
+
   - name: BGP and global load balancing
     interval: 15s
     input_series:

@@ -75,6 +75,10 @@ pub(crate) fn pack(programs: &[PathBuf; 2], folder: &Path, packing: Packing) -> 
             "usr/lib/systemd/system/ballast.service".into(),
         ),
         (packaging.join("systemd/ballast.socket"), "usr/lib/systemd/system/ballast.socket".into()),
+        (
+            packaging.join("systemd/ballast-sidecar@.service"),
+            "usr/lib/systemd/system/ballast-sidecar@.service".into(),
+        ),
         (workspace::root().join("LICENSE"), document.join("copyright")),
         (example.clone(), document.join("node.example.toml")),
         // Installing needs it, and slim systems leave documents out (Debian Policy §12.3).

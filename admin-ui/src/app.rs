@@ -221,6 +221,7 @@ fn Navigation() -> impl IntoView {
             <p class="nav-head">{either("Traffic", "流量")}</p>
             {link("/sites".to_owned(), Symbol::Language, either("Sites", "站点"))}
             {all(&traffic)}
+            {link("/mesh".to_owned(), Symbol::Mesh, either("Service mesh", "服务网格"))}
             {link("/map".to_owned(), Symbol::Map, either("Map", "拓扑图"))}
             <p class="nav-head">{either("Cluster", "集群")}</p>
             {link("/ha".to_owned(), Symbol::HighAvailability, t.ha.title)}

@@ -96,6 +96,8 @@ struct Subject {
 enum Origin {
     /// What the user fills in from the beginning.
     Blank,
+    /// The same, without the entries that a new resource usually starts with.
+    Empty,
     /// The same, with a name and the labels of the resource that will refer to it.
     Related {
         name: String,
@@ -149,6 +151,11 @@ impl Editor {
     /// Makes a new resource.
     pub(crate) fn create(self, kind: Kind) {
         self.open(kind, kind::new_text(kind), Origin::Blank);
+    }
+
+    /// Creates a resource with an empty spec, such as a pool without members.
+    pub(crate) fn create_empty(self, kind: Kind) {
+        self.open(kind, kind::new_text(kind), Origin::Empty);
     }
 
     /// Changes a resource.
@@ -208,6 +215,9 @@ impl Editor {
                     groups.map(|group| group.spec.virtual_router_id).collect::<Vec<_>>()
                 });
                 (self.labeled(kind, begun(kind, &taken), Value::Null), None)
+            }
+            Origin::Empty => {
+                (self.labeled(kind, json!({ "name": "", "spec": {} }), Value::Null), None)
             }
             Origin::Related { name, labels } => {
                 let mut document = begun(kind, &[]);

@@ -408,7 +408,7 @@ async fn list<T: DeserializeOwned>(client: &Client, kind: Kind) -> Result<Vec<T>
 }
 
 /// A connection that was cut without a word never answers: its call is given up after a while.
-async fn within<T>(
+pub(crate) async fn within<T>(
     ms: u32,
     call: impl Future<Output = Result<T, ClientError>>,
 ) -> Result<T, Problem> {

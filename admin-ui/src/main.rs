@@ -29,6 +29,7 @@ mod kind;
 mod list;
 mod map;
 mod measured;
+mod mesh;
 mod note;
 mod outlook;
 mod packets;

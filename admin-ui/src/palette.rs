@@ -155,6 +155,10 @@ fn tasks(path: &str) -> &'static str {
             "Global server load balancing (GSLB)\nDrain a data center",
             "全局负载均衡（GSLB）\n排空数据中心",
         ),
+        "/mesh" => either(
+            "Sidecars, workloads and mutual TLS (mTLS)\nAllow a denied call\nCreate an enrollment token",
+            "Sidecar（边车）、工作负载和双向 TLS（mTLS）\n允许被拒绝的调用\n创建注册令牌",
+        ),
         "/new-site" => either(
             "Add a domain\nSet up HTTPS with Let's Encrypt (ACME)",
             "添加域名\n使用 Let's Encrypt（ACME）启用 HTTPS",

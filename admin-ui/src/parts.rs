@@ -14,9 +14,9 @@ use crate::editor::{Form, Opened};
 use crate::i18n::{self, texts, words};
 use crate::live::Live;
 use crate::pages::{
-    Account, Audit, Change, Changes, Enrol, Finding, GlobalDns, HighAvailability, Map, NewSite,
-    Nodes, Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Security, Settings,
-    Sites, Tokens, User, Users, VirtualServer, VirtualServers,
+    Account, Audit, Change, Changes, Enrol, Finding, GlobalDns, HighAvailability, Map, Mesh,
+    NewSite, Nodes, Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Security,
+    Settings, Sites, Tokens, User, Users, VirtualServer, VirtualServers,
 };
 
 words! {
@@ -32,6 +32,7 @@ words! {
 #[derive(Clone)]
 pub(crate) enum Piece {
     Cluster(ClusterPage),
+    Mesh,
     Tool(Tool),
     Traffic(TrafficPage),
 }
@@ -102,6 +103,12 @@ fn cluster(page: ClusterPage) -> Drawn {
     })
 }
 
+/// Most clusters have no mesh, so this part is fetched only when its page is opened.
+#[wasm_split(mesh, fallible, preload(fetch_mesh))]
+fn mesh() -> Drawn {
+    Ok(view! { <Mesh /> }.into_any())
+}
+
 #[wasm_split(tools, fallible, preload(fetch_tools))]
 fn tools(tool: Tool) -> Drawn {
     Ok(match tool {
@@ -143,6 +150,7 @@ impl Piece {
     async fn fetch(self) -> Result<(), SplitLoaderError> {
         match self {
             Self::Cluster(_) => fetch_cluster().await,
+            Self::Mesh => fetch_mesh().await,
             Self::Tool(_) => fetch_tools().await,
             Self::Traffic(_) => fetch_traffic().await,
         }
@@ -152,6 +160,7 @@ impl Piece {
     fn draw(self) -> Option<AnyView> {
         let drawn = match self {
             Self::Cluster(page) => cluster(page).now_or_never(),
+            Self::Mesh => mesh().now_or_never(),
             Self::Tool(tool) => tools(tool).now_or_never(),
             Self::Traffic(page) => traffic(page).now_or_never(),
         };

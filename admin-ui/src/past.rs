@@ -341,6 +341,15 @@ fn deed(action: &str, subject: &str) -> String {
         "create_replacement_token" => {
             return say!("Created a token to replace {subject}", "创建了用于替换 {subject} 的令牌");
         }
+        "create_mesh_token" => {
+            return say!("Created enrollment token {subject}", "创建了注册令牌 {subject}");
+        }
+        "delete_mesh_token" => {
+            return say!("Deleted enrollment token {subject}", "删除了注册令牌 {subject}");
+        }
+        "drain_workload" => return say!("Drained workload {subject}", "排空了工作负载 {subject}"),
+        "enable_workload" => return say!("Enabled workload {subject}", "启用了工作负载 {subject}"),
+        "revoke_workload" => return say!("Revoked workload {subject}", "吊销了工作负载 {subject}"),
         "purge_cache" => return say!("Purged the cache: {subject}", "清除了缓存：{subject}"),
         "ban" => return say!("Banned a client: {subject}", "封禁了客户端：{subject}"),
         "unban" => return say!("Lifted a ban: {subject}", "解除了封禁：{subject}"),

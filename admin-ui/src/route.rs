@@ -99,6 +99,7 @@ fn page_at(path: &str) -> AnyView {
         ["ha"] => Piece::Cluster(ClusterPage::HighAvailability),
         ["map"] => Piece::Cluster(ClusterPage::Map),
         ["measurements"] => Piece::Cluster(ClusterPage::Numbers),
+        ["mesh"] => Piece::Mesh,
         ["new-site"] => Piece::Traffic(TrafficPage::NewSite),
         ["nodes"] => Piece::Cluster(ClusterPage::Nodes),
         ["pools"] => Piece::Traffic(TrafficPage::Pools),

@@ -193,6 +193,7 @@ impl<'a> Reports<'a> {
                 spec: spec.clone(),
                 name,
                 is_resolved: false,
+                is_workload: false,
             }
         };
         let mut rows: Vec<_> = spec.members.iter().map(row).collect();
@@ -230,8 +231,10 @@ pub(crate) struct MemberRow {
     pub(crate) condition: Condition,
     /// Nodes that do not yet act on the wished state.
     pub(crate) lagging: Vec<String>,
-    /// Whether it is an address of a host name: the operator's wish is that of the name.
+    /// Whether it is an address of a host name or a workload, whose state cannot be set in the pool.
     pub(crate) is_resolved: bool,
+    /// Whether it is a workload of a mesh service.
+    pub(crate) is_workload: bool,
 }
 
 /// A member as one node sees it.
@@ -277,17 +280,23 @@ impl MemberRow {
     }
 }
 
-/// The row of an address of a host name; none where there is no such name.
+/// The row of a member that the pool does not declare: an address of a host name, or a workload of a mesh service.
 fn resolved(spec: &PoolView, name: &str, seen: Vec<Seen>) -> Option<MemberRow> {
     let status = &seen.first()?.status;
     let address = status.address.parse().ok()?;
-    let dns = spec.dns_members.iter().find(|dns| dns.member_name(address) == name)?;
+    // A scoped account may see the pool without its service, so the pool alone must decide.
+    let is_workload = spec.members.is_empty() && spec.dns_members.is_empty();
+    let member = MemberSpec::new(address);
+    let weight = match is_workload {
+        true => member.weight,
+        false => spec.dns_members.iter().find(|dns| dns.member_name(address) == name)?.weight,
+    };
     let spec = MemberSpec {
         name: Some(name.to_owned()),
-        weight: dns.weight,
+        weight,
         // What its name says, or that it is leaving.
         admin_state: status.admin_state,
-        ..MemberSpec::new(address)
+        ..member
     };
     Some(MemberRow {
         condition: condition(&spec, &seen),
@@ -296,6 +305,7 @@ fn resolved(spec: &PoolView, name: &str, seen: Vec<Seen>) -> Option<MemberRow> {
         name: name.to_owned(),
         spec,
         is_resolved: true,
+        is_workload,
     })
 }
 

@@ -4,6 +4,7 @@
 
 mod accounts;
 mod members;
+mod mesh;
 mod nodes;
 mod several;
 mod whole;

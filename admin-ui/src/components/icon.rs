@@ -29,6 +29,7 @@ pub(crate) enum Symbol {
     Leader,
     Map,
     Measurements,
+    Mesh,
     Monitors,
     Move,
     Nodes,
@@ -74,6 +75,9 @@ impl Symbol {
             Self::CredentialSets => "M3 7h10v7H3ZM5 7V5a3 3 0 0 1 6 0v2M8 9.5v2",
             Self::JwtProviders => "M2 6V3.5h12V6a2 2 0 0 0 0 4v2.5H2V10a2 2 0 0 0 0-4M8 6v4",
             Self::Measurements => "M2 2v12h12M4.5 10.5 7 7l2.25 2L13.5 4",
+            Self::Mesh => {
+                "M6.25 1.75h3.5v3.5h-3.5ZM1.5 10.5H5V14H1.5ZM11 10.5h3.5V14H11ZM6.75 5.25l-3 5.25M9.25 5.25l3 5.25M5 12.25h6"
+            }
             Self::Monitors => "M1.5 8.5h3l1.75-5 3 9 1.75-4h3.5",
             Self::Policies => "M2.5 2.5h4v4h-4ZM9.5 9.5h4v4h-4ZM4.5 6.5v5h5M6.5 4.5h7",
             Self::Security => {
@@ -164,7 +168,8 @@ pub(crate) fn symbol_of(kind: Kind) -> Symbol {
         Kind::Pool => Symbol::Pools,
         Kind::Region => Symbol::Regions,
         Kind::Script => Symbol::Scripts,
-        Kind::BgpPeer | Kind::Mesh | Kind::MeshService => Symbol::Map,
+        Kind::BgpPeer => Symbol::Map,
+        Kind::Mesh | Kind::MeshService => Symbol::Mesh,
         Kind::DnsZone | Kind::GlobalName => Symbol::Language,
         Kind::GlobalSite => Symbol::Regions,
         Kind::WafRuleSet => Symbol::Firewall,

@@ -97,6 +97,8 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
     };
     let entries = match kind {
         Kind::CredentialSet => Some(entries::credentials(document_in(read))),
+        Kind::Mesh => Some(mesh_link("")),
+        Kind::MeshService => Some(mesh_link(&name)),
         Kind::Monitor => Some(entries::checked_members(name.clone())),
         Kind::WafRuleSet => Some(waf_rule_set::card(name.clone(), document_in(read))),
         Kind::Script => Some(script::cards(name.clone(), document_in(read))),
@@ -110,6 +112,8 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
             | Kind::GlobalName
             | Kind::GlobalSite
             | Kind::JwtProvider
+            | Kind::Mesh
+            | Kind::MeshService
             | Kind::Region
             | Kind::Script
             | Kind::TrafficGroup
@@ -127,6 +131,15 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
             {entries}
         </ObjectTabs>
     }
+}
+
+/// Links to the Service mesh page, focused on `service` unless that is empty.
+pub(super) fn mesh_link(service: &str) -> AnyView {
+    let href =
+        if service.is_empty() { "/mesh".to_owned() } else { format!("/mesh?service={service}") };
+    let text =
+        either("View workloads and calls in the service mesh", "在服务网格中查看工作负载和调用");
+    view! { <p><a href=href>{text}</a></p> }.into_any()
 }
 
 /// The status problems that are about this resource.

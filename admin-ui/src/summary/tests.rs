@@ -214,6 +214,14 @@ fn one_dead_member_of_thousands_still_shows() {
 }
 
 #[test]
+fn workloads_are_the_members_of_a_pool_that_declares_none() {
+    let status = status(&[("a", vec![member("web-1", Health::Unmonitored)])]);
+    let rows = Reports::new(Some(&status)).members("web", &pool(&[]));
+    let rows: Vec<_> = rows.iter().map(|it| (&*it.name, it.condition, it.is_workload)).collect();
+    assert_eq!(rows, [("web-1", Condition::Up, true)]);
+}
+
+#[test]
 fn addresses_of_a_host_name_have_rows_of_their_own() {
     let mut spec = pool(&[AdminState::Enabled]);
     spec.dns_members.push(ballast_model::DnsMember::new("app.test", 8080));

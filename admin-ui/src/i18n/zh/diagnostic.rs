@@ -7,6 +7,7 @@ mod check;
 mod ha;
 mod identity;
 mod issuance;
+mod mesh;
 mod packets;
 mod routing;
 mod transition;
@@ -57,6 +58,7 @@ fn sentence(diagnostic: &Diagnostic) -> Option<String> {
         .or_else(|| identity::problem(&diagnostic.read()?))
         .or_else(|| by(diagnostic, audit::problem))
         .or_else(|| by(diagnostic, adaptive::problem))
+        .or_else(|| by(diagnostic, mesh::problem))
         .or_else(|| by(diagnostic, routing::problem))
         .or_else(|| Some(check::failure(&diagnostic.read()?, diagnostic.request())))
         .or_else(|| by(diagnostic, check::member))

@@ -43,7 +43,9 @@ pub(super) fn checked_members(monitor: String) -> AnyView {
         let (reports, mut rows) = (Reports::new(status.as_ref()), Vec::new());
         let pools = declared.iter().flat_map(|declared| &declared.pools);
         for pool in pools.filter(|pool| pool.spec.monitors.contains(&monitor)) {
-            for member in reports.members(&pool.name, &pool.spec) {
+            // Sidecars check workloads, and the nodes do not have those results.
+            let members = reports.members(&pool.name, &pool.spec);
+            for member in members.into_iter().filter(|it| !it.is_workload) {
                 let took_us = member.seen.iter().filter_map(|it| it.status.last_probe_us).max();
                 let took = took_us.map_or_else(|| "–".to_owned(), format::duration);
                 let cells = vec![

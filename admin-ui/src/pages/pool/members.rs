@@ -16,6 +16,7 @@ use crate::i18n::{texts, words};
 use crate::list::{Cell, Row};
 use crate::live::Live;
 use crate::pages::member::{ActionButtons, Actions, MemberDialog, down_reason, note};
+use crate::pages::object::mesh_link;
 use crate::rates::{Meter, Subject};
 use crate::session::Session;
 use crate::summary::{Condition, MemberRow};
@@ -33,6 +34,9 @@ words! {
         from_dns: "Members discovered through DNS have no buttons because they share the state and weight of their DNS entry. Edit the pool to change the entry.", "通过 DNS 发现的成员沿用其 DNS 条目的状态和权重，因此没有单独的操作按钮。如需更改，请编辑服务器池中的该条目。";
         named: "Members discovered through DNS cannot be edited individually", "通过 DNS 发现的成员无法单独编辑";
         named_hint: "Edit the pool to change the DNS entry.", "如需更改 DNS 条目，请编辑服务器池。";
+        no_workloads: "No healthy workloads", "没有健康的工作负载";
+        no_workloads_hint: "A workload joins this pool while its sidecar is running and its application is healthy.", "Sidecar 正在运行且应用健康时，工作负载会加入此服务器池。";
+        of_mesh: "The members of this pool are the healthy workloads of a mesh service.", "此服务器池的成员是网格服务的健康工作负载。";
         remove: "Remove…", "移除…";
         weight: "Weight…", "权重…";
     }
@@ -53,24 +57,40 @@ pub(super) fn Members(
     let has_resolved = Memo::new(move |_| rows.with(|rows| rows.iter().any(|it| it.is_resolved)));
     let (pool, session) = (name.clone(), Session::here());
     let is_own = is_in_scope(name.clone());
+    let service = mesh_service(name.clone(), rows);
+    let is_mesh = move || service.with(Option::is_some);
+    let mesh_note = move || {
+        let link = mesh_link(&service.get()?);
+        Some(
+            view! { <div class="small members-note"><p class="quiet">{words.of_mesh}</p>{link}</div> },
+        )
+    };
     let list = move || {
+        if is_empty.get() && is_mesh() {
+            return view! { <Empty symbol=Symbol::Mesh title=words.no_workloads hint=words.no_workloads_hint /> }
+                .into_any();
+        }
         if is_empty.get() {
             return view! { <Empty symbol=Symbol::Pools title=t.no_members hint=t.no_members_hint /> }
                 .into_any();
         }
-        let bulk =
-            if is_own.get() { bulk_actions(rows, actions, weighed, removed) } else { Vec::new() };
+        let bulk = if is_own.get() && !is_mesh() {
+            bulk_actions(rows, actions, weighed, removed)
+        } else {
+            Vec::new()
+        };
         view! { <MemberList pool=pool.clone() rows actions opened bulk /> }.into_any()
     };
     view! {
         <div class="card-head">
             <h2 id="members-head">{t.members}</h2>
-            <Show when=move || is_own.get() && editor.may_write(Kind::Pool)>
+            <Show when=move || is_own.get() && !is_mesh() && editor.may_write(Kind::Pool)>
                 <Button symbol=Symbol::Add text=words.add press=move || adding.set(true) />
             </Show>
         </div>
         {list}
-        <Show when=move || has_resolved.get() && session.may(Role::Operator)>
+        {mesh_note}
+        <Show when=move || has_resolved.get() && !is_mesh() && session.may(Role::Operator)>
             <p class="quiet small members-note">{words.from_dns}</p>
         </Show>
         <MemberDialog rows member=opened />
@@ -78,6 +98,19 @@ pub(super) fn Members(
         <WeightDialog pool=name.clone() members=weighed />
         <RemoveDialog pool=name members=removed />
     }
+}
+
+/// The mesh service whose workloads are the pool's members. Its name is empty if the account cannot see it.
+fn mesh_service(pool: String, rows: Memo<Vec<MemberRow>>) -> Memo<Option<String>> {
+    let live = Live::here();
+    Memo::new(move |_| {
+        let users = live.index.with(|index| index.used_by(Kind::Pool, &pool));
+        let service = users.into_iter().find(|it| it.kind == Kind::MeshService).map(|it| it.name);
+        let is_scoped = !live.scope.read().is_unlimited();
+        service.or_else(|| {
+            (is_scoped && rows.read().iter().any(|it| it.is_workload)).then(String::new)
+        })
+    })
 }
 
 /// Whether the pool is in the account's scope. A scoped account can see a shared pool but not change its members.

@@ -1,0 +1,174 @@
+//! The tables of services and of their workloads.
+
+use ballast_model::mesh::{MeshServiceStatus, WorkloadState, WorkloadStatus};
+use ballast_model::{Kind, MeshAuthorization, Role};
+use leptos::prelude::*;
+use leptos::task::spawn_local;
+
+use super::dialogs::{Confirmed, Task};
+use super::{Listing, Page, cell, expiry};
+use crate::components::{Badge, Button, Symbol, Tone};
+use crate::i18n::{either, say, texts};
+use crate::kind;
+
+pub(super) fn services(page: Page) -> AnyView {
+    let services = Memo::new(move |_| {
+        let status = page.status.read();
+        status.services.iter().filter(|it| page.shows(&it.name)).cloned().collect::<Vec<_>>()
+    });
+    let row = move |service: Memo<MeshServiceStatus>| {
+        let MeshServiceStatus { name, spiffe_id, .. } = service.get_untracked();
+        let (href, label) =
+            (kind::path(Kind::MeshService, &name), say!("Edit {name}", "编辑 {name}"));
+        let edit = move || page.editor.edit(Kind::MeshService, &service.get_untracked().name);
+        let authorization = |it: &MeshServiceStatus| {
+            Some(match it.authorization {
+                MeshAuthorization::Enforce => say!("Enforce", "强制执行"),
+                MeshAuthorization::LogOnly => say!("Log only", "仅记录"),
+            })
+        };
+        view! {
+            <tr>
+                <th scope="row"><a class="row-name" href=href>{name}</a></th>
+                <td><code>{spiffe_id}</code></td>
+                {cell(service, "", |it| Some(it.protocol.as_str().to_uppercase()))}
+                {cell(service, "", authorization)}
+                {cell(service, "number", |it| Some(format!("{} / {}", it.healthy_count, it.running_count)))}
+                <td class="actions">
+                    <Show when=move || page.may(Role::Editor, &service.get().name)>
+                        <Button text=texts().edit label=label.clone() press=edit />
+                    </Show>
+                </td>
+            </tr>
+        }
+        .into_any()
+    };
+    let listing = Listing {
+        caption: kind::many(Kind::MeshService),
+        heads: vec![
+            (either("Service", "服务"), ""),
+            (either("Identity", "身份"), ""),
+            (either("Protocol", "协议"), ""),
+            (either("Authorization", "授权"), ""),
+            (either("Healthy / running", "健康 / 运行中"), "number"),
+            ("", ""),
+        ],
+        empty: either("No services match the selection", "没有符合所选条件的服务"),
+    };
+    listing.draw(services, |it| it.name.clone(), row)
+}
+
+pub(super) fn section(page: Page) -> AnyView {
+    let workloads = Memo::new(move |_| {
+        let status = page.status.read();
+        let mut workloads: Vec<_> =
+            status.workloads.iter().filter(|it| page.shows(&it.service)).cloned().collect();
+        // A long list is cut off, and must still show its problems.
+        workloads.sort_by_key(|it| (!it.state.is_running(), reason(it).is_empty() && !it.drained));
+        workloads
+    });
+    let t = texts();
+    let listing = Listing {
+        caption: either("Workloads and their sidecars", "工作负载及其 Sidecar"),
+        heads: vec![
+            (either("Workload", "工作负载"), ""),
+            (t.state, ""),
+            (t.pool, ""),
+            (either("Address", "地址"), ""),
+            (either("Node", "节点"), ""),
+            (either("Certificate expires", "证书到期"), ""),
+            ("", ""),
+        ],
+        empty: either(
+            "No workloads. Create an enrollment token, and start a sidecar with it.",
+            "没有工作负载。请创建注册令牌，并用它启动 Sidecar。",
+        ),
+    };
+    listing.draw(workloads, |it| format!("{} {}", it.service, it.name), move |it| row(page, it))
+}
+
+fn row(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
+    let WorkloadStatus { service, name, .. } = workload.get_untracked();
+    let state = move || {
+        let WorkloadStatus { state, drained, .. } = workload.get();
+        let (symbol, tone, text) = match state {
+            WorkloadState::Healthy => (Symbol::Up, Tone::Good, either("Healthy", "健康")),
+            WorkloadState::Unhealthy => (Symbol::Down, Tone::Bad, either("Unhealthy", "不健康")),
+            WorkloadState::Offline => (Symbol::Offline, Tone::Neutral, either("Offline", "离线")),
+            WorkloadState::Revoked => {
+                (Symbol::Disabled, Tone::Neutral, either("Revoked", "已吊销"))
+            }
+        };
+        let drained = (drained && state != WorkloadState::Revoked).then(|| {
+            view! { <Badge tone=Tone::Accent symbol=Symbol::Draining text=either("Drained", "已排空") /> }
+        });
+        view! { <Badge tone symbol text /> {drained} }
+    };
+    view! {
+        <tr>
+            <th scope="row"><span class="quiet">{service} " / "</span><span class="row-name">{name}</span></th>
+            <td><div class="badges">{state}</div><p class="reason">{move || workload.with(reason)}</p></td>
+            {cell(workload, "", |it| it.pool.clone())}
+            {cell(workload, "nowrap", |it| it.address.map(|it| it.to_string()))}
+            {cell(workload, "", |it| it.node.clone())}
+            {cell(workload, "nowrap", move |it| Some(expiry(page, it.certificate_expires_at_ms?)))}
+            <td class="actions">{buttons(page, workload)}</td>
+        </tr>
+    }
+    .into_any()
+}
+
+fn reason(workload: &WorkloadStatus) -> String {
+    let disconnected = (workload.state.is_running() && workload.node.is_none())
+        .then(|| say!("Not connected to the cluster", "未连接到集群"));
+    let reasons = [disconnected, workload.health_reason.clone(), workload.error.clone()];
+    reasons.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+fn buttons(page: Page, workload: Memo<WorkloadStatus>) -> AnyView {
+    let may = move |role| {
+        workload.with(|it| it.state != WorkloadState::Revoked && page.may(role, &it.service))
+    };
+    let label = move |text: &str| {
+        workload.with_untracked(|it| format!("{text} {}/{}", it.service, it.name))
+    };
+    let busy = RwSignal::new(false);
+    let set_drained = move |drained: bool| {
+        let WorkloadStatus { service, name, .. } = workload.get_untracked();
+        busy.set(true);
+        spawn_local(async move {
+            match page.writer.set_drained(service.clone(), name.clone(), drained, false).await {
+                Err(problem) if drained && problem.code == "not_able" => {
+                    page.open(Task::Confirm(Confirmed::DrainLast, service, name));
+                }
+                Err(problem) if problem.status != 401 => {
+                    page.writer.workload_unchanged(&name, &problem);
+                }
+                _ => {}
+            }
+            busy.try_set(false);
+        });
+    };
+    // A workload without a pool receives no calls, so there is nothing to drain.
+    let is_drained = Memo::new(move |_| {
+        let (drained, has_pool) = workload.with(|it| (it.drained, it.pool.is_some()));
+        (may(Role::Operator) && (drained || has_pool)).then_some(drained)
+    });
+    let drain = move || {
+        let drained = is_drained.get()?;
+        let text = if drained { texts().enable } else { either("Drain", "排空") };
+        Some(view! { <Button text label=label(text) busy press=move || set_drained(!drained) /> })
+    };
+    let revoke = move || {
+        let WorkloadStatus { service, name, .. } = workload.get_untracked();
+        page.open(Task::Confirm(Confirmed::Revoke, service, name));
+    };
+    let text = either("Revoke", "吊销");
+    view! {
+        <div class="button-row tight">
+            {drain}
+            <Show when=move || may(Role::Editor)><Button text label=label(text) press=revoke /></Show>
+        </div>
+    }
+    .into_any()
+}

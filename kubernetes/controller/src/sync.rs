@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, bail};
-use ballast_client::{ApplyOptions, ClientError};
+use ballast_client::{ApplyOptions, Client, ClientError};
 use ballast_kubernetes::{
     CONTROLLER, Cluster, Id, Memory, Output, Rejections, Settings, class_events, translate,
 };
 use ballast_model::resource::Labels;
-use ballast_model::{CertificateSpec, PoolSpec, VirtualServerSpec};
+use ballast_model::{CertificateSpec, MeshServiceSpec, PoolSpec, VirtualServerSpec};
 use serde_json::Value;
 
 use crate::nodes::Nodes;
@@ -32,6 +32,8 @@ pub(crate) struct Ballast {
     orphans: Vec<String>,
     /// Changes up to this index are the controller's own, or have been overwritten.
     known_index: u64,
+    /// The index at which the mesh services were read.
+    mesh_index: Option<u64>,
     is_loaded: bool,
     may_reassign: bool,
 }
@@ -46,6 +48,7 @@ impl Ballast {
             applied: None,
             orphans: Vec::new(),
             known_index: 0,
+            mesh_index: None,
             is_loaded: false,
             may_reassign: options.reassign_addresses,
         })
@@ -54,6 +57,7 @@ impl Ballast {
     /// Has the next sync send everything.
     pub(crate) fn forget(&mut self) {
         (self.applied, self.memory.rejections) = (None, Rejections::default());
+        self.mesh_index = None;
     }
 
     /// Returns what to tell Kubernetes, now that Ballast has the configuration.
@@ -61,6 +65,10 @@ impl Ballast {
         if !self.is_loaded {
             self.load().await?;
             self.is_loaded = true;
+        }
+        if self.mesh_index != Some(observed.index) {
+            self.load_mesh_services().await?;
+            self.mesh_index = Some(observed.index);
         }
         self.memory.problems = observed.problems;
         if observed.index > self.known_index {
@@ -131,6 +139,17 @@ impl Ballast {
             .filter(|it| is_own(&it.labels))
             .map(|it| (it.name, it.spec.chain_pem))
             .collect();
+        Ok(())
+    }
+
+    async fn load_mesh_services(&mut self) -> Result<()> {
+        let list = async |client: &Client| match client.list_all::<MeshServiceSpec>().await {
+            // The node's version has no mesh.
+            Err(error) if error.status() == Some(404) => Ok(Vec::new()),
+            result => result,
+        };
+        let services = self.nodes.call(list).await?;
+        self.memory.mesh_services = services.into_iter().map(|it| (it.name, it.spec)).collect();
         Ok(())
     }
 

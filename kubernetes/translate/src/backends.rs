@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use serde_json::{Value, json};
 
 use crate::cluster::{Object, items};
+use crate::mesh::Meshed;
 use crate::objects::{Empty, Endpoint, Port, Service, Slice};
 use crate::{Cluster, Context, Fault, Id, List, addresses};
 
@@ -25,6 +26,8 @@ type Members = BTreeMap<SocketAddr, u32>;
 pub(crate) struct Backend<'a> {
     pub(crate) service: &'a Object<Service>,
     pub(crate) port: &'a Port,
+    /// Replaces the Service's endpoints.
+    pub(crate) mesh: Option<Meshed<'a>>,
 }
 
 pub(crate) fn slices_by_service(cluster: &Cluster) -> SlicesByService<'_> {
@@ -55,12 +58,13 @@ impl<'a> Context<'a> {
             .iter()
             .find(|it| is_wanted(it))
             .ok_or_else(|| fault("has no such port for this protocol"))?;
-        if self.settings.uses_node_ports && port.node_port.is_none() {
+        let mesh = self.meshed(service, port)?;
+        if self.settings.uses_node_ports && port.node_port.is_none() && mesh.is_none() {
             return Err(fault(
                 "has no node port; use the type NodePort, or LoadBalancer with allocateLoadBalancerNodePorts",
             ));
         }
-        Ok(Backend { service, port })
+        Ok(Backend { service, port, mesh })
     }
 
     /// Adds a pool with the settings in `spec`. Users with other settings must pass another `variant`.
@@ -70,6 +74,9 @@ impl<'a> Context<'a> {
         variant: &str,
         mut spec: Value,
     ) -> Result<String, Fault> {
+        if let Some(mesh) = backend.mesh {
+            return self.mesh_pool(&backend.service.id, mesh, &spec);
+        }
         let (id, part) = (&backend.service.id, format!("{}-{variant}", backend.port.port));
         let key = (List::Pools, self.name(id, &part));
         if self.out.resources.contains_key(&key) {
@@ -96,10 +103,10 @@ impl<'a> Context<'a> {
         self.put(List::Pools, id, &part, spec).map_err(|why| Fault("UnsupportedValue", why))
     }
 
-    /// Whether a pool in the output can take new connections.
+    /// Whether a pool can take new connections. That of a mesh service is not in the output, and is assumed to.
     pub(crate) fn has_members(&self, pool: &str) -> bool {
         let pool = self.out.resources.get(&(List::Pools, pool.to_owned()));
-        pool.is_some_and(|it| items(&it.spec["members"]).any(|member| member["weight"] != 0))
+        pool.is_none_or(|it| items(&it.spec["members"]).any(|member| member["weight"] != 0))
     }
 
     /// Layer 4 has no splits, so one pool has the members of all backends, with weights that give each its share.
@@ -108,6 +115,15 @@ impl<'a> Context<'a> {
         source: &Id,
         backends: &[(Backend<'_>, u32)],
     ) -> Result<String, Fault> {
+        let backends: Vec<_> =
+            backends.iter().filter(|it| it.0.mesh.is_none() || it.1 > 0).collect();
+        if let Some((backend, _)) = backends.iter().find(|it| it.0.mesh.is_some()) {
+            if backends.iter().filter(|it| it.1 > 0).count() > 1 {
+                let why = "at layer 4, a mesh service must be the route's only backend";
+                return Err(Fault("UnsupportedValue", why.into()));
+            }
+            return self.pool(*backend, "", Value::Null);
+        }
         let mut shares = BTreeMap::<SocketAddr, f64>::new();
         for (backend, share) in backends {
             let members = self.members(*backend);
@@ -130,7 +146,7 @@ impl<'a> Context<'a> {
         .map_err(|why| Fault("UnsupportedValue", why))
     }
 
-    fn members(&self, Backend { service, port }: Backend<'_>) -> Members {
+    fn members(&self, Backend { service, port, .. }: Backend<'_>) -> Members {
         let slices = self
             .slices
             .get(&(&service.id.namespace[..], &service.id.name[..]))

@@ -16,6 +16,7 @@ mod cluster;
 mod gateway;
 mod hosts;
 mod ingress;
+mod mesh;
 mod objects;
 mod output;
 mod problems;
@@ -27,6 +28,8 @@ mod status;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+
+use ballast_model::MeshServiceSpec;
 
 pub use addresses::parse_range;
 pub use cluster::{Cluster, Id, Kind};
@@ -70,6 +73,8 @@ pub struct Memory {
     pub servers: BTreeMap<String, serde_json::Value>,
     /// The PROXY protocol versions of the pools that Ballast has, for the same reason.
     pub proxy_protocols: BTreeMap<String, String>,
+    /// The mesh services that the controller can see, by name.
+    pub mesh_services: BTreeMap<String, MeshServiceSpec>,
     /// What the nodes report.
     pub problems: Problems,
 }

@@ -202,6 +202,7 @@ fn serve(
         is_nat(cx, service, &name),
         json!({"send_proxy_protocol": proxy_protocol(cx, service, &name)}),
     );
+    backend.check_stream(!is_nat)?;
     if is_nat {
         // The kernel does not see failures.
         pool["outlier_ejection"] = Value::Null;

@@ -43,8 +43,7 @@ class Ballast:
         processes.wait(self._sign_in)
         addresses = [{"address": address} for address in FLOATING_ADDRESSES]
         spec = {"virtual_router_id": 51, "nodes": ["node-1"], "addresses": addresses}
-        (directory / "group.json").write_text(json.dumps({"traffic_groups": [{"name": "kubernetes", "spec": spec}]}))
-        self.ctl("apply", "-f", "group.json")
+        self.apply({"traffic_groups": [{"name": "kubernetes", "spec": spec}]})
         token = self.ctl("token", "create", "kubernetes", "--role=editor", "--scope=ballast.lb/controller=kubernetes")
         self.token_file = directory / "controller.token"
         self.token_file.write_text(token)
@@ -53,6 +52,11 @@ class Ballast:
     def ctl(self, *arguments: str) -> str:
         """Run ballastctl as the administrator."""
         return self._processes.run("ballastctl", *arguments)
+
+    def apply(self, declaration: object) -> None:
+        """Apply a configuration as the administrator."""
+        (self._processes.directory / "declaration.json").write_text(json.dumps(declaration))
+        self.ctl("apply", "-f", "declaration.json")
 
     def start_controller(self, kubeconfig: Path, port: int = METRICS_PORT) -> None:
         """Start a replica of the controller with the scoped token and all floating addresses."""

@@ -74,6 +74,8 @@ STEP = {
     "endpoints": {"of!": REF, "pods!": str},
     "age": REF,
     "rollout": REF,
+    "mesh": str,
+    "ballast": dict,
     "api_server": "stop|start",
     "fault": "frozen_leader|wrong_token|port_in_use|foreign_server|deleted_server|none",
     "certificates": {str: [str]},

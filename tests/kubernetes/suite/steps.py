@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from lab.api import Json
 from lab.certificates import issue
 from lab.wait import Failure, expect
-from suite import faults, status, traffic
+from suite import faults, mesh, status, traffic
 from suite.fixtures import USABLE_PLACEHOLDER
 from suite.load import Load
 from suite.probe import Probe
@@ -132,6 +132,14 @@ class Steps:
         self._faults.close()
         if name != "none":
             self._faults.enter_context(getattr(faults, name)(self._scope.lab))
+
+    def mesh(self, name: str) -> None:
+        """Run a sidecar for the pod of a Deployment until the case ends."""
+        self._cleanup.enter_context(mesh.sidecar(self._scope.lab, self._scope.one(f"Deployment/{name}")))
+
+    def ballast(self, declaration: Json) -> None:
+        """Apply a configuration as Ballast's administrator."""
+        self._scope.lab.ballast.apply(declaration)
 
     def certificates(self, secrets: dict[str, list[str]]) -> None:
         """Create Secrets, each with a certificate for these hosts and its own CA."""

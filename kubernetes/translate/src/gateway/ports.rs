@@ -140,7 +140,9 @@ fn stream_pool<'a>(
         .collect();
     let needs_tls = port.protocol == "tls"
         && backends.iter().any(|it| !backend_tls::policies(cx, it.0).is_empty());
-    let pool = match backends[..] {
+    let mut used = backends.iter().filter(|it| it.1 > 0);
+    let checked = used.try_for_each(|it| it.0.check_stream(port.protocol != "tls_passthrough"));
+    let pool = checked.and_then(|()| match backends[..] {
         [(backend, 1..)] if needs_tls => {
             backend_tls::pool(cx, port.site, backend, "http1", findings)
         }
@@ -149,6 +151,6 @@ fn stream_pool<'a>(
             "with a BackendTLSPolicy, a TLSRoute must have one backend".into(),
         )),
         _ => cx.merged_pool(&route.id, &backends),
-    };
+    });
     pool.map_err(|fault| findings.broken.push((&route.id, 0, fault))).ok()
 }

@@ -64,6 +64,10 @@ fn external(cx: &mut Context<'_>, ingress: &Object<Ingress>, url: &str) -> Resul
             let backend = cx.backend(&Id::new(Kind::Service, namespace, name), |it| {
                 it.port == port && it.protocol == "TCP"
             })?;
+            // No ReferenceGrant covers this annotation, and its requests would have the identity `ingress`.
+            if backend.mesh.is_some() && *namespace != ingress.id.namespace {
+                return Err(invalid("auth-url cannot name a mesh service in another namespace"));
+            }
             cx.pool(backend, "http1", plain)?
         }
         // Verifying the certificate keeps an annotation from reaching the nodes' internal services.

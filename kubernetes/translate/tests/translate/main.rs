@@ -1,5 +1,6 @@
 //! The translation without an API server. `cargo xtask conformance` tests the routing with real traffic.
 
+mod mesh;
 mod mistakes;
 
 use ballast_kubernetes::{
@@ -62,7 +63,10 @@ impl World {
     /// Also checks that Ballast accepts the result.
     fn run(&self) -> Output {
         let output = self.run_unchecked();
-        let (declaration, mut edits) = (output.declaration(&self.settings, None), Vec::new());
+        let (mut declaration, mut edits) = (output.declaration(&self.settings, None), Vec::new());
+        for pool in self.memory.mesh_services.values().flat_map(|it| &it.pools) {
+            declaration["pools"].as_array_mut().unwrap().push(json!({"name": pool, "spec": {}}));
+        }
         for kind in ballast_model::Kind::ALL.iter().copied() {
             for document in declaration[kind.field()].as_array().into_iter().flatten() {
                 let (draft, mut errors) = (

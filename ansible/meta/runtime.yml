@@ -21,6 +21,12 @@ action_groups:
     - global_site
     - identity_provider
     - jwt_provider
+    - mesh
+    - mesh_call_info
+    - mesh_info
+    - mesh_service
+    - mesh_token
+    - mesh_workload
     - monitor
     - node
     - policy

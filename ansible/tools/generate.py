@@ -190,7 +190,7 @@ def kinds_file(kinds: list[Kind], declaration: dict[str, Any]) -> str:
     declared = {kind.plural.replace("-", "_"): kind for kind in kinds}
     declared = {field: kind for field, kind in declared.items() if field in declaration["properties"]}
     plurals = text.python({kind.name: kind.plural for kind in kinds}, used=len("PLURALS = "))
-    names = "".join(f"    {kind.name},\n" for kind in declared.values())
+    names = "".join(f"    {name},\n" for name in sorted(kind.name for kind in declared.values()))
     entries = "".join(
         f'    "{kind.name.replace("_", "-")}": ("{field}", {kind.name}.OPTIONS),\n' for field, kind in declared.items()
     )

@@ -92,7 +92,10 @@ def foreseen(module: AnsibleModule, error: ClientError) -> dict[str, Any]:
     have made it, or deleted it. Every other error is raised."""
     faults = error.facts.get("errors") or []
     is_made_before = error.code in ("not_found", "referenced")
-    is_made_before = is_made_before or (bool(faults) and all(it["code"] == "unknown_reference" for it in faults))
+    missing = [
+        it["code"] == "unknown_reference" or it.get("message_key", {}).get("id") == "mesh.missing" for it in faults
+    ]
+    is_made_before = is_made_before or (bool(missing) and all(missing))
     if not module.check_mode or not is_made_before:
         raise error
     module.warn(f"check mode: this task will succeed only if an earlier task resolves this error: {error}")

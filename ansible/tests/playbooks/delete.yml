@@ -9,6 +9,13 @@
         name: "{{ item }}"
         state: absent
       loop: [site, shop, dns]
+    - name: Delete mesh services
+      ballast.lb.mesh_service:
+        name: "{{ item }}"
+        state: absent
+      loop: [storefront, orders]
+    - name: Delete the mesh
+      ballast.lb.mesh: {name: main, state: absent}
     - name: Delete a global name
       ballast.lb.global_name: {name: www, state: absent}
     - name: Delete a global site
@@ -41,7 +48,7 @@
       ballast.lb.pool:
         name: "{{ item }}"
         state: absent
-      loop: [web, shop, dns]
+      loop: [web, shop, dns, orders]
     - name: Delete monitors
       ballast.lb.monitor:
         name: "{{ item }}"

@@ -128,6 +128,23 @@
       register: ban
       failed_when: ban is failed or ban.changed != item.1
 
+    - name: Explain an allowed and a denied mesh call
+      ballast.lb.mesh_call_info: {service: orders, from: storefront, method: "{{ item.0 }}", path: /orders/1}
+      loop: [[GET, true], [POST, false]]
+      register: call
+      failed_when: call.allowed != item.1 or call.explanation.local_port != 9001
+
+    - name: Create an enrollment token
+      ballast.lb.mesh_token: {service: orders, single_use: true}
+      register: enrollment
+      failed_when: enrollment.secret is not match('blsm_')
+      no_log: true
+
+    - name: Refuse to revoke a workload that does not exist
+      ballast.lb.mesh_workload: {service: orders, name: nobody, state: revoked}
+      register: change
+      failed_when: change.code | default('') != 'not_found'
+
     - name: List connections on all nodes
       ballast.lb.connection_info:
         client: 203.0.113.0/24

@@ -1,5 +1,5 @@
 //! The roles and playbooks of the Ansible collection, as the guide shows them: from nothing to a cluster that serves,
-//! then a deploy and an upgrade that no client notices.
+//! then a deploy and an upgrade that no client notices, and a machine with mesh sidecars.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -29,6 +29,9 @@ const UPDATE: &str = "
     chdir: \"{{ inventory_dir }}\"
   delegate_to: localhost
 ";
+
+/// For the machine with the sidecars.
+const SYSTEMCTL: &str = include_str!("../../../ansible/tests/playbooks/files/systemctl.sh");
 
 /// Three machines with nothing on them, and a host with the inventory, from where playbooks run.
 struct World {
@@ -110,6 +113,13 @@ impl World {
                 "vars": {"shop_address": SHOP, "ballast_rejoin": "{{ lookup('env', 'REJOIN') == 'yes' }}"},
             },
             "app": {"hosts": {"app1": host(21), "app2": host(22)}},
+            "meshed": {
+                "hosts": {"orders1": host(31)},
+                "vars": {
+                    "ballast_package": self.folder.join("ballast.deb"),
+                    "mesh_servers": ([11, 12].map(|last| self.lab.address(last).to_string())),
+                },
+            },
         });
         // JSON is YAML.
         Ok(fs::write(self.folder.join("lab.yml"), lab.to_string())?)
@@ -122,13 +132,18 @@ impl World {
         found.next().with_context(|| format!("no package ends with {ending}"))
     }
 
-    /// Runs a playbook of the collection, and returns what it printed.
+    /// Runs a playbook of the collection or, given a file name, of its tests, and returns what it printed.
     async fn play(&self, playbook: &str, variables: &[(&str, &str)]) -> Result<String> {
         let program = programs::find("ansible-playbook");
         let program = program.context("the Debian package ansible-core has it")?;
         let mut command = self.operator.command(program);
+        if playbook.contains('.') {
+            let tests = self.folder.join("ansible_collections/ballast/lb/tests/playbooks");
+            command.arg(tests.join(playbook));
+        } else {
+            command.arg(format!("ballast.lb.{playbook}"));
+        }
         command
-            .arg(format!("ballast.lb.{playbook}"))
             .arg("--inventory")
             .arg(self.folder.join("hosts.yml"))
             .arg("--inventory")
@@ -207,6 +222,29 @@ async fn deploy_broken(
     Ok(())
 }
 
+/// The `sidecar` role brings up sidecars that pass traffic, changes nothing the second time, and repairs a revoked one.
+async fn mesh(world: &World, ctl: &Ctl, connection: &[(&str, &str)]) -> Result<()> {
+    let host = world.lab.host("orders1", 31)?;
+    let (machine, application) = (Machine::boot(&host, false).await?, Origin::start(&host).await?);
+    let install = "cat >/usr/bin/systemctl <<'END'";
+    machine.run(&format!("{install}\n{SYSTEMCTL}END\nchmod +x /usr/bin/systemctl")).await?;
+    let secret = ctl.run(["token", "create", "mesh", "--role", "editor"]).await?;
+    let variables = [connection, &[("BALLAST_TOKEN", secret.trim())]].concat();
+    let played = async {
+        world.play("sidecar.yml", &variables).await?;
+        let again = world.play("sidecar.yml", &variables).await?;
+        ensure!(again.contains("changed=0 "), "{again}");
+        let output = world.play("sidecar_changes.yml", &variables).await?;
+        ensure!(!output.contains("blsm_"), "a token was printed");
+        anyhow::Ok(())
+    };
+    if let Err(error) = played.await {
+        return Err(error.context(machine.run("tail /run/sidecars/*/log || true").await?));
+    }
+    ensure!(application.request_count().await? >= 3);
+    Ok(())
+}
+
 /// The first node continues alone, and the playbook brings the others back.
 async fn rejoin(world: &World, ctl: &Ctl) -> Result<()> {
     // A machine has a PID namespace of its own.
@@ -265,5 +303,6 @@ async fn playbooks_form_a_cluster_then_deploy_and_upgrade_unnoticed() -> Result<
     deploy_broken(&world, &servers, &deployer).await.context("a broken release")?;
     let report = load.stop().await?;
     ensure!(report.ok > 0 && report.failed_count() == 0, "{report}");
+    mesh(&world, &ctl, &deployer).await.context("the sidecar role")?;
     rejoin(&world, &ctl).await.context("rejoining")
 }

@@ -1,15 +1,6 @@
 ---
 - name: Install the package
-  ansible.builtin.command:
-    argv: [sh, -s, "{{ ballast_node_package }}"]
-    stdin: "{{ lookup('ansible.builtin.file', 'install.sh') }}"
-    # Lets check mode report this task as a change.
-    removes: "{{ ballast_node_package }}"
-  when: ballast_machine.offered != ballast_machine.installed
-  register: ballast_node_installed
-  changed_when: true
-  # Running nodes hand over to the new binary, so install on one node at a time.
-  throttle: 1
+  ansible.builtin.import_tasks: package.yml
 
 - name: Check whether to disable the API on floating addresses
   # An existing node whose node.toml lacks the key may rely on the API there. Older versions don't support the key.

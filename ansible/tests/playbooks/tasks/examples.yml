@@ -33,6 +33,12 @@
 - name: Manage virtual servers
   ansible.builtin.import_tasks: ../../../tools/examples/virtual_server.yml
 
+- name: Manage the mesh
+  ansible.builtin.import_tasks: ../../../tools/examples/mesh.yml
+
+- name: Manage mesh services
+  ansible.builtin.import_tasks: ../../../tools/examples/mesh_service.yml
+
 - name: Manage BGP peers
   ansible.builtin.import_tasks: ../../../tools/examples/bgp_peer.yml
 

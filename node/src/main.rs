@@ -82,6 +82,8 @@ enum Command {
     Dev(command::dev::Arguments),
     /// Run a service mesh sidecar beside an application; does not require root
     Sidecar(Box<command::sidecar::Arguments>),
+    /// Take a running sidecar out of its pool until it restarts; its application can still make calls
+    SidecarDrain(command::sidecar::DrainArguments),
     /// Check this machine's network for problems and suggest fixes
     CheckNetwork(check_network::Arguments),
     /// Replay a traffic group recording to verify that this version makes the same decisions
@@ -119,6 +121,7 @@ fn main() -> ExitCode {
         Command::Run { config } => command::run::run(&config),
         Command::Dev(arguments) => command::dev::run(&arguments),
         Command::Sidecar(arguments) => command::sidecar::run(*arguments),
+        Command::SidecarDrain(arguments) => command::sidecar::drain(&arguments),
         Command::CheckNetwork(arguments) => check_network::run(&arguments),
         Command::Recover(arguments) => command::recover::run(&arguments),
         Command::RecoverAdmin(arguments) => command::recover_admin::run(&arguments),

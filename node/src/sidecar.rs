@@ -13,10 +13,10 @@ mod control;
 mod enrollment;
 mod local;
 mod proxy;
+pub(crate) mod shutdown;
 mod state_dir;
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ballast_mesh::protocol::{HEARTBEAT_INTERVAL, SidecarStatus};
@@ -24,19 +24,12 @@ use ballast_mesh::{Credentials, TrafficReport, TrafficWindow};
 use ballast_model::mesh::WorkloadState;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{MissedTickBehavior, interval};
 
 use self::proxy::{Phase, Proxy};
 use self::state_dir::{Received, StateDir};
 use crate::command::sidecar::Arguments;
-use crate::signals::{SignalEvent, Signals};
-
-/// How long a stopping sidecar waits for the cluster to take it out of its pool.
-const DEREGISTRATION_LIMIT: Duration = Duration::from_secs(3);
-/// How long callers then get to learn of that.
-const PROPAGATION_TIME: Duration = Duration::from_secs(1);
-/// How long they then get to finish with the connections that they already have.
-const LAST_REQUESTS_TIME: Duration = Duration::from_millis(500);
+use crate::signals::Signals;
 
 /// What the parts of a sidecar share.
 struct Sidecar {
@@ -85,7 +78,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         error = control::run(&sidecar) => Err(error),
         () = follow(&sidecar, &proxy, &phase) => Ok(()),
         () = admin::serve(admin, &sidecar, &proxy) => Ok(()),
-        () = stop_on_signal(&sidecar, &proxy, &phase, &mut signals) => Ok(()),
+        () = shutdown::run(&sidecar, &proxy, &phase, &mut signals) => Ok(()),
     };
     proxy.shutdown().await;
     result
@@ -132,51 +125,4 @@ fn log_change(before: &SidecarStatus, status: &SidecarStatus) {
         }
         _ => {}
     }
-}
-
-/// Returns when the sidecar has drained after a signal, or at a second signal.
-async fn stop_on_signal(
-    sidecar: &Sidecar,
-    proxy: &Proxy,
-    phase: &watch::Sender<Phase>,
-    signals: &mut Signals,
-) {
-    let mut next_stop = async || loop {
-        match signals.next().await {
-            SignalEvent::Stop(stop) => return stop,
-            SignalEvent::ReopenLogs => proxy.reopen_log(),
-            SignalEvent::Upgrade => {
-                tracing::warn!("ignoring SIGUSR2: restart a sidecar to upgrade it");
-            }
-        }
-    };
-    let stop = next_stop().await;
-    tracing::info!(reason = stop.as_str(), "stopping");
-    // Cancel-safe: what has not drained is cut afterward.
-    tokio::select! {
-        () = drain(sidecar, proxy, phase) => {}
-        _ = next_stop() => tracing::warn!("received a second stop signal; closing the remaining connections"),
-    }
-}
-
-/// Stops inbound traffic first, because the application needs its own calls to finish its requests.
-async fn drain(sidecar: &Sidecar, proxy: &Proxy, phase: &watch::Sender<Phase>) {
-    let deadline = Instant::now() + Duration::from_secs(sidecar.arguments.drain_timeout_s.into());
-    let was_member = sidecar.arguments.app.is_some()
-        && sidecar.status.borrow().state == Some(WorkloadState::Healthy);
-    phase.send_replace(Phase::Deregistering);
-    let mut registered = sidecar.registered.subscribe();
-    let deregistered = registered.wait_for(|state| !state.is_some_and(WorkloadState::is_running));
-    let _late = timeout(DEREGISTRATION_LIMIT, deregistered).await.map(drop);
-    if was_member {
-        sleep(PROPAGATION_TIME).await;
-        phase.send_replace(Phase::Refusing);
-        sleep(LAST_REQUESTS_TIME).await;
-    }
-    phase.send_replace(Phase::Closed);
-    while proxy.inbound_count() > 0 && Instant::now() < deadline {
-        sleep(Duration::from_millis(50)).await;
-    }
-    let cut = proxy.drain(deadline.saturating_duration_since(Instant::now())).await;
-    tracing::info!(cut, "drained");
 }

@@ -8,6 +8,8 @@ use anyhow::Result;
 use crate::config::LogFormat;
 use crate::{logging, sidecar};
 
+const STATE_DIR: &str = "/var/lib/ballast-sidecar";
+
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// Traffic nodes of the cluster, as HOST or HOST:PORT (port 15010 by default); list all, separated by commas
@@ -50,10 +52,10 @@ pub(crate) struct Arguments {
         long,
         env = "BALLAST_SIDECAR_STATE_DIR",
         value_name = "DIR",
-        default_value = "/var/lib/ballast-sidecar"
+        default_value = STATE_DIR
     )]
     pub(crate) state_dir: PathBuf,
-    /// Serve /ready and /metrics over plain HTTP at this address, as PORT on 127.0.0.1 or IP:PORT
+    /// Serve /ready, /healthy and /metrics over plain HTTP at this address, as PORT on 127.0.0.1 or IP:PORT
     #[arg(long, env = "BALLAST_SIDECAR_ADMIN", value_name = "ADDRESS", value_parser = local_address)]
     pub(crate) admin: Option<SocketAddr>,
     /// Write a JSON access log to this file, or to stdout, stderr or syslog
@@ -70,6 +72,17 @@ pub(crate) struct Arguments {
         default_value_t = 20
     )]
     pub(crate) drain_timeout_s: u32,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DrainArguments {
+    /// State directory of the sidecar
+    #[arg(long, env = "BALLAST_SIDECAR_STATE_DIR", value_name = "DIR", default_value = STATE_DIR)]
+    state_dir: PathBuf,
+}
+
+pub(crate) fn drain(arguments: &DrainArguments) -> Result<()> {
+    sidecar::shutdown::request_leave(&arguments.state_dir)
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<()> {

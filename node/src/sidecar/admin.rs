@@ -1,4 +1,4 @@
-//! The read-only endpoints of a sidecar: `/ready` for startup probes, and `/metrics`.
+//! The read-only endpoints of a sidecar: `/ready` for startup probes, `/healthy` for readiness probes, and `/metrics`.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -6,6 +6,7 @@ use std::future::{pending, ready};
 use std::sync::PoisonError;
 use std::time::Duration;
 
+use ballast_model::mesh::WorkloadState;
 use ballast_telemetry::Metrics;
 use ballast_telemetry::process::write_process;
 use futures_util::StreamExt;
@@ -49,13 +50,14 @@ fn respond(path: &str, sidecar: &Sidecar, proxy: &Proxy) -> Response<Full<Bytes>
     let has_certificate =
         identity.as_ref().is_some_and(|it| it.not_after_s > ballast_clock::since_epoch().as_secs());
     let (status, text) = match path {
-        "/ready" if !has_certificate => {
+        "/ready" | "/healthy" if !has_certificate => {
             (StatusCode::SERVICE_UNAVAILABLE, "no valid certificate\n".to_owned())
         }
         "/ready" if !proxy.is_ready() => {
             (StatusCode::SERVICE_UNAVAILABLE, "the configuration is not applied\n".to_owned())
         }
         "/ready" => (StatusCode::OK, "ready\n".to_owned()),
+        "/healthy" => health(sidecar),
         "/metrics" => {
             let mut metrics = Metrics::new();
             let connected_count = u64::from(sidecar.registered.borrow().is_some());
@@ -68,7 +70,7 @@ fn respond(path: &str, sidecar: &Sidecar, proxy: &Proxy) -> Response<Full<Bytes>
             write_process(&mut metrics);
             (StatusCode::OK, metrics.finish())
         }
-        _ => (StatusCode::NOT_FOUND, "not found; try /ready or /metrics\n".to_owned()),
+        _ => (StatusCode::NOT_FOUND, "not found; try /ready, /healthy or /metrics\n".to_owned()),
     };
     let mut response = Response::new(Full::new(text.into()));
     *response.status_mut() = status;
@@ -76,4 +78,21 @@ fn respond(path: &str, sidecar: &Sidecar, proxy: &Proxy) -> Response<Full<Bytes>
         .headers_mut()
         .insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8"));
     response
+}
+
+/// Whether the workload is in its pool. Without the cluster, only the application's health counts.
+fn health(sidecar: &Sidecar) -> (StatusCode, String) {
+    let status = sidecar.status.borrow();
+    let own = status.state.unwrap_or(WorkloadState::Unhealthy);
+    let state = if own == WorkloadState::Healthy {
+        sidecar.registered.borrow().unwrap_or(own)
+    } else {
+        own
+    };
+    let code = if state == WorkloadState::Healthy {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
+    (code, format!("{}\n", status.health_reason.as_deref().unwrap_or(state.as_str())))
 }

@@ -35,7 +35,7 @@ fn shop() -> State {
         match name {
             "web" => {
                 spec["calls"] =
-                    json!([{ "service": "orders", "port": 1 }, { "service": "billing", "port": 2 }])
+                    json!([{ "service": "orders", "port": 1 }, { "service": "billing", "port": 2 }]);
             }
             "orders" => spec["allow"] = json!([{ "from": ["web"] }]),
             _ => {}

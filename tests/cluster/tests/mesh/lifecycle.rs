@@ -1,8 +1,10 @@
 //! What happens to traffic while workloads, certificates and the cluster come and go.
 
+use std::process::Command;
+
 use anyhow::{Result, ensure};
 use ballast_model::mesh::WorkloadState;
-use ballast_test_support::{Cluster, Lab, Load, LoadOptions, wait_for};
+use ballast_test_support::{Cluster, Lab, Load, LoadOptions, process, programs, wait_for};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{LIMIT, Shop, connect_to_db, curl, status_of, wait_for_close, wait_for_status};
@@ -43,6 +45,16 @@ async fn certificate_rotation_and_a_rolling_restart_lose_no_request() -> Result<
     connection.write_all(b"x").await?;
     ensure!(connection.read_u8().await? == b'x');
     drop((connection, connect_to_db(shop.web[1].local(shop.ports.db)).await?));
+
+    let leaving = &shop.web[1];
+    let healthy = format!("http://{}/healthy", leaving.admin());
+    ensure!(status_of(&healthy, &[]).await? == "200");
+    let mut drain = Command::new(programs::find("ballastd")?);
+    drain.args(["sidecar-drain", "--state-dir"]).arg(leaving.host().dir()?.join("sidecar"));
+    process::run(drain, LIMIT).await?;
+    ensure!(status_of(&healthy, &[]).await? == "503");
+    ensure!(status_of(&shop.orders_url(leaving, "/"), &[]).await? == "200");
+    shop.web.reverse();
 
     for sidecar in shop.web.iter_mut().chain(shop.orders.iter_mut().map(|(sidecar, _)| sidecar)) {
         ensure!(sidecar.sigterm(LIMIT).await?.success(), "{}", sidecar.log());

@@ -25,6 +25,7 @@ fn server(members: Vec<ballast_model::MemberSpec>) -> VirtualServer {
     VirtualServer {
         name: "a".into(),
         via: ViaName::new("uid"),
+        gate: None,
         protocol: Protocol::Http,
         http: HttpSettings::default(),
         tcp: TcpSettings::default(),

@@ -11,6 +11,7 @@
 mod admin;
 mod control;
 mod enrollment;
+mod failures;
 mod local;
 mod proxy;
 pub(crate) mod shutdown;

@@ -109,13 +109,13 @@ test("the graph shows traffic, and a denied call is allowed from the page", asyn
   await expectAccessible(page);
   await shot(page, "mesh");
   await page.getByRole("button", { name: "简体中文" }).click();
-  await expect(region(page, "被拒绝的调用")).toContainText("GET /orders/7");
+  await expect(region(page, "被拒绝的调用")).toContainText("GET /orders/");
   await shot(page, "mesh-zh");
   await page.getByRole("button", { name: "English" }).click();
 
-  await page.getByRole("button", { name: "Allow GET /orders/7 from web to orders" }).click();
+  await page.getByRole("button", { name: "Allow GET /orders/ from web to orders" }).click();
   const dialog = page.getByRole("dialog", { name: "Allow calls from web to orders" });
-  await expect(dialog.getByLabel("Path prefix", { exact: true })).toHaveValue("/orders/7");
+  await expect(dialog.getByLabel("Path prefix", { exact: true })).toHaveValue("/orders/");
   await dialog.getByLabel("Path prefix", { exact: true }).fill("/orders/*");
   await expect(dialog.getByRole("alert")).toContainText("without wildcards");
   await shot(page, "mesh-allow");
@@ -123,7 +123,7 @@ test("the graph shows traffic, and a denied call is allowed from the page", asyn
   await dialog.getByRole("button", { name: "Allow" }).click();
   await expect.poll(() => status(ordersPort, "/orders/8")).toBe(200);
   expect(await status(ordersPort, "/admin", "POST")).toBe(403);
-  await expect(region(page, "Denied calls")).not.toContainText("/orders/7");
+  await expect(region(page, "Denied calls")).not.toContainText("/orders/");
   await page.getByRole("button", { name: "Undo" }).click();
   await expect.poll(() => status(ordersPort, "/orders/8")).toBe(403);
 });

@@ -159,6 +159,14 @@ fn loss(kind: Kind) -> &'static str {
         Kind::IdentityProvider => {
             either("Its users will no longer be able to sign in.", "其用户将无法再登录。")
         }
+        Kind::Mesh => either(
+            "Its CA is deleted, so every sidecar needs a new token. Delete its services first.",
+            "其 CA 将被删除，所有 Sidecar 都需要新的令牌。请先删除其服务。",
+        ),
+        Kind::MeshService => either(
+            "Calls to it will fail, and its stopped workloads are revoked. Stop its running workloads first.",
+            "对它的调用将会失败，其已停止的工作负载将被吊销。请先停止仍在运行的工作负载。",
+        ),
         Kind::Node => either("The node will leave the cluster.", "该节点将退出集群。"),
         Kind::Token => either(
             "API clients that use this token will lose access.",

@@ -5,7 +5,8 @@ mod resolve;
 mod status;
 
 pub use registry::{
-    Credential, EnrollmentToken, MeshChange, MeshRegistry, Registration, Workload, WorkloadState,
+    Credential, EnrollmentToken, MeshChange, MeshRegistry, Registration, Workload, WorkloadFault,
+    WorkloadState,
 };
 pub use resolve::{ApplicationPool, SidecarConfig};
 pub use status::{

@@ -300,7 +300,8 @@ async fn restore(call: &Call) -> Answer {
         }
         drafts.push(draft);
     }
-    let (notes, before) = (restored.notes, Arc::clone(&snapshot));
+    let (mut notes, before) = (restored.notes, Arc::clone(&snapshot));
+    notes.extend(workloads.as_ref().map(crate::mesh::restore_note));
     let planned = heavy(call.body.len(), move || {
         let config = &snapshot.state.config;
         let mut plan = plan::plan(config, snapshot.index, &drafts, &options);

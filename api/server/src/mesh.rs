@@ -2,6 +2,7 @@
 
 mod problems;
 mod status;
+mod workloads;
 
 use std::sync::Arc;
 
@@ -14,8 +15,8 @@ use ballast_mesh::protocol::{NodeReport, PEER_PATH};
 use ballast_mesh::{Authority, Token, rules};
 use ballast_model::api::Page;
 use ballast_model::mesh::{
-    EnrollmentToken, MeshChange, MeshExplainRequest, MeshExplanation, MeshToken, MeshTokenRequest,
-    Workload, WorkloadState, spiffe_id,
+    EnrollmentToken, MeshChange, MeshExplainRequest, MeshExplanation, MeshRegistry, MeshToken,
+    MeshTokenRequest, Workload, WorkloadState, spiffe_id,
 };
 use ballast_model::{
     CommandBody, Config, FieldErrors, Kind, MeshAuthorization, MeshProtocol, MeshServiceSpec,
@@ -77,9 +78,7 @@ pub(crate) fn routes() -> Vec<Route> {
             .described("enable_workload", "Ends the drain of a workload")
             .with_parameters(NOTE)
             .answers_with("204", "The workload is enabled", None),
-        Route::new(Method::POST, &path("workloads/{workload}/revoke"), editor, async |call| {
-            change(&call, MeshChange::Revoke { service: call.name().to_owned(), workload: call.path_part("workload").to_owned() }).await
-        })
+        Route::new(Method::POST, &path("workloads/{workload}/revoke"), editor, async |call| revoke(&call).await)
         .described("revoke_workload", "Permanently cuts a workload off from the mesh, and deletes the token that it enrolled with")
         .with_parameters(NOTE)
         .answers_with("204", "The workload is revoked", None),
@@ -112,6 +111,17 @@ pub(crate) fn check_deletions(before: &ballast_model::State, after: &Config) -> 
     Err(Failure::new(409, "not_able", "The service has workloads", detail))
 }
 
+/// What restoring `registry` undoes.
+pub(crate) fn restore_note(registry: &MeshRegistry) -> Message {
+    message!(
+        "restore.mesh_workloads",
+        "{workload_count} mesh workloads and {token_count} enrollment tokens are restored; revoke again those that were \
+         revoked after the backup, and give new tokens to those that enrolled after it",
+        workload_count = registry.workloads.len(),
+        token_count = registry.tokens.len()
+    )
+}
+
 fn authority(app: &App, config: &Config) -> Answer<Option<Authority>> {
     Authority::of(config, |sealed| app.store.keys().open(sealed).ok()).map_err(Failure::internal)
 }
@@ -122,8 +132,24 @@ fn service<'a>(call: &Call, snapshot: &'a Snapshot) -> Answer<&'a Resource<MeshS
     service.map(AsRef::as_ref).ok_or_else(|| Failure::missing(Kind::MeshService, call.name()))
 }
 
+/// The workload in the path.
+fn workload<'a>(call: &Call, snapshot: &'a Snapshot) -> Answer<&'a Workload> {
+    let (service, name) = (&service(call, snapshot)?.name, call.path_part("workload"));
+    snapshot.state.mesh.find(service, name).map(|(_, it)| it.as_ref()).ok_or_else(|| {
+        let detail = message!(
+            "mesh.no_such_workload",
+            "mesh service {service} has no workload named {name}",
+            service,
+            name
+        );
+        Failure::new(404, "not_found", "Not found", detail)
+    })
+}
+
 fn takes_calls(workload: &Workload) -> bool {
-    workload.state() == WorkloadState::Healthy && !workload.drained
+    workload.state() == WorkloadState::Healthy
+        && workload.registration.fault.is_none()
+        && !workload.drained
 }
 
 async fn change(call: &Call, change: MeshChange) -> Answer {
@@ -131,15 +157,22 @@ async fn change(call: &Call, change: MeshChange) -> Answer {
     Ok(done.note(failure::no_content()))
 }
 
+async fn revoke(call: &Call) -> Answer {
+    let snapshot = call.fresh_snapshot().await?;
+    let Workload { service, name, .. } = workload(call, &snapshot)?;
+    change(call, MeshChange::Revoke { service: service.clone(), workload: name.clone() }).await
+}
+
 async fn set_drained(call: &Call, drained: bool) -> Answer {
-    let (snapshot, name) = (call.fresh_snapshot().await?, call.path_part("workload"));
-    let (service, registry) = (&service(call, &snapshot)?.name, &snapshot.state.mesh);
+    let snapshot = call.fresh_snapshot().await?;
+    let (workload, registry) = (workload(call, &snapshot)?, &snapshot.state.mesh);
+    let Workload { service, name, .. } = workload;
     if drained
         && !call.flag("force")?
-        && let Some((_, workload)) = registry.find(service, name).filter(|(_, it)| takes_calls(it))
+        && takes_calls(workload)
         && let Some(pool) = &workload.registration.pool
         && !registry.workloads.values().any(|it| {
-            it.name != name && takes_calls(it) && it.registration.pool.as_ref() == Some(pool)
+            it.name != *name && takes_calls(it) && it.registration.pool.as_ref() == Some(pool)
         })
     {
         let detail = message!(
@@ -152,7 +185,7 @@ async fn set_drained(call: &Call, drained: bool) -> Answer {
     }
     change(
         call,
-        MeshChange::SetDrained { service: service.clone(), workload: name.to_owned(), drained },
+        MeshChange::SetDrained { service: service.clone(), workload: name.clone(), drained },
     )
     .await
 }

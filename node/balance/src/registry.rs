@@ -101,7 +101,9 @@ impl PoolRegistry {
             if existing.is_some_and(|pool| is_current(pool, resource)) {
                 continue;
             }
-            let (pool, orders) = self.compile(resource, existing.map(Arc::as_ref), now_ms);
+            let is_meshed = config.mesh_service_of(&resource.name).is_some();
+            let (pool, orders) =
+                self.compile(resource, existing.map(Arc::as_ref), is_meshed, now_ms);
             self.orders.extend(orders);
             self.generation += 1;
             self.put(pool);
@@ -134,7 +136,7 @@ impl PoolRegistry {
             created_at_ms: 0,
             updated_at_ms: 0,
         };
-        let (pool, _) = self.compile(&Arc::new(resource), None, 0);
+        let (pool, _) = self.compile(&Arc::new(resource), None, false, 0);
         self.generation += 1;
         Arc::new(pool)
     }
@@ -145,7 +147,8 @@ impl PoolRegistry {
         let is_stale = |pool: &Pool| !pool.observed().is_same(&self.observed.of(pool.name()));
         let stale: Vec<_> = self.pools.values().filter(|pool| is_stale(pool)).cloned().collect();
         for previous in &stale {
-            let (pool, orders) = self.compile(previous.resource(), Some(previous), now_ms);
+            // Nothing is observed of mesh workloads.
+            let (pool, orders) = self.compile(previous.resource(), Some(previous), false, now_ms);
             self.orders.extend(orders);
             let pool = pool.with_attachment(previous.attachment().cloned(), self.generation);
             self.generation += 1;
@@ -159,6 +162,7 @@ impl PoolRegistry {
         &self,
         resource: &Arc<Resource<PoolSpec>>,
         previous: Option<&Pool>,
+        is_meshed: bool,
         now_ms: u64,
     ) -> (Pool, Vec<Order>) {
         let with = Compilation {
@@ -170,6 +174,7 @@ impl PoolRegistry {
             generation: self.generation,
             observed: self.observed.of(&resource.name),
             is_news: self.source.is_some(),
+            is_meshed,
         };
         compile(resource, previous, &with)
     }
@@ -253,6 +258,8 @@ struct Compilation<'a> {
     observed: PoolObserved,
     /// Whether the process has carried a configuration out before: what is there now was written a moment ago.
     is_news: bool,
+    /// Whether the members are the workloads of a mesh service.
+    is_meshed: bool,
 }
 
 fn compile(
@@ -338,7 +345,8 @@ fn compile(
             drain_until_ms: spec.drain_until_ms.map(|told_ms| state.drain.own(told_ms, learned)),
             state: Arc::clone(&state),
         };
-        state.set_reset_policy(&resource.spec);
+        let is_cut_off = with.is_meshed && spec.admin_state == AdminState::ForcedOffline;
+        state.set_reset_policy(&resource.spec, is_cut_off);
         if !is_new && !unmonitored && order.restores_traffic(with.now_ms) {
             state.recheck(first_report(&resource.spec, unmonitored, with.now_ms), with.now_ms);
         }

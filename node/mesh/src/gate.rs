@@ -121,7 +121,7 @@ impl Gate {
         TrafficReport {
             inbound,
             denials: std::mem::take(&mut known.denials),
-            failed: BTreeMap::new(),
+            ..TrafficReport::default()
         }
     }
 

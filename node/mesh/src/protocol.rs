@@ -75,8 +75,12 @@ pub struct SidecarStatus {
     pub address: Option<SocketAddr>,
     /// Its version.
     pub version: String,
-    /// Why its application is unhealthy.
+    /// Why its application is unhealthy, or how its calls fail.
     pub health_reason: Option<String>,
+    /// The workloads that it has ejected, each as its pool and name.
+    pub ejected: Vec<(String, String)>,
+    /// The calls in flight to its application. The node takes this from the traffic reports.
+    pub in_flight_count: Option<u64>,
     /// What it cannot apply.
     pub error: Option<String>,
 }

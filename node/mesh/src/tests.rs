@@ -112,6 +112,18 @@ fn the_gate_denies_by_default_reports_denials_and_cuts_callers_that_lose_access(
 }
 
 #[test]
+fn denied_paths_are_listed_without_their_ids() {
+    for (path, listed) in [
+        ("/v1/orders/7/cancel", "/v1/orders/"),
+        ("/users/9f86d081-884c", "/users/"),
+        ("/2024/oauth2", "/2024/oauth2"),
+        ("/orders/7/../admin", "/orders/7/../admin"),
+    ] {
+        assert_eq!(Denial::new(Some((b"GET", path.as_bytes()))).request.unwrap().1, listed);
+    }
+}
+
+#[test]
 fn rules_match_callers_methods_and_whole_unambiguous_path_segments() {
     let allow = service(
         json!({ "allow": [{ "from": ["*"], "methods": ["GET"], "path_prefixes": ["/api/"] }] }),

@@ -139,7 +139,10 @@ impl Denial {
                 .collect()
         };
         let request = request.map(|(method, target)| {
-            (text(method, METHOD_MAX_BYTES), text(rules::path_of(target), PATH_MAX_BYTES))
+            (
+                text(method, METHOD_MAX_BYTES),
+                text(without_ids(rules::path_of(target)), PATH_MAX_BYTES),
+            )
         });
         Self { request, count: 1 }
     }
@@ -154,6 +157,24 @@ impl Denial {
     }
 }
 
+/// `path` up to its first segment that looks like an ID, so that such paths count as one and the result is a useful prefix.
+fn without_ids(path: &[u8]) -> &[u8] {
+    let is_id = |segment: &[u8]| {
+        let segment = segment.strip_suffix(b"/").unwrap_or(segment);
+        let digit_count = segment.iter().filter(|it| it.is_ascii_digit()).count();
+        digit_count >= 4 || (digit_count > 0 && digit_count == segment.len())
+    };
+    let kept = path
+        .split_inclusive(|byte| *byte == b'/')
+        .enumerate()
+        .take_while(|(i, it)| *i < 2 || !is_id(it));
+    // The rest of an ambiguous path is the reason for its denial.
+    match ballast_policy::normalize::is_ambiguous(path) {
+        true => path,
+        false => &path[..kept.map(|(_, it)| it.len()).sum()],
+    }
+}
+
 /// What a sidecar has seen since its last report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -164,6 +185,8 @@ pub struct TrafficReport {
     pub denials: BTreeMap<String, Vec<Denial>>,
     /// Its own calls that got no response from any workload, by called service.
     pub failed: BTreeMap<String, u64>,
+    /// The calls in flight to its application.
+    pub in_flight_count: u64,
 }
 
 /// The recent traffic on one edge of the service graph.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use ballast_clock::now_ms;
 use ballast_mesh::protocol::{NodeReport, PEER_PATH};
 use ballast_model::State;
-use ballast_model::mesh::{MeshChange, Registration, Workload, WorkloadState};
+use ballast_model::mesh::{MeshChange, Registration, Workload, WorkloadFault, WorkloadState};
 use ballast_raft_store::Store;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
@@ -28,13 +28,15 @@ const PROBE_MAX_COUNT: usize = 256;
 const RECONNECT_LIMIT: Duration = Duration::from_secs(10);
 /// After this long, unreachable workloads leave their pool as long as any other is left.
 const PARTITION_LIMIT: Duration = Duration::from_secs(600);
-/// How long a revoked workload stays a member that is forced offline, in ms.
-const REVOKED_MEMBER_MS: u64 = 60_000;
+/// How long a workload that is cut off stays a member that is forced offline, in ms.
+const CUT_OFF_MEMBER_MS: u64 = 60_000;
 
 /// What connecting to a silent sidecar's port shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Probe {
     Open,
+    /// It is open, but callers refuse its certificate.
+    Expired,
     Closed,
     Unreachable,
     /// It is not a member, so nothing depends on it.
@@ -79,6 +81,7 @@ async fn connected(store: &Store, state: &State, traffic: Option<&Traffic>) -> B
     reports.flat_map(|report| report.sidecars).map(|(id, ..)| id).collect()
 }
 
+/// The new registrations of silent workloads.
 async fn dead(
     state: &State,
     connected: &BTreeSet<String>,
@@ -103,31 +106,37 @@ async fn dead(
     }
     let probed: Vec<_> =
         futures_util::stream::iter(probes).buffer_unordered(PROBE_MAX_COUNT).collect().await;
-    let dead = probed.into_iter().filter(|(_, workload, silence, probe)| {
-        is_dead(
-            *probe,
-            *silence,
-            counts.get(&workload.registration.pool).copied().unwrap_or_default(),
-        )
+    let changed = probed.into_iter().filter_map(|(id, workload, silence, probe)| {
+        let stored = &workload.registration;
+        let is_dead =
+            is_dead(probe, silence, counts.get(&stored.pool).copied().unwrap_or_default());
+        let fault = match probe {
+            Probe::Closed => Some(WorkloadFault::Crashed),
+            Probe::Expired => Some(WorkloadFault::Expired),
+            Probe::Unreachable if silence >= INTERVAL => Some(WorkloadFault::Unreachable),
+            Probe::Unreachable | Probe::Open | Probe::Unnecessary => None,
+        };
+        if is_dead {
+            tracing::warn!(
+                service = workload.service,
+                workload = workload.name,
+                ?fault,
+                "workload is offline"
+            );
+        }
+        let state = if is_dead { WorkloadState::Offline } else { stored.state };
+        (is_dead || fault != stored.fault)
+            .then(|| (id.clone(), Registration { state, fault, ..stored.clone() }))
     });
-    dead.map(|(id, workload, ..)| {
-        tracing::warn!(
-            service = workload.service,
-            workload = workload.name,
-            "workload is offline: its sidecar does not respond"
-        );
-        (
-            id.clone(),
-            Registration { state: WorkloadState::Offline, ..workload.registration.clone() },
-        )
-    })
-    .collect()
+    changed.collect()
 }
 
 fn is_dead(probe: Probe, silence: Duration, [connected_count, silent_count]: [usize; 2]) -> bool {
     match probe {
         Probe::Open => false,
         Probe::Closed => true,
+        // The last ones stay, because the registry misses a renewal that was made without a quorum.
+        Probe::Expired => connected_count > 0,
         Probe::Unnecessary => silence >= RECONNECT_LIMIT,
         // If most of a pool is unreachable, the network between it and the cluster is the likelier cause.
         Probe::Unreachable => {
@@ -142,6 +151,9 @@ async fn probe(workload: &Workload) -> Probe {
         workload.registration.address.filter(|_| workload.state() == WorkloadState::Healthy);
     let Some(address) = address else { return Probe::Unnecessary };
     match timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
+        Ok(Ok(_)) if workload.registration.certificate_expires_s < now_ms() / 1_000 => {
+            Probe::Expired
+        }
         Ok(Ok(_)) => Probe::Open,
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Probe::Closed,
         _ => Probe::Unreachable,
@@ -159,9 +171,9 @@ fn clean_up(state: &State, now_ms: u64) -> Option<MeshChange> {
             .collect()
     };
     let unaddressed = ids(&|it| {
-        it.state() == WorkloadState::Revoked
+        it.is_cut_off()
             && it.registration.address.is_some()
-            && now_ms > it.since_ms + REVOKED_MEMBER_MS
+            && now_ms > it.since_ms + CUT_OFF_MEMBER_MS
     });
     let expired = ids(&|it| it.has_expired(now_ms));
     (!unaddressed.is_empty() || !expired.is_empty())
@@ -181,5 +193,8 @@ mod tests {
         assert!(!is_dead(Probe::Unreachable, PARTITION_LIMIT, [0, 3]));
         assert!(!is_dead(Probe::Open, PARTITION_LIMIT, [9, 1]));
         assert!(is_dead(Probe::Closed, Duration::ZERO, [0, 3]));
+        assert!(
+            is_dead(Probe::Expired, minute, [1, 2]) && !is_dead(Probe::Expired, minute, [0, 1])
+        );
     }
 }

@@ -54,6 +54,8 @@ fn outdated(mesh: &Mesh, state: &State) -> BTreeMap<String, Registration> {
             state: status.state?,
             pool: status.pool.clone(),
             address: status.address,
+            certificate_expires_s: sidecar.certificate_expires_s,
+            fault: None,
         };
         let is_outdated = *stored != wanted
             && stored.session <= wanted.session

@@ -27,6 +27,8 @@ use super::listener::Server;
 const BARRIER_LIMIT: Duration = Duration::from_secs(2);
 /// Shortest time between two status changes or renewals of one sidecar, which bounds its Raft writes and signatures.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
+/// Maximum ejections that are kept of one sidecar.
+const EJECTED_MAX_COUNT: usize = 16;
 
 struct Session<'a> {
     server: &'a Server,
@@ -182,10 +184,16 @@ impl Session<'_> {
         let config = &snapshot.state.config;
         match message {
             FromSidecar::Status(status) => {
-                self.update(|connected| connected.status = bounded(status));
+                self.update(|connected| {
+                    let in_flight_count = connected.status.in_flight_count;
+                    connected.status = SidecarStatus { in_flight_count, ..bounded(status) };
+                });
                 mesh.status_changed.notify_one();
             }
             FromSidecar::Traffic(report) => {
+                self.update(|connected| {
+                    connected.status.in_flight_count = Some(report.in_flight_count);
+                });
                 let is_known =
                     |name: &str| name == INGRESS || config.mesh_services.get(name).is_some();
                 mesh.observed().traffic.add(
@@ -212,6 +220,7 @@ impl Session<'_> {
                 self.update(|connected| {
                     connected.certificate_expires_s = since_epoch().as_secs() + lifetime_s;
                 });
+                mesh.status_changed.notify_one();
             }
             FromSidecar::Enroll(_) => return Err(io::ErrorKind::InvalidData.into()),
         }
@@ -270,6 +279,13 @@ fn bounded(status: SidecarStatus) -> SidecarStatus {
             .filter(|it| !it.ip().is_unspecified() && !it.ip().is_multicast() && it.port() != 0),
         version: text(status.version),
         health_reason: status.health_reason.map(text),
+        ejected: status
+            .ejected
+            .into_iter()
+            .take(EJECTED_MAX_COUNT)
+            .map(|(pool, name)| (text(pool), text(name)))
+            .collect(),
+        in_flight_count: None,
         error: status.error.map(text),
     }
 }

@@ -105,6 +105,13 @@ fn explain_tls(error: io::Error) -> anyhow::Error {
     }
 }
 
+fn explain_end(error: io::Error) -> anyhow::Error {
+    match error.kind() {
+        io::ErrorKind::UnexpectedEof => anyhow!("the node closed the connection"),
+        _ => anyhow::Error::from(error).context("the connection failed"),
+    }
+}
+
 /// Every address of every server, in random order; and the names that cannot be resolved.
 async fn resolve(names: &[String]) -> (Vec<SocketAddr>, Vec<String>) {
     let (mut servers, mut errors) = (Vec::new(), Vec::new());
@@ -184,7 +191,7 @@ impl Session<'_> {
                 }
                 message = self.channel.receive() => {
                     heard_at = Instant::now();
-                    match message.context("the connection was closed")? {
+                    match message.map_err(explain_end)? {
                         Ok(message) => self.handle(message, server).await?,
                         Err(error) => self.pending.error = Some(format!("upgrade this sidecar to the cluster's version ({error})")),
                     }

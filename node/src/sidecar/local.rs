@@ -1,6 +1,7 @@
 //! Derives a sidecar's virtual servers and its application's pool from what the cluster has sent.
 //!
-//! Invariant: a sidecar adds no limit that a direct connection would not have, except the caller's response timeout.
+//! Invariant: a sidecar adds no limit that a direct connection would not have, except the header size and the caller's
+//! response timeout.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
@@ -10,6 +11,7 @@ use ballast_mesh::Gate;
 use ballast_model::config::Table;
 use ballast_model::mesh::{ApplicationPool, SidecarConfig};
 use ballast_model::resource::Labels;
+use ballast_model::spec::mesh_service::MeshCall;
 use ballast_model::{
     Config, ForwardedFor, MemberSpec, MeshProtocol, MonitorKind, MonitorSpec, PoolSpec, Protocol,
     Resource, Spec, VirtualServerSpec,
@@ -22,7 +24,7 @@ use crate::command::sidecar::Arguments;
 pub(super) const APPLICATION: &str = "(application)";
 /// A timeout that does not expire in practice. TCP keepalive detects dead peers instead.
 const NEVER_MS: u64 = 365 * 86_400_000;
-const KEEP_ALIVE_S: u32 = 60;
+const KEEP_ALIVE_S: u32 = 5;
 
 /// The pool that the sidecar joins, if it has an application.
 ///
@@ -45,10 +47,19 @@ pub(super) fn pool<'a>(
     })
 }
 
+/// Whether the call's local port is the application's. Opening it would pass inbound calls on under this identity.
+pub(super) fn takes_application_port(arguments: &Arguments, call: &MeshCall) -> bool {
+    let is_local =
+        |app: SocketAddr| app.ip() == arguments.outbound_address || app.ip().is_unspecified();
+    arguments.app.is_some_and(|app| app.port() == call.port && is_local(app))
+}
+
 /// The configuration for the data plane and the prober.
 pub(super) fn config(arguments: &Arguments, received: &SidecarConfig, phase: Phase) -> Config {
     let mut config = received.resources.clone();
-    for call in &received.service.calls {
+    for call in
+        received.service.calls.iter().filter(|call| !takes_application_port(arguments, call))
+    {
         let Some(callee) = config.mesh_services.get(&call.service).map(|it| it.spec.clone()) else {
             continue;
         };
@@ -116,6 +127,8 @@ fn transparent(protocol: Protocol, address: SocketAddr, pool: &str) -> VirtualSe
     http.tcp_keep_alive_s = Some(KEEP_ALIVE_S);
     // The gate refuses them where a rule depends on the path.
     http.allow_ambiguous_paths = true;
+    http.escape_non_ascii = true;
+    (http.header_max_count, http.uri_max_bytes) = (1_024, http.header_max_bytes);
     (spec.tcp.idle_timeout_ms, spec.tcp.keep_alive_s) = (NEVER_MS, Some(KEEP_ALIVE_S));
     spec
 }

@@ -3,7 +3,6 @@
 //! Invariant: the gate has the new rules and revocations before any listener or pool changes.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -15,17 +14,18 @@ use ballast_l7::HttpHandlers;
 use ballast_mesh::Gate;
 use ballast_mesh::protocol::SidecarStatus;
 use ballast_model::event::EventBody;
-use ballast_model::mesh::WorkloadState;
-use ballast_model::status::Health;
+use ballast_model::mesh::{SidecarConfig, WorkloadState};
+use ballast_model::status::{Health, MemberStatus};
 use ballast_model::{MeshProtocol, Sealed, Snapshot, State};
 use ballast_telemetry::prometheus::{self, Metrics};
-use ballast_telemetry::{AccessLog, CounterRegistry, FailureReason};
+use ballast_telemetry::{AccessLog, CounterRegistry};
 use ballast_workers::{DataPlane, DataPlaneConfig, Handlers};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tokio::runtime::Handle;
 use tokio::sync::broadcast;
 
+use super::failures::Failures;
 use super::state_dir::Received;
 use super::{Sidecar, local};
 use crate::traffic::machine;
@@ -53,8 +53,7 @@ pub(super) struct Proxy {
     access_log: AccessLog,
     /// Counts the configurations that were applied.
     index: Cell<u64>,
-    /// By called service: the failed calls that have been reported.
-    failed_totals: RefCell<BTreeMap<String, u64>>,
+    failures: RefCell<Failures>,
 }
 
 impl Proxy {
@@ -89,7 +88,7 @@ impl Proxy {
             counters,
             access_log,
             index: Cell::new(0),
-            failed_totals: RefCell::default(),
+            failures: RefCell::default(),
         })
     }
 
@@ -143,16 +142,49 @@ impl Proxy {
         let is_down =
             config.service.protocol == MeshProtocol::Tcp && state != Some(WorkloadState::Healthy);
         self.gate.set_closed(is_down || phase >= Phase::Refusing);
+        // Callers run no monitors, so only an ejection takes a member down.
+        let ejected = self
+            .members()
+            .into_iter()
+            .filter(|it| it.pool != local::APPLICATION && it.health == Health::Down);
         SidecarStatus {
             state: offline.or(state),
             pool: pool.ok().flatten().map(|it| it.name.clone()),
             health_reason,
+            ejected: ejected.map(|it| (it.pool, it.member)).collect(),
+            // A stopping data plane refuses every configuration.
             error: received
                 .error
                 .clone()
-                .or_else(|| self.plane.applied().borrow().errors.first().cloned()),
+                .or_else(|| self.error(sidecar, config).filter(|_| phase < Phase::Closed)),
             ..SidecarStatus::default()
         }
+    }
+
+    fn error(&self, sidecar: &Sidecar, config: &SidecarConfig) -> Option<String> {
+        let unopened = config.service.calls.iter().find_map(|call| {
+            let cause = match config.resources.mesh_services.get(&call.service) {
+                None => "there is no such mesh service",
+                Some(callee) if callee.spec.pools.is_empty() => "that service has no pool",
+                _ if local::takes_application_port(&sidecar.arguments, call) => {
+                    "the application uses that port; choose another in calls"
+                }
+                Some(_) => return None,
+            };
+            Some(format!("local port for {}: {cause}", call.service))
+        });
+        unopened.or_else(|| {
+            Some(self.plane.applied().borrow().errors.first()?.replacen(
+                "virtual server",
+                "local port for",
+                1,
+            ))
+        })
+    }
+
+    fn members(&self) -> Vec<MemberStatus> {
+        let pools = Arc::clone(&self.plane.pools().borrow());
+        pools.values().flat_map(|pool| pool.statuses(ballast_clock::now_ms())).collect()
     }
 
     fn health(&self) -> (Option<WorkloadState>, Option<String>) {
@@ -172,10 +204,14 @@ impl Proxy {
             .get(local::APPLICATION)
             .and_then(|pool| pool.statuses(ballast_clock::now_ms()).next());
         match status {
-            Some(status) if status.health == Health::Up => (Some(WorkloadState::Healthy), None),
+            Some(status) if status.health == Health::Up => {
+                (Some(WorkloadState::Healthy), self.failures.borrow().of_application())
+            }
             Some(status) if status.health == Health::Down => (
                 Some(WorkloadState::Unhealthy),
-                Some(format!("{}: {}", status.address, status.reason)),
+                Some(
+                    status.reason.replace(&format!("monitor {}", local::APPLICATION), "TCP check"),
+                ),
             ),
             _ => (None, None),
         }
@@ -184,17 +220,18 @@ impl Proxy {
     /// Publishes the calls since the last report.
     pub(super) fn report(&self, sidecar: &Sidecar) {
         let mut report = self.gate.take_report();
-        let mut before = self.failed_totals.take();
-        for server in self.counters.all().iter().filter(|it| it.name() != Gate::VIRTUAL_SERVER) {
-            let totals = server.totals_without_phases();
-            let reasons = FailureReason::ALL.iter().filter(|it| is_unanswered(**it));
-            let total: u64 = reasons.map(|reason| totals.failures_for(*reason)).sum();
-            let count = total.saturating_sub(before.remove(server.name()).unwrap_or(0));
-            if count > 0 {
-                report.failed.insert(server.name().to_owned(), count);
-            }
-            self.failed_totals.borrow_mut().insert(server.name().to_owned(), total);
-        }
+        let config = sidecar.received.borrow().config.clone();
+        let is_tcp = |name: &str| {
+            let callee = config.as_ref().and_then(|it| it.resources.mesh_services.get(name));
+            callee.is_some_and(|it| it.spec.protocol == MeshProtocol::Tcp)
+        };
+        self.failures.borrow_mut().update(&self.counters, is_tcp, &mut report);
+        report.in_flight_count = self
+            .members()
+            .iter()
+            .filter(|it| it.pool == local::APPLICATION)
+            .map(|it| it.in_flight)
+            .sum();
         if let Some(identity) = sidecar.credentials.identity() {
             let mut traffic = sidecar.traffic.lock().unwrap_or_else(PoisonError::into_inner);
             traffic.add(
@@ -213,14 +250,20 @@ impl Proxy {
         crate::pool_metrics::write(metrics, &pools, &self.counters);
     }
 
-    /// The open connections of callers.
-    pub(super) fn inbound_count(&self) -> u64 {
+    /// Whether callers have connections open, or the application has HTTP requests in flight. Its TCP connections do not
+    /// count, because those of a connection pool never close.
+    pub(super) fn is_busy(&self, sidecar: &Sidecar) -> bool {
+        let received = sidecar.received.borrow();
+        let callees = received.config.iter().flat_map(|it| it.resources.mesh_services.iter());
+        let pools: Vec<_> = callees
+            .filter(|it| it.spec.protocol == MeshProtocol::Http)
+            .flat_map(|it| &it.spec.pools)
+            .collect();
         self.counters
             .all()
             .iter()
-            .filter(|it| it.name() == Gate::VIRTUAL_SERVER)
-            .map(|it| it.connections())
-            .sum()
+            .any(|it| it.name() == Gate::VIRTUAL_SERVER && it.connections() > 0)
+            || self.members().iter().any(|it| it.in_flight > 0 && pools.contains(&&it.pool))
     }
 
     pub(super) fn reopen_log(&self) {
@@ -237,14 +280,4 @@ impl Proxy {
         self.plane.shutdown().await;
         self.access_log.shutdown(ACCESS_LOG_LIMIT);
     }
-}
-
-/// Whether an outbound call that failed for `reason` is an error that the called sidecar has not counted.
-fn is_unanswered(reason: FailureReason) -> bool {
-    use FailureReason as R;
-    let is_refused_here = matches!(
-        reason,
-        R::CircuitOpen | R::ConcurrencyLimit | R::NoMember | R::QueueFull | R::QueueTimeout
-    );
-    is_refused_here || (reason.is_members_fault() && reason != R::UpstreamStatus)
 }

@@ -25,6 +25,8 @@ const DEREGISTRATION_LIMIT: Duration = Duration::from_secs(3);
 const PROPAGATION_TIME: Duration = Duration::from_secs(1);
 /// How long they then get to finish with the connections that they already have.
 const LAST_REQUESTS_TIME: Duration = Duration::from_millis(500);
+/// How long the remaining connections get at the end. It is short, because the local ports are closed by then.
+const CLOSING_TIME: Duration = Duration::from_millis(500);
 
 /// Asks the sidecar that uses `state_dir` to leave its pool for good, and waits until it takes no more calls.
 pub(crate) fn request_leave(state_dir: &Path) -> Result<()> {
@@ -112,9 +114,9 @@ async fn leave(sidecar: &Sidecar, phase: &watch::Sender<Phase>) {
 async fn drain(sidecar: &Sidecar, proxy: &Proxy, phase: &watch::Sender<Phase>) {
     let deadline = Instant::now() + Duration::from_secs(sidecar.arguments.drain_timeout_s.into());
     leave(sidecar, phase).await;
-    while proxy.inbound_count() > 0 && Instant::now() < deadline {
+    while proxy.is_busy(sidecar) && Instant::now() < deadline {
         sleep(Duration::from_millis(50)).await;
     }
-    let cut = proxy.drain(deadline.saturating_duration_since(Instant::now())).await;
+    let cut = proxy.drain(CLOSING_TIME).await;
     tracing::info!(cut, "drained");
 }

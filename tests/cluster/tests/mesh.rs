@@ -8,6 +8,7 @@
 
 mod authorization;
 mod enrollment;
+mod faults;
 mod lifecycle;
 
 use std::net::SocketAddr;

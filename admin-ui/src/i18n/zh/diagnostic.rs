@@ -360,6 +360,9 @@ fn whom(clients: &Clients) -> String {
 fn shortage(shortage: &Shortage) -> String {
     match shortage {
         Shortage::PoolEmpty { pool } => format!("服务器池 {pool} 没有成员，请添加"),
+        Shortage::PoolWithoutWorkload { pool } => {
+            format!("服务器池 {pool} 没有健康的工作负载；请启动 Sidecar，或检查现有的 Sidecar")
+        }
         Shortage::PoolUnresolved { pool } => {
             format!("服务器池 {pool} 没有成员：其主机名未解析到地址")
         }

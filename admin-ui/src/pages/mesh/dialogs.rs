@@ -113,8 +113,8 @@ fn confirm(page: Page, action: Confirmed, service: String, name: String) -> AnyV
         Confirmed::Revoke => (
             say!("Revoke {service}/{name}?", "吊销 {service}/{name}？"),
             either(
-                "This cannot be undone. The workload's connections are closed, its certificate is refused, and its sidecar exits. The token that it enrolled with is deleted, so no other sidecar can enroll with that token.",
-                "此操作无法撤销。该工作负载的连接将被关闭，证书将被拒绝，其 Sidecar 将退出。它注册时使用的令牌也会被删除，其他 Sidecar 无法再用该令牌注册。",
+                "This cannot be undone. The workload's connections are closed, its certificate is refused, and its sidecar exits. If it used an enrollment token, that token is deleted. If it is the last healthy workload, calls to its pool will fail.",
+                "此操作无法撤销。该工作负载的连接将被关闭，证书将被拒绝，其 Sidecar 将退出。如果它使用了注册令牌，该令牌也会被删除。如果它是最后一个健康的工作负载，发往其服务器池的调用将会失败。",
             ),
             either("Revoke permanently", "永久吊销"),
         ),

@@ -2,7 +2,9 @@
 
 pub(super) mod render;
 
-use ballast_client::WriteOptions;
+use std::time::Duration;
+
+use ballast_client::{Client, WriteOptions};
 use ballast_model::mesh::{MeshExplainRequest, MeshTokenRequest};
 use ballast_model::{MeshAllowRule, MeshServiceSpec};
 use clap::{Args, Subcommand};
@@ -12,6 +14,9 @@ use super::{Context, print_written};
 use crate::failure::Failure;
 use crate::output;
 use crate::text::{safe, utc};
+
+/// How long a workload must be idle, in seconds. Sidecars report every 2 s, so this includes a report from after the drain.
+const IDLE_S: u32 = 4;
 
 /// Inspect the service mesh, allow calls, and manage workloads (see also: get mesh-services)
 #[derive(Debug, Subcommand)]
@@ -39,6 +44,12 @@ pub(crate) enum Mesh {
         /// Drain it even if it is the last healthy workload in its pool
         #[arg(long)]
         force: bool,
+        /// Wait until it has no calls in flight
+        #[arg(long)]
+        wait: bool,
+        /// Timeout for --wait, in seconds
+        #[arg(long, value_name = "SECONDS", default_value_t = 300, requires = "wait")]
+        wait_timeout_s: u32,
     },
     /// End the drain of a workload
     Enable(Workload),
@@ -151,8 +162,14 @@ impl Mesh {
                 }
             }
             Self::Token(command) => command.run(context).await,
-            Self::Drain { workload, force } => {
-                client.drain_workload(&workload.service, &workload.workload, force).await?;
+            Self::Drain { workload, force, wait, wait_timeout_s } => {
+                let drained =
+                    client.drain_workload(&workload.service, &workload.workload, force).await;
+                drained
+                    .map_err(|error| Failure::from(error).with_hint("not_able", "add --force"))?;
+                if wait {
+                    workload.wait_until_idle(&client, wait_timeout_s).await?;
+                }
                 workload.report(context, "drained")
             }
             Self::Enable(workload) => {
@@ -168,6 +185,31 @@ impl Mesh {
 }
 
 impl Workload {
+    async fn wait_until_idle(&self, client: &Client, timeout_s: u32) -> Result<(), Failure> {
+        let (mut idle_s, mut shown) = (0, None);
+        for _ in 0..timeout_s.saturating_add(IDLE_S) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            let workloads = client.mesh_status().await?.workloads;
+            let found =
+                workloads.iter().find(|it| it.service == self.service && it.name == self.workload);
+            let count = found
+                .filter(|it| it.state.is_running() || it.node.is_some())
+                .map_or(Some(0), |it| it.in_flight_count);
+            idle_s = if count == Some(0) { idle_s + 1 } else { 0 };
+            if idle_s == IDLE_S {
+                return Ok(());
+            }
+            if shown.replace(count) != Some(count) {
+                output::note(&count.map_or("waiting for the sidecar to report".to_owned(), |it| {
+                    format!("calls in flight: {it}")
+                }));
+            }
+        }
+        Err(Failure::Unfinished(format!(
+            "the workload is drained, but was not idle within {timeout_s} s"
+        )))
+    }
+
     fn report(&self, context: &Context, outcome: &str) -> Result<(), Failure> {
         let Self { service, workload } = self;
         match context.output.is_json() {

@@ -223,6 +223,13 @@ fn refuse_in(service: &str, pointer: Option<String>, errors: &mut FieldErrors) {
 fn refuse_use(pointer: &str, resource: &Message, field: Option<String>, errors: &mut FieldErrors) {
     let Some(field) = field else { return };
     errors.at(pointer, CONFLICT, || {
+        if field.ends_with("/pool") {
+            return message!(
+                "mesh.foreign_pool",
+                "cannot be {resource}, because it refers to a pool that is not in this service's pools",
+                resource
+            );
+        }
         message!(
             "mesh.unsupported_setting",
             "cannot be {resource}, because it sets {field}, which a mesh service does not support",

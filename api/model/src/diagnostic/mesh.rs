@@ -15,7 +15,7 @@ diagnoses! {
         CallsDenied(Critical, "mesh_calls_denied") { service: String, caller: String }
         /// At least 10% of the calls from one service to another fail.
         CallsFailing(Critical, "mesh_calls_failing") { service: String, caller: String, error_percent: u32 }
-        /// The application of a workload fails its health checks.
+        /// A workload fails its health checks or its calls, is ejected by callers, or has died.
         WorkloadUnhealthy(Warning, "mesh_workload_unhealthy") { service: String, workload: String, reason: String }
         /// Sidecars that may still be serving are not connected to the cluster.
         SidecarsDisconnected(Warning, "mesh_sidecars_disconnected") { service: String, workloads: Vec<String> }
@@ -46,7 +46,7 @@ impl fmt::Display for MeshProblem {
             Self::NoWorkload { service, pool } => {
                 write!(
                     f,
-                    "calls to mesh service {service} fail, because pool {pool} has no healthy workload"
+                    "calls to pool {pool} of mesh service {service} fail, because it has no healthy workload"
                 )
             }
             Self::CallsDenied { service, caller } => {
@@ -76,8 +76,8 @@ impl fmt::Display for MeshProblem {
                     "workload {workload} of mesh service {service} cannot apply its configuration: {error}"
                 )
             }
-            Self::NotListening { node, error, .. } => {
-                write!(f, "{node} cannot accept sidecars: {error}")
+            Self::NotListening { mesh, node, error } => {
+                write!(f, "{node} cannot accept the sidecars of mesh {mesh}: {error}")
             }
         }
     }

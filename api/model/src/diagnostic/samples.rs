@@ -286,6 +286,7 @@ fn shortages() -> impl Iterator<Item = Shortage> {
         Shortage::PoolEmpty { pool: pool() },
         Shortage::PoolUnresolved { pool: pool() },
         Shortage::PoolDown { pool: pool() },
+        Shortage::PoolWithoutWorkload { pool: pool() },
         Shortage::PoolDisabled { pool: pool(), states, agent },
         Shortage::JwtKeysMissing { provider: "idp".to_owned() },
     ]

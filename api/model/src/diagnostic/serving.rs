@@ -151,6 +151,8 @@ diagnoses! {
             states: Vec<Withheld>,
             agent: Option<String>,
         }
+        /// The pool belongs to a mesh service, and none of its workloads can take calls.
+        PoolWithoutWorkload(Critical, "pool_without_workload") { pool: String }
         /// The JWT provider has no keys to verify tokens with.
         JwtKeysMissing(Critical, "jwt_keys_missing") { provider: String }
     }
@@ -356,6 +358,7 @@ impl Diagnosis for Shortage {
             Self::PoolEmpty { pool }
             | Self::PoolUnresolved { pool }
             | Self::PoolDown { pool }
+            | Self::PoolWithoutWorkload { pool }
             | Self::PoolDisabled { pool, .. } => Subject::new(Kind::Pool, pool),
             Self::JwtKeysMissing { provider } => Subject::new(Kind::JwtProvider, provider),
         })
@@ -366,6 +369,12 @@ impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::PoolEmpty { pool } => write!(f, "pool {pool} has no members; add one"),
+            Self::PoolWithoutWorkload { pool } => {
+                write!(
+                    f,
+                    "pool {pool} has no healthy workload; start a sidecar, or check the existing ones"
+                )
+            }
             Self::PoolUnresolved { pool } => {
                 write!(f, "pool {pool} has no members: its host names resolve to no addresses")
             }

@@ -65,6 +65,22 @@ pub struct Registration {
     pub pool: Option<String>,
     /// Its mTLS port.
     pub address: Option<SocketAddr>,
+    /// When its certificate expires, in seconds since the Unix epoch.
+    pub certificate_expires_s: u64,
+    /// What the leader found wrong after its sidecar disconnected.
+    pub fault: Option<WorkloadFault>,
+}
+
+/// Why a workload whose sidecar is not connected cannot serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WorkloadFault {
+    /// Its port is closed, although it has not deregistered.
+    Crashed,
+    /// Its port does not respond.
+    Unreachable,
+    /// Its certificate has expired.
+    Expired,
 }
 
 /// The state of a workload.
@@ -106,7 +122,7 @@ pub enum MeshChange {
     CreateToken { id: String, token: EnrollmentToken },
     /// Deletes one. Workloads that have enrolled with it are not affected.
     DeleteToken { service: String, id: String },
-    /// Adds a workload. If `name` is taken, it gets a suffix.
+    /// Adds a workload. If `name` is taken, it gets a suffix, unless the other has stopped and can get one instead.
     Enroll { id: String, service: String, name: String, credential: Credential },
     /// Updates workloads, by ID. Unknown and revoked ones are skipped.
     Register(BTreeMap<String, Registration>),
@@ -114,7 +130,7 @@ pub enum MeshChange {
     SetDrained { service: String, workload: String, drained: bool },
     /// Cuts off a workload, and deletes the token that it enrolled with.
     Revoke { service: String, workload: String },
-    /// Forgets revoked workloads' addresses, and removes the `expired` workloads, by ID.
+    /// Forgets the addresses of workloads that are cut off, and removes the `expired` workloads, by ID.
     CleanUp { unaddressed: Vec<String>, expired: Vec<String> },
     /// Adds the workloads and tokens of a backup that the registry lacks.
     Restore(MeshRegistry),
@@ -144,6 +160,19 @@ impl Workload {
     /// Its state.
     pub fn state(&self) -> WorkloadState {
         self.registration.state
+    }
+
+    /// Whether its callers close their connections to it. A dead machine sends no reset, so they would wait for minutes.
+    pub fn is_cut_off(&self) -> bool {
+        match self.state() {
+            WorkloadState::Revoked => true,
+            WorkloadState::Offline => self.registration.fault == Some(WorkloadFault::Unreachable),
+            WorkloadState::Healthy | WorkloadState::Unhealthy => false,
+        }
+    }
+
+    fn is_new(&self) -> bool {
+        self.state() == WorkloadState::Offline && self.registration.session == 0
     }
 
     fn revoke(&mut self, at_ms: u64) {
@@ -237,8 +266,18 @@ impl MeshRegistry {
             let what = message!("rejection.limit_workloads", "workloads");
             return Err(Rejection::too_many(what, MESH_WORKLOAD_MAX_COUNT));
         }
-        if self.find(&workload.service, &workload.name).is_some() {
-            workload.name = format!("{}-{}", workload.name, id.get(..6).unwrap_or(id));
+        let suffixed = |name: &str, id: &str| format!("{name}-{}", id.get(..6).unwrap_or(id));
+        let mut all = self.workloads.iter_mut();
+        match all.find(|(_, it)| it.service == workload.service && it.name == workload.name) {
+            // One that has not connected yet may be enrolling at the same time.
+            Some((_, other)) if other.state().is_running() || other.is_new() => {
+                workload.name = suffixed(&workload.name, id);
+            }
+            // A machine that is reinstalled, or enrolled again after a revocation, keeps its name.
+            Some((other_id, other)) => {
+                Arc::make_mut(other).name = suffixed(&workload.name, other_id);
+            }
+            None => {}
         }
         self.workloads.insert(id.to_owned(), Arc::new(workload));
         Ok(())

@@ -106,18 +106,18 @@ impl SidecarConfig {
     }
 }
 
-/// A revoked workload stays as a member that is forced offline, which closes the connections to it.
+/// A workload that is cut off stays as a member that is forced offline, which closes the connections to it.
 fn members(mut workloads: Vec<&Workload>) -> Vec<MemberSpec> {
-    workloads.retain(|it| matches!(it.state(), WorkloadState::Healthy | WorkloadState::Revoked));
+    workloads.retain(|it| it.state() == WorkloadState::Healthy || it.is_cut_off());
     // An address belongs to the workload that became healthy there last.
-    workloads.sort_by_key(|it| (it.state() == WorkloadState::Revoked, u64::MAX - it.since_ms));
+    workloads.sort_by_key(|it| (it.is_cut_off(), u64::MAX - it.since_ms));
     let mut addresses = BTreeSet::new();
     let members = workloads.into_iter().filter_map(|workload| {
         let address = workload.registration.address.filter(|it| addresses.insert(*it))?;
-        let admin_state = match workload.state() {
-            WorkloadState::Revoked => AdminState::ForcedOffline,
-            _ if workload.drained => AdminState::Disabled,
-            _ => AdminState::Enabled,
+        let admin_state = match workload.drained {
+            _ if workload.is_cut_off() => AdminState::ForcedOffline,
+            true => AdminState::Disabled,
+            false => AdminState::Enabled,
         };
         Some(MemberSpec {
             name: Some(workload.name.clone()),

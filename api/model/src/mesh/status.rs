@@ -77,7 +77,9 @@ pub struct WorkloadStatus {
     pub version: Option<String>,
     /// When its certificate expires, in ms since the Unix epoch.
     pub certificate_expires_at_ms: Option<u64>,
-    /// Why its application fails the health checks.
+    /// Its requests and connections in flight, as of the last 2 seconds. Absent if it is not connected.
+    pub in_flight_count: Option<u64>,
+    /// What is wrong with it, such as a failed health check, failing calls or an expired certificate.
     pub health_reason: Option<String>,
     /// What its sidecar cannot apply.
     pub error: Option<String>,
@@ -117,7 +119,7 @@ pub struct DeniedCall {
     pub to: String,
     /// The HTTP method. Absent for TCP.
     pub method: Option<String>,
-    /// The path, without the query. Absent for TCP.
+    /// The path, without the query, and cut off before its first ID. Absent for TCP.
     pub path: Option<String>,
     /// How many there were.
     pub count: u64,

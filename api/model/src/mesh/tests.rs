@@ -34,8 +34,7 @@ fn shop() -> State {
         let mut spec = json!({ "pools": [name], "policies": [name] });
         match name {
             "web" => {
-                spec["calls"] =
-                    json!([{ "service": "orders", "port": 1 }, { "service": "billing", "port": 2 }]);
+                spec["calls"] = json!([{ "service": "orders", "port": 1 }, { "service": "billing", "port": 2 }]);
             }
             "orders" => spec["allow"] = json!([{ "from": ["web"] }]),
             _ => {}
@@ -71,8 +70,13 @@ fn enroll(
 
 fn register(state: &mut State, id: &str, session: u64, workload_state: WorkloadState, pool: &str) {
     let address = Some(([10, 0, 0, id.as_bytes()[0]], 15_006).into());
-    let registration =
-        Registration { session, state: workload_state, pool: Some(pool.to_owned()), address };
+    let registration = Registration {
+        session,
+        state: workload_state,
+        pool: Some(pool.to_owned()),
+        address,
+        ..Registration::default()
+    };
     state.change_mesh(&MeshChange::Register([(id.to_owned(), registration)].into()), 1).unwrap();
 }
 
@@ -144,6 +148,21 @@ fn only_healthy_workloads_of_the_pools_own_service_are_members() {
     revoke(&mut state, "a");
     register(&mut state, "a", 3, WorkloadState::Healthy, "orders");
     assert_eq!(members(&state, "orders"), [("a".to_owned(), AdminState::ForcedOffline)]);
+}
+
+#[test]
+fn a_new_workload_takes_the_name_of_a_stopped_one_but_not_of_a_running_one() {
+    for (first_state, names) in
+        [(WorkloadState::Offline, ["a-a", "a"]), (WorkloadState::Healthy, ["a", "a-b"])]
+    {
+        let mut state = shop();
+        let credential = add_token(&mut state, false);
+        enroll(&mut state, "a", &credential, 1).unwrap();
+        register(&mut state, "a", 1, first_state, "orders");
+        let [id, service, name] = ["b", "orders", "a"].map(str::to_owned);
+        state.change_mesh(&MeshChange::Enroll { id, service, name, credential }, 1).unwrap();
+        assert_eq!(Vec::from_iter(state.mesh.workloads.values().map(|it| it.name.as_str())), names);
+    }
 }
 
 #[test]

@@ -1,17 +1,20 @@
 //! Warnings about mesh services. They name each other without references, so that two can call each other.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::Warning;
 use super::routing::merged;
 use crate::config::{AnyDraft, Config, Kind};
 use crate::message;
-use crate::spec::mesh_service::{ANY_SERVICE, INGRESS};
+use crate::resource::Spec;
+use crate::spec::mesh_service::{ANY_SERVICE, INGRESS, MeshServiceSpec};
 
 pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
     let services = merged(&config.mesh_services, drafts, |it| match it {
         AnyDraft::MeshService(draft) => Some(draft),
         _ => None,
     });
-    let mut warnings = Vec::new();
+    let mut warnings = denied_ingress(config, drafts, &services);
     for draft in drafts {
         let AnyDraft::MeshService(draft) = draft else { continue };
         let mut warn = |code, other: &str, message| {
@@ -24,11 +27,16 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         let callers = draft.spec.allow.iter().flat_map(|rule| &rule.from);
         let callers = callers.filter(|it| ![ANY_SERVICE, INGRESS].contains(&it.as_str()));
         let callees = draft.spec.calls.iter().map(|call| &call.service);
-        for name in callers.chain(callees.clone()).filter(|it| !services.contains_key(it.as_str()))
+        // A scoped account does not see other teams' services, so only new names are reported.
+        let was = config.mesh_services.get(&draft.name);
+        let is_new = |name: &str| !was.is_some_and(|it| it.spec.mentions(name));
+        for name in callers
+            .chain(callees.clone())
+            .filter(|it| !services.contains_key(it.as_str()) && is_new(it))
         {
             let message = message!(
                 "plan.mesh_service_unknown",
-                "there is no mesh service named {name}",
+                "mesh service {name} does not exist, or your account cannot see it",
                 name
             );
             warn("mesh_service_unknown", name, message);
@@ -43,7 +51,6 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
             );
             warn("mesh_call_denied", name, message);
         }
-        let was = config.mesh_services.get(&draft.name);
         for (name, caller) in services.iter().filter(|(name, _)| !draft.spec.admits(name)) {
             if was.is_some_and(|it| it.spec.admits(name))
                 && caller.calls.iter().any(|it| it.service == draft.name)
@@ -55,6 +62,61 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
                 );
                 warn("mesh_call_denied", name, message);
             }
+        }
+    }
+    warnings
+}
+
+/// Virtual servers that use a pool of a service that denies them, if the change touches either or a policy between them.
+fn denied_ingress(
+    config: &Config,
+    drafts: &[AnyDraft],
+    services: &BTreeMap<&str, &MeshServiceSpec>,
+) -> Vec<Warning> {
+    let closed = services.iter().filter(|(_, spec)| !spec.admits(INGRESS));
+    let closed: BTreeMap<_, _> =
+        closed.flat_map(|(name, spec)| spec.pools.iter().map(move |pool| (pool, *name))).collect();
+    if closed.is_empty() {
+        return Vec::new();
+    }
+    let servers = merged(&config.virtual_servers, drafts, |it| match it {
+        AnyDraft::VirtualServer(draft) => Some(draft),
+        _ => None,
+    });
+    let policies = merged(&config.policies, drafts, |it| match it {
+        AnyDraft::Policy(draft) => Some(draft),
+        _ => None,
+    });
+    let changed: BTreeSet<_> = drafts.iter().map(|it| (it.kind(), it.name())).collect();
+    let mut warnings = Vec::new();
+    for (server, spec) in servers.into_iter().filter(|(_, spec)| spec.enabled) {
+        let is_changed = changed.contains(&(Kind::VirtualServer, server))
+            || spec.policies.iter().any(|it| changed.contains(&(Kind::Policy, it.as_str())));
+        let of_policies = spec
+            .policies
+            .iter()
+            .filter_map(|it| policies.get(it.as_str()))
+            .flat_map(|it| it.references());
+        let pools = spec
+            .references()
+            .into_iter()
+            .chain(of_policies)
+            .filter(|it| it.target.kind == Kind::Pool);
+        let names: BTreeSet<&str> =
+            pools.filter_map(|it| closed.get(&it.target.name).copied()).collect();
+        for name in names
+            .into_iter()
+            .filter(|name| is_changed || changed.contains(&(Kind::MeshService, *name)))
+        {
+            let message = message!(
+                "plan.mesh_ingress_denied",
+                "mesh service {name} will deny its requests, because no rule there allows ingress",
+                name
+            );
+            warnings.push(
+                Warning::about("mesh_call_denied", Kind::VirtualServer, server, message)
+                    .naming(Kind::MeshService, name),
+            );
         }
     }
     warnings

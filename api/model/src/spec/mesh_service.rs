@@ -185,6 +185,12 @@ impl MeshServiceSpec {
             || self.allow.iter().any(|rule| rule.applies_to(caller))
     }
 
+    /// Whether `allow` or `calls` names that service.
+    pub fn mentions(&self, service: &str) -> bool {
+        let callers = self.allow.iter().flat_map(|rule| &rule.from);
+        callers.chain(self.calls.iter().map(|call| &call.service)).any(|it| it == service)
+    }
+
     fn validate_calls(&self, errors: &mut FieldErrors) {
         errors.count("calls", self.calls.len(), 0, MESH_LIST_MAX_COUNT);
         let (mut services, mut ports) = (BTreeSet::new(), BTreeSet::new());

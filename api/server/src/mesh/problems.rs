@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ballast_clock::now_ms;
 use ballast_mesh::WINDOW_S;
 use ballast_model::diagnostic::MeshProblem;
-use ballast_model::mesh::{MeshStatus, WorkloadState};
+use ballast_model::mesh::{MeshStatus, WorkloadState, WorkloadStatus};
 use ballast_model::{Action, Config, Diagnostic, INGRESS, MeshServiceSpec, State};
 
 use super::status;
@@ -13,6 +13,8 @@ use crate::app::App;
 
 /// Maximum problems of each of the two sorts, and workloads that one names.
 const LISTED_MAX_COUNT: usize = 20;
+/// How long a workload that has died is a problem, unless it is drained, in ms.
+const DEAD_LISTED_MS: u64 = 3_600_000;
 /// Fewer errors than this in the window are not a problem, whatever their share.
 const ERROR_MIN_COUNT: f64 = 3.0;
 
@@ -58,8 +60,8 @@ fn outages(config: &Config, status: &MeshStatus) -> Vec<MeshProblem> {
     let denied: BTreeSet<_> = denied.map(|it| (&it.from, &it.to)).collect();
     for edge in &status.edges {
         let (service, caller) = (edge.to.clone(), edge.from.clone());
-        // Anyone on the internet can ask ingress for a path that it is not meant to reach.
-        if denied.contains(&(&edge.from, &edge.to)) && (edge.from != INGRESS || !edge.allowed) {
+        // Any client can make ingress ask for a path that is not allowed. A missing rule is a problem of the virtual server.
+        if denied.contains(&(&edge.from, &edge.to)) && edge.from != INGRESS {
             problems.push(MeshProblem::CallsDenied { service, caller });
         } else if edge.errors_per_s * WINDOW_S as f64 >= ERROR_MIN_COUNT
             && edge.errors_per_s >= edge.calls_per_s / 10.0
@@ -109,8 +111,17 @@ fn pools_in_use<'a>(config: &'a Config, service: &'a MeshServiceSpec) -> BTreeSe
 fn of_workloads(status: &MeshStatus) -> Vec<MeshProblem> {
     let mut disconnected = BTreeMap::<_, Vec<_>>::new();
     let mut unhealthy = Vec::new();
-    for workload in status.workloads.iter().filter(|it| it.state.is_running()) {
-        if workload.node.is_none() {
+    let has_just_died = |it: &WorkloadStatus| {
+        it.state == WorkloadState::Offline
+            && it.node.is_none()
+            && it.since_ms + DEAD_LISTED_MS > now_ms()
+    };
+    for workload in status.workloads.iter().filter(|it| it.state.is_running() || has_just_died(it))
+    {
+        if workload.node.is_none()
+            && workload.state.is_running()
+            && workload.health_reason.is_none()
+        {
             disconnected.entry(&workload.service).or_default().push(workload.name.clone());
         } else if let Some(reason) = workload.health_reason.clone().filter(|_| !workload.drained) {
             unhealthy.push(MeshProblem::WorkloadUnhealthy {

@@ -7,9 +7,9 @@ use axum::http::StatusCode;
 use ballast_mesh::protocol::{NodeReport, PEER_PATH};
 use ballast_mesh::{Counts, EdgeReport, WINDOW_S, rules};
 use ballast_model::mesh::{
-    DeniedCall, MeshEdge, MeshServiceStatus, MeshStatus, WorkloadStatus, spiffe_id,
+    DeniedCall, MeshEdge, MeshServiceStatus, MeshStatus, WorkloadState, spiffe_id,
 };
-use ballast_model::{Config, MeshAuthorization, NodeRole, NodeSpec, Resource, State};
+use ballast_model::{Config, INGRESS, MeshAuthorization, NodeRole, NodeSpec, Resource, State};
 use futures_util::future::join_all;
 
 use crate::app::App;
@@ -61,11 +61,12 @@ pub(super) async fn reports<'a>(app: &App, config: &'a Config) -> Reports<'a> {
 /// The status, without the CA.
 pub(super) fn combine(state: &State, reports: &Reports<'_>) -> MeshStatus {
     let trust_domain = state.config.mesh().map(|mesh| mesh.spec.trust_domain.clone());
+    let workloads = super::workloads::statuses(state, reports);
     let mut counts = BTreeMap::<&str, (usize, usize)>::new();
-    for workload in state.mesh.workloads.values() {
+    for workload in &workloads {
         let (healthy, running) = counts.entry(&workload.service).or_default();
-        *healthy += usize::from(super::takes_calls(workload));
-        *running += usize::from(workload.state().is_running());
+        *healthy += usize::from(workload.state == WorkloadState::Healthy && !workload.drained);
+        *running += usize::from(workload.state.is_running());
     }
     let services = state.config.mesh_services.iter().map(|service| {
         let (healthy_count, running_count) =
@@ -84,7 +85,7 @@ pub(super) fn combine(state: &State, reports: &Reports<'_>) -> MeshStatus {
     MeshStatus {
         services: services.collect(),
         servers: servers(reports),
-        workloads: workloads(state, reports),
+        workloads,
         edges: edges(&state.config, &traffic),
         denied: denied(&state.config, &traffic),
         unreachable_nodes: reports
@@ -113,39 +114,12 @@ fn servers(reports: &Reports<'_>) -> Vec<String> {
     servers
 }
 
-fn workloads(state: &State, reports: &Reports<'_>) -> Vec<WorkloadStatus> {
-    let mut connected = BTreeMap::new();
-    for (node, report) in reports {
-        let sidecars = report.iter().flat_map(|it| &it.sidecars);
-        connected
-            .extend(sidecars.map(|(id, status, expires_s)| (id, (&node.name, status, expires_s))));
-    }
-    let workloads = state.mesh.workloads.iter().map(|(id, workload)| {
-        let sidecar = connected.get(id);
-        WorkloadStatus {
-            service: workload.service.clone(),
-            name: workload.name.clone(),
-            pool: workload.registration.pool.clone(),
-            address: workload.registration.address,
-            state: workload.state(),
-            since_ms: workload.since_ms,
-            drained: workload.drained,
-            node: sidecar.map(|(node, ..)| (*node).clone()),
-            version: sidecar.map(|(_, status, _)| status.version.clone()),
-            certificate_expires_at_ms: sidecar
-                .map(|(.., expires_s)| expires_s.saturating_mul(1_000)),
-            health_reason: sidecar.and_then(|(_, status, _)| status.health_reason.clone()),
-            error: sidecar.and_then(|(_, status, _)| status.error.clone()),
-        }
-    });
-    let mut workloads: Vec<_> = workloads.collect();
-    workloads.sort_by(|a, b| (&a.service, &a.name).cmp(&(&b.service, &b.name)));
-    workloads
-}
-
 fn edges(config: &Config, traffic: &[&EdgeReport]) -> Vec<MeshEdge> {
     let mut sums = BTreeMap::<(&str, &str), Counts>::new();
     for service in config.mesh_services.iter() {
+        if service.spec.allow.iter().any(|rule| rule.applies_to(INGRESS)) {
+            sums.insert((INGRESS, &service.name), Counts::default());
+        }
         sums.extend(
             service
                 .spec

@@ -1,7 +1,7 @@
 //! What scoped accounts may do in the service mesh.
 
 use ballast_model::mesh::MeshChange;
-use ballast_model::{Config, FieldErrors, Kind, MeshServiceSpec, Message, Scope, message};
+use ballast_model::{Config, FieldErrors, Kind, Message, Scope, message};
 
 use super::{cluster_wide, refused};
 use crate::failure::{Answer, Failure};
@@ -22,15 +22,8 @@ pub(super) fn check_change(scope: &Scope, config: &Config, change: &MeshChange) 
 
 /// A service's name is its identity, so taking a name that another team already trusts would grant access.
 pub(super) fn check_new_name(scope: &Scope, config: &Config, name: &str, errors: &mut FieldErrors) {
-    let mentions = |spec: &MeshServiceSpec| {
-        spec.allow
-            .iter()
-            .flat_map(|rule| &rule.from)
-            .chain(spec.calls.iter().map(|call| &call.service))
-            .any(|it| it == name)
-    };
     let is_trusted =
-        config.mesh_services.iter().any(|it| !scope.owns(&it.labels) && mentions(&it.spec));
+        config.mesh_services.iter().any(|it| !scope.owns(&it.labels) && it.spec.mentions(name));
     errors.require(!is_trusted, "name", "outside_scope", || {
         message!(
             "scope.mesh_name_trusted",

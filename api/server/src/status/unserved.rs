@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ballast_model::diagnostic::{Clients, ServingProblem, Shortage, Withheld};
+use ballast_model::diagnostic::{Clients, MeshProblem, ServingProblem, Shortage, Withheld};
 use ballast_model::spec::filters::Filters;
 use ballast_model::spec::filters::static_files::StaticFallback;
 use ballast_model::status::{Health, MemberStatus, NodeReport, NodeStatus, OutageCause};
 use ballast_model::{
-    Action, AdminState, Condition, Config, Diagnostic, Kind, NodeRole, Persistence, Resource,
-    UnmatchedName, VirtualServerSpec,
+    Action, AdminState, Condition, Config, Diagnostic, INGRESS, Kind, NodeRole, Persistence,
+    Resource, UnmatchedName, VirtualServerSpec,
 };
 
 /// A pool or provider of tokens that requests may depend on.
@@ -32,6 +32,41 @@ struct Outage {
 
 /// Virtual servers that turn clients away, with the reason.
 pub(crate) fn problems(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
+    let mut problems = shortages(config, nodes);
+    problems.extend(denied_by_mesh(config));
+    problems
+}
+
+/// Virtual servers that use a pool of a mesh service without a rule for them.
+fn denied_by_mesh(config: &Config) -> Vec<Diagnostic> {
+    let closed = config.mesh_services.iter().filter(|it| !it.spec.admits(INGRESS));
+    let closed: BTreeMap<_, _> = closed
+        .flat_map(|it| it.spec.pools.iter().map(|pool| ((Kind::Pool, pool.as_str()), &it.name)))
+        .collect();
+    let mut problems = Vec::new();
+    for server in config.virtual_servers.iter().filter(|it| it.spec.enabled && !closed.is_empty()) {
+        for (need, (clients, hosts)) in needs(config, server) {
+            let Some(service) = closed.get(&need) else { continue };
+            let cause = MeshProblem::CallsDenied {
+                service: (*service).clone(),
+                caller: INGRESS.to_owned(),
+            };
+            let problem = ServingProblem::Unserved {
+                virtual_servers: vec![server.name.clone()],
+                clients,
+                hosts: hosts.into_iter().collect(),
+                // The response is 403, not 503.
+                answers_http: false,
+                nodes: Vec::new(),
+                cause: cause.into(),
+            };
+            problems.push(problem.into());
+        }
+    }
+    problems
+}
+
+fn shortages(config: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     let faults = faults(config, nodes);
     if faults.is_empty() {
         return Vec::new();
@@ -121,6 +156,7 @@ fn shortage(config: &Config, status: &NodeStatus, pool: &str, cause: OutageCause
     let declared = config.pools.get(pool);
     let pool = pool.to_owned();
     match cause {
+        _ if config.mesh_service_of(&pool).is_some() => Shortage::PoolWithoutWorkload { pool },
         OutageCause::NoMembers => match declared {
             Some(declared) if !declared.spec.dns_members.is_empty() => {
                 Shortage::PoolUnresolved { pool }

@@ -19,20 +19,24 @@ const KEEP: u8 = 0;
 const RESET: u8 = 1;
 /// The pool has `fail_open` or a panic threshold.
 const RESET_UNLESS_HEALTH_IS_IGNORED: u8 = 2;
+/// The member is a mesh workload that is revoked or dead, so it is reset whatever its health.
+const RESET_ALWAYS: u8 = 3;
 
 impl MemberState {
     /// Whether its open connections and requests in flight must be reset at `now_ms`.
     pub fn is_reset(&self, now_ms: u64) -> bool {
         let policy = self.reset.0.load(Relaxed);
         if policy == KEEP || self.health.current() != Health::Down {
-            return false;
+            return policy == RESET_ALWAYS;
         }
-        policy == RESET || self.queue.pool().is_none_or(|pool| !pool.ignores_health(now_ms))
+        policy != RESET_UNLESS_HEALTH_IS_IGNORED
+            || self.queue.pool().is_none_or(|pool| !pool.ignores_health(now_ms))
     }
 
-    pub(crate) fn set_reset_policy(&self, spec: &PoolSpec) {
+    pub(crate) fn set_reset_policy(&self, spec: &PoolSpec, is_cut_off: bool) {
         let may_ignore_health = spec.fail_open || spec.panic_threshold_percent.is_some();
         let policy = match spec.on_member_down == OnMemberDown::Reset {
+            _ if is_cut_off => RESET_ALWAYS,
             false => KEEP,
             true if may_ignore_health => RESET_UNLESS_HEALTH_IS_IGNORED,
             true => RESET,

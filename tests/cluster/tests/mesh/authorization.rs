@@ -98,7 +98,7 @@ async fn denied_calls_are_listed_explained_and_can_be_allowed() -> Result<()> {
     wait_for_status(&url, &[], "403").await?;
     shop.wait_for_problem("mesh_calls_denied").await?;
     let denied = ctl.run(["mesh", "denied"]).await?;
-    ensure!(denied.contains("GET /orders/7") && !denied.contains("secret"), "{denied}");
+    ensure!(denied.contains("GET /orders/ ") && !denied.contains("secret"), "{denied}");
     let explain = ["mesh", "explain", "orders", "--from", "intruder", "--path", "/orders/7"];
     ensure!(ctl.run(explain).await?.contains("denied, because no rule applies to intruder"));
 

@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use ballast_model::mesh::WorkloadState;
 use ballast_test_support::{Cluster, Lab, Load, LoadOptions, process, programs, wait_for};
+use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{LIMIT, Shop, connect_to_db, curl, status_of, wait_for_close, wait_for_status};
@@ -112,6 +113,8 @@ async fn requests_avoid_a_dead_application_or_sidecar_and_the_status_names_it() 
     shop.orders[0].1.kill()?;
     ensure_served().await?;
     shop.wait_for_problem("mesh_workload_unhealthy").await?;
+    let has_left = |status: &_| !json!(status).to_string().contains(r#""member":"orders-1""#);
+    shop.cluster.wait_for_status("orders-1 to leave its pool", LIMIT, has_left).await?;
     let refused = shop.cluster.client().drain_workload("orders", "orders-2", false).await;
     ensure!(refused.is_err_and(|it| it.to_string().contains("last healthy workload")));
     shop.orders[0].1.resume().await?;
@@ -124,7 +127,7 @@ async fn requests_avoid_a_dead_application_or_sidecar_and_the_status_names_it() 
     shop.orders[1].0.process()?.kill()?;
     ensure_served().await?;
     shop.orders[1].0.wait_for_state(&shop.cluster, WorkloadState::Offline).await?;
-    shop.cluster.ctl().run(["mesh", "drain", "orders", "orders-1", "--force"]).await?;
+    shop.cluster.ctl().run(["mesh", "drain", "orders", "orders-1", "--force", "--wait"]).await?;
     wait_for_status(&url, &[], "503").await?;
     shop.wait_for_problem("mesh_no_workload").await?;
     shop.cluster.ctl().run(["mesh", "enable", "orders", "orders-1"]).await?;

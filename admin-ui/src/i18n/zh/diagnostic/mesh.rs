@@ -5,7 +5,7 @@ use ballast_model::diagnostic::MeshProblem;
 pub(super) fn problem(problem: &MeshProblem) -> String {
     match problem {
         MeshProblem::NoWorkload { service, pool } => {
-            format!("服务器池 {pool} 没有健康的工作负载，对网格服务 {service} 的调用会失败")
+            format!("网格服务 {service} 的服务器池 {pool} 没有健康的工作负载，发往该池的调用会失败")
         }
         MeshProblem::CallsDenied { service, caller } => {
             format!(
@@ -13,7 +13,7 @@ pub(super) fn problem(problem: &MeshProblem) -> String {
             )
         }
         MeshProblem::CallsFailing { service, caller, error_percent } => {
-            format!("{caller} 对网格服务 {service} 的调用有 {error_percent}% 失败")
+            format!("来自 {caller} 的对网格服务 {service} 的调用有 {error_percent}% 失败")
         }
         MeshProblem::WorkloadUnhealthy { service, workload, reason } => {
             format!("网格服务 {service} 的工作负载 {workload} 不健康：{reason}")
@@ -25,8 +25,8 @@ pub(super) fn problem(problem: &MeshProblem) -> String {
         MeshProblem::SidecarFailed { service, workload, error } => {
             format!("网格服务 {service} 的工作负载 {workload} 无法应用其配置：{error}")
         }
-        MeshProblem::NotListening { node, error, .. } => {
-            format!("{node} 无法接受 Sidecar 的连接：{error}")
+        MeshProblem::NotListening { mesh, node, error } => {
+            format!("{node} 无法接受网格 {mesh} 的 Sidecar 连接：{error}")
         }
         other => other.to_string(),
     }

@@ -48,7 +48,7 @@ pub(super) fn status(status: &MeshStatus, colours: bool) -> String {
         ]);
     }
     let mut text = format!(
-        "Trust domain:   {}\nServers:        {}\nCA fingerprint: {}\n\n{}\n{}",
+        "Trust domain:   {}\nServers:        {}\nCA fingerprint: {}\n\n{}\n\n{}",
         safe(trust_domain),
         safe(&status.servers.join(",")),
         safe(&status.ca_fingerprint),
@@ -65,7 +65,7 @@ pub(super) fn status(status: &MeshStatus, colours: bool) -> String {
 }
 
 fn edges(edges: &[MeshEdge]) -> Table {
-    let mut table = Table::new(&["FROM", "TO", "CALLS/S", "ERRORS", "NO RULE", "P50", "P99"]);
+    let mut table = Table::new(&["FROM", "TO", "CALLS/S", "ERRORS", "NOT ALLOWED", "P50", "P99"]);
     for edge in edges {
         let share = |rate: f64| match rate > 0.0 {
             true => Field::toned(

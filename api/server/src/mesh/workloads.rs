@@ -1,0 +1,92 @@
+//! The status of each workload, from the registry, its own sidecar and its callers' sidecars.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ballast_clock::now_ms;
+use ballast_model::State;
+use ballast_model::mesh::{Credential, Workload, WorkloadFault, WorkloadState, WorkloadStatus};
+
+use super::status::Reports;
+
+/// Maximum callers that a reason names.
+const CALLER_MAX_COUNT: usize = 5;
+/// How long a pod that has stopped is listed, in ms.
+const POD_LISTED_MS: u64 = 60_000;
+
+pub(super) fn statuses(state: &State, reports: &Reports<'_>) -> Vec<WorkloadStatus> {
+    let mut connected = BTreeMap::new();
+    // By pool and member: the services whose sidecars have ejected it.
+    let mut ejections = BTreeMap::<_, BTreeSet<&str>>::new();
+    for (node, report) in reports {
+        for (id, status, expires_s) in report.iter().flat_map(|it| &it.sidecars) {
+            connected.insert(id, (&node.name, status, *expires_s));
+            let Some(caller) = state.mesh.workloads.get(id) else { continue };
+            for (pool, member) in &status.ejected {
+                ejections.entry((pool, member)).or_default().insert(&caller.service);
+            }
+        }
+    }
+    // Pods that have left in order would soon outnumber the running ones.
+    let is_gone = |it: &Workload| {
+        matches!(it.credential, Credential::Pod(_))
+            && it.state() == WorkloadState::Offline
+            && it.registration.fault.is_none()
+            && it.since_ms + POD_LISTED_MS < now_ms()
+    };
+    let workloads =
+        state.mesh.workloads.iter().filter(|(_, it)| !is_gone(it)).map(|(id, workload)| {
+            let (registration, sidecar) = (&workload.registration, connected.get(id));
+            let own = sidecar.map(|(_, status, _)| *status);
+            let fault = registration
+                .fault
+                .filter(|_| own.is_none() && workload.state() != WorkloadState::Revoked);
+            // The registry keeps a pool's last members, and cannot change without a quorum.
+            let is_failing =
+                fault.is_some() || own.is_some_and(|it| it.state == Some(WorkloadState::Unhealthy));
+            let ejected = registration
+                .pool
+                .as_ref()
+                .and_then(|pool| ejections.get(&(pool, &workload.name)))
+                .map(|callers| {
+                    let callers: Vec<_> = callers.iter().copied().take(CALLER_MAX_COUNT).collect();
+                    format!("sidecars of {} have ejected it after failed calls", callers.join(", "))
+                });
+            let expires_s =
+                sidecar.map_or(registration.certificate_expires_s, |(.., expires_s)| *expires_s);
+            WorkloadStatus {
+                service: workload.service.clone(),
+                name: workload.name.clone(),
+                pool: registration.pool.clone(),
+                address: registration.address,
+                state: match workload.state() {
+                    WorkloadState::Healthy if is_failing => WorkloadState::Unhealthy,
+                    other => other,
+                },
+                since_ms: workload.since_ms,
+                drained: workload.drained,
+                node: sidecar.map(|(node, ..)| (*node).clone()),
+                version: own.map(|it| it.version.clone()),
+                certificate_expires_at_ms: (expires_s > 0).then(|| expires_s.saturating_mul(1_000)),
+                in_flight_count: own.and_then(|it| it.in_flight_count),
+                health_reason: fault
+                    .map(describe)
+                    .or_else(|| own?.health_reason.clone())
+                    .or(ejected),
+                error: own.and_then(|it| it.error.clone()),
+            }
+        });
+    let mut workloads: Vec<_> = workloads.collect();
+    workloads.sort_by(|a, b| (&a.service, &a.name).cmp(&(&b.service, &b.name)));
+    workloads
+}
+
+fn describe(fault: WorkloadFault) -> String {
+    match fault {
+        WorkloadFault::Crashed => "its sidecar has stopped without deregistering",
+        WorkloadFault::Unreachable => "the cluster cannot reach its sidecar",
+        WorkloadFault::Expired => {
+            "its certificate has expired, because its sidecar cannot reach the cluster"
+        }
+    }
+    .to_owned()
+}

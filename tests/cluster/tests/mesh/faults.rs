@@ -1,0 +1,129 @@
+//! Faults that close no connection and fail no health check.
+
+use anyhow::{Result, ensure};
+use ballast_model::mesh::WorkloadState;
+use ballast_test_support::{Cluster, Lab, Origin, Sidecar, process, wait_for};
+use serde_json::json;
+
+use super::{LIMIT, Ports, Shop, connect_to_db, declaration, status_of, wait_for_close};
+
+async fn wait_for_reason(cluster: &Cluster, workload: &str, reason: &str) -> Result<()> {
+    let prefix = format!("workload {workload} of");
+    let has_it = |status: &ballast_model::status::ClusterStatus| {
+        status.problems.iter().any(|it| it.contains(&prefix) && it.contains(reason))
+    };
+    cluster.wait_for_status(reason, LIMIT, has_it).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_to_a_dead_machine_end_and_the_status_names_it() -> Result<()> {
+    let lab = Lab::namespaces()?;
+    let (cluster, ports) = (
+        Cluster::one_node(&lab).await?,
+        Ports { shop: 80, orders: 9_001, stock: 9_002, db: 9_003 },
+    );
+    let mut declaration = declaration(ports, 15_010, 3_600);
+    let rule = json!({ "name": "patient", "timeouts": { "response_timeout_ms": 3_600_000 } });
+    declaration["policies"] = json!([{ "name": "patient", "spec": { "rules": [rule] } }]);
+    declaration["mesh_services"][1]["spec"]["policies"] = json!(["patient"]);
+    cluster.apply(&declaration).await?;
+    let origins = [
+        Origin::start(&lab.host("orders-1", 21)?).await?,
+        Origin::start(&lab.host("orders-2", 22)?).await?,
+    ];
+    let first =
+        Sidecar::start(&cluster, origins[0].host(), "orders", Some(origins[0].http())).await?;
+    let web = Sidecar::start(&cluster, &lab.host("web-1", 25)?, "web", None).await?;
+    let get = |query: &str| {
+        let mut curl = web.host().command("curl");
+        curl.args(["--silent", "--fail", &format!("http://{}/{query}", web.local(ports.orders))]);
+        process::try_run(curl, 2 * LIMIT)
+    };
+    wait_for("a first call", LIMIT, async || get("").await.is_ok_and(|it| it.status.success()))
+        .await?;
+
+    let unplug = async {
+        wait_for("the call to arrive", LIMIT, async || {
+            cluster
+                .client()
+                .mesh_status()
+                .await
+                .is_ok_and(|it| it.workloads[0].in_flight_count == Some(1))
+        })
+        .await?;
+        let second =
+            Sidecar::start(&cluster, origins[1].host(), "orders", Some(origins[1].http())).await?;
+        origins[0].host().unplug()?;
+        first.wait_for_state(&cluster, WorkloadState::Offline).await?;
+        wait_for_reason(&cluster, "orders-1", "cannot reach its sidecar").await?;
+        ensure!(get("").await?.stdout == b"orders-2\n");
+        origins[1].host().unplug()?;
+        wait_for_reason(&cluster, "orders-2", "cannot reach its sidecar").await?;
+        cluster
+            .wait_for_status("an outage", LIMIT, |it| {
+                it.problems.iter().any(|it| it.contains("no healthy workload"))
+            })
+            .await?;
+        anyhow::Ok(second)
+    };
+    let mut post = web.host().command("curl");
+    post.args([
+        "--silent",
+        "--fail",
+        "-d",
+        "x",
+        &format!("http://{}/echo?delay_ms=3600000", web.local(ports.orders)),
+    ]);
+    let (ended, _second) = tokio::try_join!(process::try_run(post, 2 * LIMIT), unplug)?;
+    ensure!(!ended.status.success());
+
+    origins[0].host().plug_in()?;
+    wait_for("calls to work again", LIMIT, async || {
+        get("").await.is_ok_and(|it| it.stdout == b"orders-1\n")
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn misconfigured_and_failing_workloads_are_named() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    for _ in 0..20 {
+        status_of(&shop.orders_url(&shop.web[0], "/?status=500"), &[]).await?;
+    }
+    wait_for_reason(&shop.cluster, "orders-1", "% of its calls fail").await?;
+
+    let host = shop.lab.host("intruder-1", 27)?;
+    let mut clashing =
+        Sidecar::prepare(&shop.cluster, &host, "intruder", Some(host.socket(shop.ports.db)))
+            .await?;
+    clashing.resume()?;
+    wait_for_reason(
+        &shop.cluster,
+        "intruder-1",
+        "local port for db: the application uses that port",
+    )
+    .await?;
+    ensure!(tokio::net::TcpStream::connect(clashing.local(shop.ports.db)).await.is_err());
+
+    let server = json!({ "protocol": "http", "addresses": ["0.0.0.0"], "ports": [shop.ports.shop], "pool": "orders" });
+    let report = shop
+        .cluster
+        .apply(&json!({ "virtual_servers": [{ "name": "shop", "spec": server }] }))
+        .await?;
+    ensure!(json!(report).to_string().contains("no rule there allows ingress"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_database_connection_does_not_delay_a_stop() -> Result<()> {
+    let shop = Shop::on_one_node().await?;
+    let host = shop.lab.host("web-3", 27)?;
+    let mut web = Sidecar::prepare(&shop.cluster, &host, "web", None)
+        .await?
+        .with(&[], &["--drain-timeout-s=3600"]);
+    web.resume()?;
+    web.wait_for_state(&shop.cluster, WorkloadState::Healthy).await?;
+    let idle = connect_to_db(web.local(shop.ports.db)).await?;
+    ensure!(web.sigterm(LIMIT).await?.success() && !web.log().contains("ERROR"), "{}", web.log());
+    wait_for_close(idle).await
+}

@@ -503,6 +503,42 @@ groups:
           summary: "Member {{ $labels.member }} of pool {{ $labels.pool }} counts as up, but fails many requests"
           description: "`ballastctl autopilot status` shows its error rate. Repair or drain it."
           runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmemberfailsrequests"
+      # The status uses the same share.
+      - alert: BallastMeshCallsFailing
+        expr: |-
+          sum by (job, cluster, service, caller) (rate(ballast_mesh_errors_total[5m]))
+            > 0.1 * sum by (job, cluster, service, caller) (rate(ballast_mesh_calls_total[5m]))
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "More than 10% of the calls from {{ $labels.caller }} to mesh service {{ $labels.service }} fail"
+          description: "`ballastctl mesh workloads` shows the health of the service's workloads."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmeshcallsfailing"
+      # A single call does not trigger it. Any client can make ingress ask for a path that is not allowed.
+      - alert: BallastMeshCallsDenied
+        expr: |-
+          sum by (job, cluster, service, caller) (rate(ballast_mesh_denied_total{caller!="ingress"}[5m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No rule allows calls from {{ $labels.caller }} to mesh service {{ $labels.service }}"
+          description: "`ballastctl mesh denied` lists them. Allow them, or find out why the caller makes them."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmeshcallsdenied"
+      # Sidecars reconnect within seconds, and their certificates last for hours.
+      - alert: BallastMeshSidecarsDisconnected
+        expr: |-
+          max by (job, cluster, service) (ballast_mesh_workloads{state="healthy"})
+            > (sum by (job, cluster, service) (ballast_mesh_sidecars_connected)
+              or 0 * max by (job, cluster, service) (ballast_mesh_workloads))
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Sidecars of mesh service {{ $labels.service }} are not connected to the cluster"
+          description: "They get no changes, and stop working when their certificates expire. Check their logs and the mesh port."
+          runbook_url: "file:///usr/share/doc/ballast/docs/monitoring.md#ballastmeshsidecarsdisconnected"
       # It outlasts a failover inside a site.
       - alert: BallastGlobalNameDown
         expr: |-

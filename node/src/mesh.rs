@@ -7,7 +7,7 @@
 //!                          reaper (on the leader)
 //! ```
 //!
-//! Invariant: losing the connection to a sidecar does not by itself remove it from its pool.
+//! Invariant: losing the connection to a sidecar is not enough to remove it from its pool.
 
 mod enrollment;
 mod feed;

@@ -21,7 +21,7 @@ mod filtered_body;
 mod filtering;
 mod forward;
 mod hold;
-pub(crate) mod mesh;
+mod mesh;
 mod queue;
 mod relay;
 mod request_body;

@@ -30,6 +30,7 @@ mod connection_auth;
 mod date;
 pub(crate) mod failure;
 pub(crate) mod identity;
+pub(crate) mod mesh;
 pub(crate) mod pace;
 pub(crate) mod record;
 mod secrets;

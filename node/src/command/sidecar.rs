@@ -129,5 +129,5 @@ fn advertised(text: &str) -> Result<SocketAddr, String> {
 
 fn loopback(text: &str) -> Result<IpAddr, String> {
     let address = text.parse::<IpAddr>().ok().filter(IpAddr::is_loopback);
-    address.ok_or_else(|| "expected a loopback address, because whoever can connect calls with this workload's identity".to_owned())
+    address.ok_or_else(|| "expected a loopback address, because any process that can connect calls with this workload's identity".to_owned())
 }

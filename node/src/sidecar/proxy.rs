@@ -121,7 +121,7 @@ impl Proxy {
         self.prober.events()
     }
 
-    /// Opens or closes the gate according to the application's health, and returns what the cluster is to be told.
+    /// Opens or closes the gate according to the application's health, and returns the status to report.
     pub(super) fn update_status(&self, sidecar: &Sidecar, phase: Phase) -> SidecarStatus {
         let received = sidecar.received.borrow();
         let offline = (phase > Phase::Serving).then_some(WorkloadState::Offline);

@@ -19,6 +19,8 @@ pub(crate) struct Usage {
     pub(crate) context_switches: u64,
     /// Resident memory, in bytes.
     pub(crate) rss_bytes: u64,
+    /// The part of that which is not shared with other processes of the same program.
+    pub(crate) anonymous_bytes: u64,
 }
 
 impl Usage {
@@ -36,6 +38,7 @@ impl Usage {
         }
         let status = fs::read_to_string(process.join("status"))?;
         usage.rss_bytes = field(&status, "VmRSS:") * 1_024;
+        usage.anonymous_bytes = field(&status, "RssAnon:") * 1_024;
         Ok(usage)
     }
 
@@ -46,6 +49,7 @@ impl Usage {
             kernel_us: self.kernel_us - before.kernel_us,
             context_switches: self.context_switches.saturating_sub(before.context_switches),
             rss_bytes: self.rss_bytes,
+            anonymous_bytes: self.anonymous_bytes,
         }
     }
 }

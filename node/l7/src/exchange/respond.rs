@@ -98,7 +98,9 @@ impl LocalResponse {
         headers: Headers,
     ) -> Self {
         let response = match grpc {
-            _ if session.server.gate.is_some() && super::mesh::is_undelivered(failure.reason) => {
+            _ if session.server.gate.is_some()
+                && crate::session::mesh::is_undelivered(failure.reason) =>
+            {
                 super::mesh::undelivered_response()
             }
             Some(form) => form.response(failure),

@@ -326,7 +326,7 @@ impl Record {
             self.notify_guard(session);
         }
         if let Some(caller) = &session.facts.caller {
-            crate::exchange::mesh::count(caller, self);
+            super::mesh::count(caller, self);
         }
         let phases = self.phases(total_us);
         counters.phases(&phases);

@@ -76,10 +76,12 @@ async fn measure(lab: &Lab, pair: &Pair) -> Result<Metrics> {
     let [caller, called] = [0, 1].map(|it| after[it].since(before[it]));
     let per_request = |us: f64| us / outcome.requests as f64;
     eprintln!("{}: {:.1} µs per request", pair.name, per_request(caller.cpu_us + called.cpu_us));
+    let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
     let metrics = [
         (CPU, per_request(caller.cpu_us + called.cpu_us)),
         ("kernel_us_per_request", per_request(caller.kernel_us + called.kernel_us)),
-        (MEMORY, caller.rss_bytes.max(called.rss_bytes) as f64 / f64::from(1 << 20)),
+        (MEMORY, mib(caller.rss_bytes.max(called.rss_bytes))),
+        ("larger_anonymous_mib", mib(caller.anonymous_bytes.max(called.anonymous_bytes))),
     ];
     Ok(metrics.map(|(name, value)| (name.to_owned(), value)).into())
 }

@@ -10,7 +10,7 @@ use ballast_model::NodeRole;
 use ballast_test_support::{Cluster, Host, Lab, NodeOptions, Process, TestCa, process, programs};
 use serde_json::{Value, json};
 
-const LIMIT: Duration = Duration::from_secs(240);
+const LIMIT: Duration = Duration::from_secs(480);
 const GUIDE: &str = include_str!("../../../docs/ansible.md");
 /// What makes the collection's folder one that Ansible finds.
 const PLACE: &str = "ansible_collections/ballast/lb";

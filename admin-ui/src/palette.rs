@@ -155,6 +155,10 @@ fn tasks(path: &str) -> &'static str {
             "Global server load balancing (GSLB)\nDrain a data center",
             "全局负载均衡（GSLB）\n排空数据中心",
         ),
+        "/import" => either(
+            "Migrate from HAProxy, nginx, keepalived or F5 BIG-IP",
+            "从 HAProxy、nginx、keepalived 或 F5 BIG-IP 迁移",
+        ),
         "/mesh" => either(
             "Sidecars, workloads and mutual TLS (mTLS)\nAllow a denied call\nCreate an enrollment token",
             "Sidecar（边车）、工作负载和双向 TLS（mTLS）\n允许被拒绝的调用\n创建注册令牌",

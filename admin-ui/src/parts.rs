@@ -14,8 +14,8 @@ use crate::editor::{Form, Opened};
 use crate::i18n::{self, texts, words};
 use crate::live::Live;
 use crate::pages::{
-    Account, Audit, Change, Changes, Enrol, Finding, GlobalDns, HighAvailability, Map, Mesh,
-    NewSite, Nodes, Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Security,
+    Account, Audit, Change, Changes, Enrol, Finding, GlobalDns, HighAvailability, Import, Map,
+    Mesh, NewSite, Nodes, Numbers, Object, Objects, OfflineDomains, Opener, Pool, Pools, Security,
     Settings, Sites, Tokens, User, Users, VirtualServer, VirtualServers,
 };
 
@@ -32,6 +32,7 @@ words! {
 #[derive(Clone)]
 pub(crate) enum Piece {
     Cluster(ClusterPage),
+    Import,
     Mesh,
     Tool(Tool),
     Traffic(TrafficPage),
@@ -103,6 +104,12 @@ fn cluster(page: ClusterPage) -> Drawn {
     })
 }
 
+/// Used once in a cluster's life, so this part is fetched only when its page is opened.
+#[wasm_split(import, fallible, preload(fetch_import))]
+fn import() -> Drawn {
+    Ok(view! { <Import /> }.into_any())
+}
+
 /// Most clusters have no mesh, so this part is fetched only when its page is opened.
 #[wasm_split(mesh, fallible, preload(fetch_mesh))]
 fn mesh() -> Drawn {
@@ -150,6 +157,7 @@ impl Piece {
     async fn fetch(self) -> Result<(), SplitLoaderError> {
         match self {
             Self::Cluster(_) => fetch_cluster().await,
+            Self::Import => fetch_import().await,
             Self::Mesh => fetch_mesh().await,
             Self::Tool(_) => fetch_tools().await,
             Self::Traffic(_) => fetch_traffic().await,
@@ -160,6 +168,7 @@ impl Piece {
     fn draw(self) -> Option<AnyView> {
         let drawn = match self {
             Self::Cluster(page) => cluster(page).now_or_never(),
+            Self::Import => import().now_or_never(),
             Self::Mesh => mesh().now_or_never(),
             Self::Tool(tool) => tools(tool).now_or_never(),
             Self::Traffic(page) => traffic(page).now_or_never(),

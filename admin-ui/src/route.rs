@@ -97,6 +97,7 @@ fn page_at(path: &str) -> AnyView {
         ["changes", _] => Piece::Cluster(ClusterPage::Change),
         ["global-dns"] => Piece::Cluster(ClusterPage::GlobalDns),
         ["ha"] => Piece::Cluster(ClusterPage::HighAvailability),
+        ["import"] => Piece::Import,
         ["map"] => Piece::Cluster(ClusterPage::Map),
         ["measurements"] => Piece::Cluster(ClusterPage::Numbers),
         ["mesh"] => Piece::Mesh,

@@ -14,6 +14,7 @@ pub mod cookies;
 pub mod http1;
 pub mod http2;
 pub mod http3;
+pub mod import;
 pub mod jwt;
 pub mod layer4;
 pub mod ldap;
@@ -27,7 +28,7 @@ pub mod waf;
 pub type Target = fn(&[u8]);
 
 /// Every target by the name of its corpus.
-pub const TARGETS: [(&str, Target); 24] = [
+pub const TARGETS: [(&str, Target); 28] = [
     ("bfd", routing::bfd),
     ("bgp", routing::bgp),
     ("client_hello", layer4::client_hello),
@@ -39,6 +40,10 @@ pub const TARGETS: [(&str, Target); 24] = [
     ("http2_adapter", http2::adapter),
     ("http2_frames", http2::frames),
     ("http3_streams", http3::streams),
+    ("import_bigip", import::bigip),
+    ("import_haproxy", import::haproxy),
+    ("import_keepalived", import::keepalived),
+    ("import_nginx", import::nginx),
     ("jwks", jwt::jwks),
     ("jwt", jwt::token),
     ("ldap_filter", ldap::filter),

@@ -181,6 +181,7 @@ fn pages(can_make_sites: bool) -> Vec<Entry> {
     let mut pages: Vec<_> = links.filter_map(page).collect();
     if can_make_sites {
         pages.push(Entry::page("/new-site", either("New site", "新建站点")));
+        pages.push(Entry::page("/import", either("Import", "导入")));
     }
     pages
 }

@@ -20,7 +20,8 @@ use crate::i18n::{say, translated, words};
 use crate::session::{Session, explain};
 use crate::writing::Wanted;
 use backup::BackupCard;
-use files::{FileField, FileInput, content_of, save_as};
+pub(super) use files::save_as;
+use files::{FileField, FileInput, content_of};
 use restore::RestoreCard;
 
 words! {

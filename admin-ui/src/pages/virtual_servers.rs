@@ -7,7 +7,7 @@ use ballast_model::status::ClusterStatus;
 use ballast_model::{Diagnostic, Kind, Resource};
 use leptos::prelude::*;
 
-use super::{NewButton, NewSiteLink, deletions, name_page};
+use super::{ImportLink, NewButton, NewSiteLink, deletions, name_page};
 use crate::components::{Column, Empty, List, Loading, Symbol};
 use crate::declared::ServerView;
 use crate::format;
@@ -38,6 +38,7 @@ pub(crate) fn VirtualServers() -> impl IntoView {
         <header class="page-head">
             <h1>{t.virtual_servers}</h1>
             <div class="button-row">
+                <ImportLink />
                 <NewSiteLink />
                 <NewButton kind=Kind::VirtualServer is_second=true />
             </div>

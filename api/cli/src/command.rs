@@ -22,6 +22,7 @@ mod gslb;
 mod ha;
 mod history;
 mod identity_provider;
+mod import;
 mod login;
 mod logout;
 mod manual;
@@ -130,6 +131,7 @@ enum Command {
     History(history::History),
     #[command(subcommand)]
     IdentityProvider(identity_provider::IdentityProvider),
+    Import(import::Import),
     Login(login::Login),
     Logout(logout::Logout),
     #[command(hide = true)]
@@ -241,6 +243,7 @@ impl Cli {
             Command::Ha(command) => command.run(&context).await,
             Command::History(command) => command.run(&context).await.map_err(history::advised),
             Command::IdentityProvider(command) => command.run(&context).await,
+            Command::Import(command) => command.run(&context),
             Command::Login(command) => command.run(&context).await,
             Command::Logout(command) => command.run(&context).await,
             Command::Manual(command) => command.run(),

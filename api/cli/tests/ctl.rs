@@ -21,6 +21,8 @@ use tempfile::TempDir;
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
+#[path = "ctl/import.rs"]
+mod import;
 #[path = "ctl/mistakes.rs"]
 mod mistakes;
 #[path = "ctl/newer_server.rs"]

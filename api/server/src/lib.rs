@@ -33,6 +33,7 @@ mod gslb;
 mod ha;
 mod history;
 mod identity;
+mod import;
 mod list;
 mod measurements;
 mod members;

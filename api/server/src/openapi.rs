@@ -108,6 +108,8 @@ pub(crate) use text::DocumentText;
     FailoverRequest,
     FieldMatch,
     HaOverview,
+    crate::import::ImportRequest,
+    ballast_import::Imported,
     HaTimeline,
     HistoryDetail,
     IssuanceReport,

@@ -48,6 +48,7 @@ pub(crate) fn routes() -> Vec<Route> {
         ("observation", packets::routes()),
         ("declarations", declarations()),
         ("declarations", unconfirmed::routes(WRITE)),
+        ("declarations", vec![crate::import::route()]),
         ("history", history::routes()),
         ("cluster", of_cluster()),
         ("cluster", nodes::routes()),

@@ -15,6 +15,7 @@ mod ha;
 mod harness;
 mod history;
 mod identity;
+mod import;
 mod index;
 mod json;
 mod measurements;

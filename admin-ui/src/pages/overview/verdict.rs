@@ -12,7 +12,7 @@ use crate::i18n::{either, say, texts};
 use crate::index::reference;
 use crate::live::Live;
 use crate::measured::panels::{ErrorsLately, errors_lately};
-use crate::pages::{NewSiteLink, grave_concern};
+use crate::pages::{ImportLink, NewSiteLink, grave_concern};
 use crate::summary;
 use crate::troubles::{Trouble, troubles};
 
@@ -113,7 +113,7 @@ pub(super) fn draw(past: Past) -> AnyView {
                         {list(findings, is_whole)}
                         {move || live.status.with(|status| status.as_ref().map(facts))}
                     </div>
-                    {is_empty.get().then(|| view! { <NewSiteLink /> })}
+                    {is_empty.get().then(|| view! { <NewSiteLink /> <ImportLink /> })}
                 </section>
             })
         })

@@ -63,7 +63,7 @@ pub(super) async fn content_of(input: FileInput) -> Result<Vec<u8>, String> {
 }
 
 /// Has the browser save a file.
-pub(super) fn save_as(name: &str, content: &[u8]) {
+pub(crate) fn save_as(name: &str, content: &[u8]) {
     // Fails only where the browser has no memory left, which it says itself.
     let _ = try_save(name, content);
 }

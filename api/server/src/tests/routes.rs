@@ -40,7 +40,7 @@ fn needed(method: &Method, path: &str) -> Option<Role> {
             Some(Role::Operator)
         }
         _ if is_read => Some(Role::Viewer),
-        ("apply" | "rollback", _) | (_, "unconfirmed") => Some(Role::Editor),
+        ("apply" | "import" | "rollback", _) | (_, "unconfirmed") => Some(Role::Editor),
         (path, "pools") if path.contains("/{member}/") => Some(Role::Operator),
         (
             "pools/{name}/forget-clients"

@@ -1,0 +1,198 @@
+//! The import report: a bar with the share of each outcome, and a table of the directives.
+
+use leptos::prelude::*;
+use serde::Deserialize;
+
+use crate::components::{Badge, Button, Icon, Symbol, Table, Tone};
+use crate::i18n::{either, say, words};
+
+/// Rows shown at first, and added by each click on "Show more".
+const PAGE_ROW_COUNT: usize = 100;
+
+words! {
+    /// The report's text.
+    Words {
+        defaults: "Defaults that differ", "不同的默认行为";
+        directive: "Directive", "指令";
+        line: "Line", "行";
+        missing: "These files are missing. Add them above", "缺少以下文件，请在上方添加";
+        more: "Show more", "显示更多";
+        node: "Add this to node.toml on each traffic node", "请将以下内容添加到每个流量节点的 node.toml";
+        nothing: "No directives match the selection.", "没有符合所选条件的指令。";
+        outcome: "Result", "结果";
+        title: "Report", "报告";
+        visible: "Clients can notice: ", "客户端可察觉：";
+    }
+}
+
+/// What happened to each directive.
+#[derive(Clone, Deserialize)]
+pub(super) struct Report {
+    defaults: Vec<Note>,
+    entries: Vec<Entry>,
+    missing_files: Vec<String>,
+    pub(super) missing_variables: Vec<String>,
+    node_settings: String,
+}
+
+#[derive(Clone, Deserialize)]
+struct Entry {
+    directive: String,
+    file: String,
+    line: usize,
+    notes: Vec<Note>,
+    outcome: String,
+}
+
+#[derive(Clone, Deserialize)]
+struct Note {
+    clients_notice: bool,
+    text: String,
+}
+
+/// The outcomes in the report's order, each with its tone and label.
+fn outcomes() -> [(&'static str, Tone, &'static str); 6] {
+    [
+        ("denied", Tone::Bad, either("Denied", "已拒绝")),
+        ("invalid", Tone::Bad, either("Error", "错误")),
+        ("unconverted", Tone::Warning, either("Not converted", "未转换")),
+        ("different", Tone::Accent, either("With a difference", "有差异")),
+        ("converted", Tone::Good, either("Converted", "已转换")),
+        ("not_needed", Tone::Neutral, either("Not needed", "无需转换")),
+    ]
+}
+
+/// The report.
+#[component]
+pub(super) fn ReportCard(report: Report) -> impl IntoView {
+    let words = Words::chosen();
+    let Report { defaults, entries, missing_files, node_settings, .. } = report;
+    let counts =
+        outcomes().map(|(name, ..)| entries.iter().filter(|it| it.outcome == name).count());
+    let needs_review = counts[..4].iter().any(|count| *count > 0);
+    let shown = RwSignal::new([true, true, true, true, !needs_review, false]);
+    let row_count = RwSignal::new(PAGE_ROW_COUNT);
+    let entries = StoredValue::new(entries);
+    let defaults = (!defaults.is_empty()).then(|| {
+        let items = defaults.into_iter().map(|it| view! { <li>{note(it)}</li> }).collect_view();
+        view! {
+            <details class="fold">
+                <summary>{words.defaults}</summary>
+                <ul class="import-list">{items}</ul>
+            </details>
+        }
+    });
+    let node = (!node_settings.is_empty()).then(|| {
+        view! {
+            <strong>{words.node}</strong>
+            <pre class="import-text" tabindex="0">{node_settings}</pre>
+        }
+    });
+    view! {
+        <section class="card stack">
+            <h2>{words.title}</h2>
+            {alerts(counts[0], counts[1], missing_files)}
+            {shares(counts, shown)}
+            {move || entries.with_value(|entries| table(entries, shown.get(), row_count))}
+            {node}
+            {defaults}
+        </section>
+    }
+}
+
+fn alerts(denied: usize, invalid: usize, missing: Vec<String>) -> AnyView {
+    let alert = |class: &'static str, title: String, items: Vec<String>| {
+        let items = (!items.is_empty()).then(|| {
+            let items = items.into_iter().map(|it| view! { <li><code>{it}</code></li> });
+            view! { <ul class="import-list">{items.collect_view()}</ul> }
+        });
+        view! {
+            <div class=class role="alert">
+                <Icon symbol=Symbol::Warning />
+                <div><strong>{title}</strong> {items}</div>
+            </div>
+        }
+    };
+    let mut alerts = Vec::new();
+    if denied > 0 {
+        let title = say!(
+            "Access restrictions that could not be converted: {denied}. The result denies the traffic that they cover",
+            "有 {denied} 条访问限制无法转换，转换结果会拒绝它们所涵盖的流量"
+        );
+        alerts.push(alert("notice bad", title, Vec::new()));
+    }
+    if invalid > 0 {
+        let title = say!(
+            "Errors in the original files: {invalid}. Fix them, and add the files again",
+            "原始文件中有 {invalid} 处错误，请修正后重新添加"
+        );
+        alerts.push(alert("notice bad", title, Vec::new()));
+    }
+    if !missing.is_empty() {
+        alerts.push(alert("notice warning", Words::chosen().missing.to_owned(), missing));
+    }
+    alerts.into_any()
+}
+
+/// The bar, and a checkbox for each outcome that selects its rows.
+fn shares(counts: [usize; 6], shown: RwSignal<[bool; 6]>) -> AnyView {
+    let (mut bar, mut boxes) = (Vec::new(), Vec::new());
+    for (i, (name, _, label)) in outcomes().into_iter().enumerate().filter(|(i, _)| counts[*i] > 0)
+    {
+        let class = format!("import-share {name}");
+        let grow = counts[i].to_string();
+        bar.push(view! { <span class=class.clone() style:flex-grow=grow></span> });
+        let toggle = move |_| shown.update(|shown| shown[i] = !shown[i]);
+        boxes.push(view! {
+            <label>
+                <input type="checkbox" prop:checked=move || shown.get()[i] on:change=toggle />
+                <span class=class></span>
+                {format!("{label} {}", counts[i])}
+            </label>
+        });
+    }
+    view! {
+        <div class="import-bar" aria-hidden="true">{bar}</div>
+        <div class="import-legend">{boxes}</div>
+    }
+    .into_any()
+}
+
+fn table(entries: &[Entry], shown: [bool; 6], row_count: RwSignal<usize>) -> AnyView {
+    let (words, outcomes) = (Words::chosen(), outcomes());
+    let mut selected = entries.iter().filter_map(|entry| {
+        let i = outcomes.iter().position(|(name, ..)| *name == entry.outcome)?;
+        shown[i].then(|| row(entry.clone(), outcomes[i].1, outcomes[i].2))
+    });
+    let rows: Vec<_> = selected.by_ref().take(row_count.get()).collect();
+    if rows.is_empty() {
+        return view! { <p class="quiet">{words.nothing}</p> }.into_any();
+    }
+    let more = selected.next().map(|_| {
+        let press = move || row_count.update(|count| *count += PAGE_ROW_COUNT);
+        view! { <div class="button-row start"><Button text=words.more press /></div> }
+    });
+    let heads = vec![(words.outcome, ""), (words.line, ""), (words.directive, "")];
+    view! {
+        <div class="import-entries"><Table caption=words.title heads>{rows}</Table></div>
+        {more}
+    }
+    .into_any()
+}
+
+fn row(entry: Entry, tone: Tone, label: &'static str) -> AnyView {
+    let notes = entry.notes.into_iter().map(|it| view! { <p>{note(it)}</p> }).collect_view();
+    view! {
+        <tr>
+            <td><Badge tone text=label /></td>
+            <td class="quiet">{format!("{}:{}", entry.file, entry.line)}</td>
+            <td><code>{entry.directive}</code> {notes}</td>
+        </tr>
+    }
+    .into_any()
+}
+
+fn note(note: Note) -> AnyView {
+    let lead = note.clients_notice.then(|| view! { <strong>{Words::chosen().visible}</strong> });
+    view! { {lead} {note.text} }.into_any()
+}

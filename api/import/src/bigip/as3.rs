@@ -1,0 +1,520 @@
+//! Reads an AS3 declaration into the objects that it would create.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Map, Value};
+
+use super::tcl;
+use crate::context::{Context, Id};
+use crate::directive::{Directive, is_in};
+use crate::files::File;
+use crate::note::no_equivalent;
+
+/// Properties that have a tmsh counterpart with a plain value: the class, the property, and the counterpart.
+const PLAIN: [(&str, &str, &str); 32] = [
+    ("*", "remark", "description"),
+    ("Service_*", "pool", "pool"),
+    ("Service_*", "maxConnections", "connection-limit"),
+    ("Service_*", "translateServerAddress", "translate-address"),
+    ("Service_*", "translateServerPort", "translate-port"),
+    ("Service_*", "layer4", "ip-protocol"),
+    ("Service_*", "policyWAF", "waf-policy"),
+    ("Service_*", "policyIAM", "waf-policy"),
+    ("Service_*", "profileAccess", "waf-policy"),
+    ("Service_*", "policyFirewallEnforced", "fw-enforced-policy"),
+    ("Service_*", "securityLogProfiles", "security-log-profiles"),
+    ("Service_*", "mirroring", "mirror"),
+    ("Pool", "loadBalancingMode", "load-balancing-mode"),
+    ("Pool", "minimumMembersActive", "min-active-members"),
+    ("Pool", "slowRampTime", "slow-ramp-time"),
+    ("Pool", "serviceDownAction", "service-down-action"),
+    ("Pool", "reselectTries", "reselect-tries"),
+    ("Monitor", "send", "send"),
+    ("Monitor", "receive", "recv"),
+    ("Monitor", "interval", "interval"),
+    ("Monitor", "timeout", "timeout"),
+    ("Persist", "cookieName", "cookie-name"),
+    ("Persist", "cookieMethod", "method"),
+    ("Persist", "duration", "timeout"),
+    ("Persist", "addressMask", "mask"),
+    ("*_Profile", "idleTimeout", "idle-timeout"),
+    ("HTTP_Profile", "xForwardedFor", "insert-xforwarded-for"),
+    ("HTTP_Profile", "rewriteRedirects", "redirect-rewrite"),
+    ("TLS_*", "ciphers", "ciphers"),
+    ("TLS_Server", "authenticationMode", "peer-cert-mode"),
+    ("TLS_Server", "authenticationTrustCA", "ca-file"),
+    ("TLS_Client", "serverName", "server-name"),
+];
+/// The kind and subtype of the object for each class.
+const CLASSES: [(&str, &str, &str); 17] = [
+    ("Service_Address", "virtual-address", ""),
+    ("Service_*", "virtual", ""),
+    ("Pool", "pool", ""),
+    ("Monitor", "monitor", ""),
+    ("Persist", "persistence", ""),
+    ("iRule", "rule", ""),
+    ("SNAT_Pool", "snatpool", ""),
+    ("Data_Group", "data-group", "internal"),
+    ("Endpoint_Policy", "policy", ""),
+    ("TLS_Server", "profile", "client-ssl"),
+    ("TLS_Client", "profile", "server-ssl"),
+    ("HTTP_Profile", "profile", "http"),
+    ("HTTP_Compress", "profile", "http-compression"),
+    ("TCP_Profile", "profile", "tcp"),
+    ("UDP_Profile", "profile", "udp"),
+    ("L4_Profile", "profile", "fastl4"),
+    ("Multiplex_Profile", "profile", "one-connect"),
+];
+
+type Fields = Map<String, Value>;
+
+struct Reader<'r, 'a> {
+    cx: &'r mut Context<'a>,
+    file: Rc<str>,
+    text: &'r str,
+    /// The offset and line of each key, by the keys that lead to it.
+    places: HashMap<Vec<String>, (usize, usize)>,
+    /// The keys that lead to the current object.
+    path: Vec<String>,
+}
+
+pub(super) fn read(cx: &mut Context<'_>, file: &File, objects: &mut Vec<Directive>) {
+    let name: Rc<str> = file.path.as_str().into();
+    let document: Value = match serde_json::from_str(&file.text) {
+        Ok(document) => document,
+        Err(error) => {
+            let id = cx.record(
+                &name,
+                0,
+                error.line(),
+                file.text
+                    .lines()
+                    .nth(error.line().saturating_sub(1))
+                    .map_or("", |it| it.split(':').next().unwrap_or(it)),
+            );
+            return cx.invalid(id, note!("This is not valid JSON: {}.", error));
+        }
+    };
+    let mut reader =
+        Reader { cx, file: name, text: &file.text, places: places(&file.text), path: Vec::new() };
+    reader.walk(&document, &Fields::new(), objects);
+}
+
+/// Finds the keys of a valid JSON document, down to the properties of the objects in applications.
+fn places(text: &str) -> HashMap<Vec<String>, (usize, usize)> {
+    let (mut places, mut path, mut line) = (HashMap::new(), Vec::<String>::new(), 1);
+    let mut bytes = text.bytes().enumerate();
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
+            b'\n' => line += 1,
+            b'{' | b'[' => path.push(String::new()),
+            b'}' | b']' => drop(path.pop()),
+            b'"' => {
+                let mut is_escaped = false;
+                let end = bytes.find(|it| {
+                    let is_end = !is_escaped && it.1 == b'"';
+                    is_escaped = !is_escaped && it.1 == b'\\';
+                    is_end
+                });
+                let end = end.map_or(at + 1, |it| it.0);
+                let is_shallow = path.len() <= 5;
+                if let Some(last) = path.last_mut().filter(|_| {
+                    is_shallow && end - at < 256 && text[end + 1..].trim_start().starts_with(':')
+                }) {
+                    text[at + 1..end].clone_into(last);
+                    places.insert(path.clone(), (at, line));
+                }
+            }
+            _ => {}
+        }
+    }
+    places
+}
+
+/// A value as tmsh writes it. A reference is the name that it refers to.
+fn text(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Bool(value) => if *value { "enabled" } else { "disabled" }.to_owned(),
+        Value::Object(fields) => {
+            match fields.get("base64").and_then(|it| STANDARD.decode(it.as_str()?).ok()) {
+                Some(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+                None => ["use", "bigip", "text", "ingress"]
+                    .iter()
+                    .find_map(|it| fields.get(*it))
+                    .map(text)
+                    .unwrap_or_default(),
+            }
+        }
+        Value::Number(number) => number.to_string(),
+        _ => String::new(),
+    }
+}
+
+/// The elements of a list, or the one value that stands for it.
+fn items(value: &Value) -> &[Value] {
+    value
+        .as_array()
+        .map_or(if value.is_null() { &[] } else { std::slice::from_ref(value) }, Vec::as_slice)
+}
+
+fn line(id: Id, words: &[&str]) -> Directive {
+    Directive { id, words: words.iter().map(|it| (*it).to_owned()).collect(), block: None }
+}
+
+fn block(id: Id, name: &str, children: Vec<Directive>) -> Directive {
+    Directive { block: Some(children), ..line(id, &[name]) }
+}
+
+fn names(id: Id, key: &str, value: &Value) -> Directive {
+    block(id, key, items(value).iter().map(|it| line(id, &[&text(it)])).collect())
+}
+
+fn destination(address: &str, port: &str) -> String {
+    format!("{address}{}{port}", if address.contains(':') { '.' } else { ':' })
+}
+
+impl Reader<'_, '_> {
+    /// The report's entry for a property of the current object, or for the object itself.
+    fn record(&mut self, key: Option<&str>) -> Id {
+        let path: Vec<_> = self.path.iter().cloned().chain(key.map(str::to_owned)).collect();
+        let (offset, line) = self.places.get(&path).copied().unwrap_or((0, 1));
+        let source = self.text[offset..].split(['\n', '{', '[']).next().unwrap_or_default();
+        self.cx.record(&self.file, offset, line, source.trim_end().trim_end_matches([',', ':']))
+    }
+
+    fn walk(&mut self, value: &Value, siblings: &Fields, objects: &mut Vec<Directive>) {
+        let Some(fields) = value.as_object().filter(|it| self.cx.spend(100 * it.len())) else {
+            return;
+        };
+        match value["class"].as_str() {
+            Some(class) if !is_in("AS3 ADC Tenant Application Controls Constants", class) => {
+                self.object(class, fields, siblings, objects);
+            }
+            _ if self.path.len() < 4 => {
+                for (key, inner) in fields {
+                    self.path.push(key.clone());
+                    self.walk(inner, fields, objects);
+                    self.path.pop();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn object(
+        &mut self,
+        class: &str,
+        fields: &Fields,
+        siblings: &Fields,
+        objects: &mut Vec<Directive>,
+    ) {
+        let id = self.record(None);
+        let Some((_, kind, subtype)) = CLASSES.iter().find(|it| is_in(it.0, class)) else {
+            return self
+                .cx
+                .settle(
+                    id,
+                    if is_in("Certificate CA_Bundle", class) {
+                        Ok(())
+                    } else {
+                        Err(no_equivalent(class))
+                    },
+                )
+                .unwrap_or_default();
+        };
+        let mut segments = self.path[self.path.len().saturating_sub(3)..].to_vec();
+        // The templates call every service the same.
+        if let [.., application, last] = &mut segments[..]
+            && is_in("service serviceMain", last)
+        {
+            last.clone_from(application);
+        }
+        let field = |key: &str| fields.get(key).map(text).unwrap_or_default();
+        let subtype = format!(
+            "{subtype}{}{}",
+            field("monitorType"),
+            field("persistenceMethod").replace("source-address", "source-addr")
+        );
+        let mut children = Vec::new();
+        for (key, value) in fields.iter().filter(|it| {
+            !is_in("class label monitorType persistenceMethod shareAddresses keyDataType", it.0)
+        }) {
+            let id = self.record(Some(key));
+            match PLAIN.iter().find(|it| is_in(it.0, class) && it.1 == key) {
+                Some((.., name)) => children.push(line(id, &[name, &text(value)])),
+                None => children.extend(self.property(id, (class, key), value, siblings)),
+            }
+        }
+        let object = Directive {
+            block: Some(children),
+            ..line(id, &[kind, &subtype, &format!("/{}", segments.join("/"))])
+        };
+        if *kind == "virtual" {
+            self.service(class, fields, &object, objects);
+        } else {
+            objects.push(object);
+        }
+    }
+
+    fn property(
+        &mut self,
+        id: Id,
+        (class, key): (&str, &str),
+        value: &Value,
+        siblings: &Fields,
+    ) -> Vec<Directive> {
+        let pair = |name: &Value| {
+            let certificate = siblings.get(&text(name)).unwrap_or(&Value::Null);
+            let parts = [("cert", "certificate"), ("key", "privateKey"), ("chain", "chainCA")]
+                .into_iter()
+                .filter(|it| !certificate[it.1].is_null());
+            parts.map(|(name, key)| line(id, &[name, &text(&certificate[key])])).collect()
+        };
+        vec![match (class, key) {
+            (_, "enable") if *value == false => line(id, &["disabled"]),
+            (_, "iRules") => names(id, "rules", value),
+            (_, "policyEndpoint") => names(id, "policies", value),
+            (_, "allowVlans" | "rejectVlans") => names(id, "vlans", value),
+            (_, "persistenceMethods") => block(
+                id,
+                "persist",
+                items(value)
+                    .iter()
+                    .map(|it| {
+                        line(
+                            id,
+                            &[&text(it)
+                                .replace("source-address", "source_addr")
+                                .replace("tls-session-id", "ssl")],
+                        )
+                    })
+                    .collect(),
+            ),
+            ("Service_Address", "virtualAddress") => line(id, &["address", &text(value)]),
+            ("SNAT_Pool", "snatAddresses") => names(id, "members", value),
+            ("Monitor", "targetPort") => line(id, &["destination", &format!("*:{}", text(value))]),
+            ("Pool", "monitors") => Directive {
+                words: ["monitor".to_owned()]
+                    .into_iter()
+                    .chain(items(value).iter().map(|it| text(it).replace("tcp-half-open", "tcp")))
+                    .collect(),
+                ..line(id, &[])
+            },
+            ("Pool", "members") => {
+                block(id, "members", items(value).iter().flat_map(|it| members(id, it)).collect())
+            }
+            ("Data_Group", "records") => block(
+                id,
+                "records",
+                items(value)
+                    .iter()
+                    .map(|it| {
+                        block(id, &text(&it["key"]), vec![line(id, &["data", &text(&it["value"])])])
+                    })
+                    .collect(),
+            ),
+            ("TLS_Server", "certificates") => block(
+                id,
+                "cert-key-chain",
+                items(value)
+                    .iter()
+                    .map(|it| block(id, &text(&it["certificate"]), pair(&it["certificate"])))
+                    .collect(),
+            ),
+            ("TLS_Client", "clientCertificate") => return pair(value),
+            ("TLS_Client", "validateCertificate") => {
+                line(id, &["peer-cert-mode", if *value == true { "require" } else { "ignore" }])
+            }
+            ("Endpoint_Policy", "strategy") => line(id, &["strategy", &text(value)]),
+            ("Endpoint_Policy", "rules") => {
+                block(id, "rules", items(value).iter().map(|it| policy_rule(id, it)).collect())
+            }
+            ("iRule", "iRule") if value.get("url").is_none() => {
+                self.cx.converted(id);
+                let origin = tcl::Origin {
+                    file: &self.file,
+                    offset: self.text.len() + (id.0 << 20),
+                    line: self.cx.records[id.0].line,
+                    counts_lines: false,
+                };
+                return tcl::script(self.cx, &origin, &text(value), 0);
+            }
+            // `service` reads these.
+            _ if class.starts_with("Service_")
+                && is_in("virtual* redirect80 snat serverTLS clientTLS profile* enable", key) =>
+            {
+                return Vec::new();
+            }
+            _ => line(id, &[key, &text(value)]),
+        }]
+    }
+
+    /// Adds a virtual server for each address and port of a service, with the defaults of its class.
+    fn service(
+        &mut self,
+        class: &str,
+        fields: &Fields,
+        object: &Directive,
+        objects: &mut Vec<Directive>,
+    ) {
+        let mut children = object.children().to_vec();
+        let is_http = class.starts_with("Service_HTTP");
+        let mut profiles: Vec<_> = [(is_http, "http"), (class == "Service_L4", "fastL4")]
+            .into_iter()
+            .filter(|it| it.0)
+            .map(|it| line(object.id, &[it.1]))
+            .collect();
+        for (key, value) in fields
+            .iter()
+            .filter(|it| is_in("serverTLS clientTLS profile*", it.0) && it.0 != "profileAccess")
+        {
+            let id = self.record(Some(key));
+            self.cx.converted(id);
+            let named = items(value).iter().map(text).map(|it| {
+                if key == "profileHTTPCompression" && is_in("basic wan", &it) {
+                    "httpcompression".to_owned()
+                } else {
+                    it
+                }
+            });
+            profiles.extend(
+                named
+                    .filter(|it| !is_in("basic normal lan wan mobile", it))
+                    .map(|it| line(id, &[&it])),
+            );
+        }
+        children.push(block(object.id, "profiles", profiles));
+        let mut take = |key: &str| {
+            fields
+                .get(key)
+                .map(|value| (self.record(Some(key)), value))
+                .inspect(|it| self.cx.converted(it.0))
+        };
+        let (snat, redirect, addresses, ports) =
+            (take("snat"), take("redirect80"), take("virtualAddresses"), take("virtualPort"));
+        let (id, kind) = snat.map_or((object.id, "auto".to_owned()), |it| (it.0, text(it.1)));
+        let translation = if is_in("auto self none", &kind) {
+            line(id, &["type", if kind == "none" { "none" } else { "automap" }])
+        } else {
+            line(id, &["pool", &kind])
+        };
+        children.push(block(id, "source-address-translation", vec![translation]));
+        children.extend((class == "Service_UDP").then(|| line(object.id, &["ip-protocol", "udp"])));
+        children.extend((class == "Service_Forwarding").then(|| line(object.id, &["ip-forward"])));
+        if object.child("persist").is_none() {
+            children.push(block(
+                object.id,
+                "persist",
+                vec![line(object.id, &[if is_http { "cookie" } else { "source_addr" }])],
+            ));
+        }
+        let default_port = Value::from(if class == "Service_HTTPS" { 443 } else { 80 });
+        for address in items(addresses.map_or(&Value::Null, |it| it.1)).iter().take(256) {
+            let (address, source) =
+                (text(items(address).first().unwrap_or(address)), items(address).get(1).map(text));
+            let address = address.strip_suffix("/32").unwrap_or(&address);
+            let mut add = |name: String, port: &str, mut children: Vec<Directive>| {
+                children.push(line(object.id, &["destination", &destination(address, port)]));
+                children.extend(source.as_ref().map(|it| line(object.id, &["source", it])));
+                objects.push(Directive {
+                    block: Some(children),
+                    ..line(object.id, &["virtual", "", &name])
+                });
+            };
+            for port in items(ports.map_or(&default_port, |it| it.1))
+                .iter()
+                .take(64)
+                .filter(|_| self.cx.spend(100 * object.descendants().len()))
+            {
+                add(object.arg(1).to_owned(), &text(port), children.clone());
+            }
+            if class == "Service_HTTPS" && redirect.is_none_or(|it| *it.1 != false) {
+                let parts = [("profiles", "http"), ("rules", "_sys_https_redirect")]
+                    .map(|it| block(object.id, it.0, vec![line(object.id, &[it.1])]));
+                add(format!("{}-redirect", object.arg(1)), "80", parts.to_vec());
+            }
+        }
+    }
+}
+
+fn members(id: Id, member: &Value) -> Vec<Directive> {
+    let state = match member["adminState"].as_str() {
+        Some("disable") => Some(["session", "user-disabled"]),
+        Some("offline") => Some(["state", "user-down"]),
+        _ => (member["enable"] == false).then_some(["state", "user-down"]),
+    };
+    let numbers = [
+        ("ratio", "ratio"),
+        ("priorityGroup", "priority-group"),
+        ("connectionLimit", "connection-limit"),
+    ];
+    let numbers = numbers
+        .iter()
+        .filter(|it| !member[it.0].is_null())
+        .map(|it| line(id, &[it.1, &text(&member[it.0])]));
+    let common: Vec<_> = numbers.chain(state.map(|it| line(id, &it))).collect();
+    let named = items(&member["servers"]).iter().map(|it| &it["address"]);
+    let hosts =
+        items(&member["serverAddresses"]).iter().chain(named).chain(items(&member["hostname"]));
+    hosts
+        .map(|it| block(id, &destination(&text(it), &text(&member["servicePort"])), common.clone()))
+        .collect()
+}
+
+/// A rule of an endpoint policy, in the words of tmsh.
+fn policy_rule(id: Id, rule: &Value) -> Directive {
+    let dashed = |name: &str| {
+        name.chars()
+            .flat_map(|c| {
+                c.is_ascii_uppercase().then_some('-').into_iter().chain([c.to_ascii_lowercase()])
+            })
+            .collect::<String>()
+    };
+    let item = |value: &Value| {
+        let kind = dashed(&text(&value["type"]))
+            .replace("http-redirect", "http-reply")
+            .replace("drop", "shutdown")
+            .replace("waf", "asm");
+        let mut words = vec![line(id, &[&kind])];
+        let mut pending: Vec<_> =
+            value.as_object().into_iter().flatten().filter(|it| it.0 != "type").collect();
+        while let Some((key, inner)) = pending.pop() {
+            match (key.as_str(), inner) {
+                ("values", _) => words.push(names(id, "values", inner)),
+                ("operand", _) => {
+                    let operand = text(inner);
+                    let positive = operand.strip_prefix("does-not-").map(|it| {
+                        it.replace("start", "starts")
+                            .replace("end-", "ends-")
+                            .replace("contain", "contains")
+                            .replace("exist", "exists")
+                    });
+                    words.extend(
+                        positive
+                            .is_some()
+                            .then(|| line(id, &["not"]))
+                            .into_iter()
+                            .chain([line(id, &[&positive.unwrap_or(operand)])]),
+                    );
+                }
+                ("event", _) => {
+                    words.extend((*inner == "response").then(|| line(id, &["response"])));
+                }
+                (_, Value::Bool(is_set)) => words.extend(is_set.then(|| line(id, &[&dashed(key)]))),
+                (_, Value::Object(fields)) if text(inner).is_empty() => {
+                    words.push(line(id, &[&dashed(key)]));
+                    pending.extend(fields);
+                }
+                _ => words.extend([line(id, &[&dashed(key)]), line(id, &[&text(inner)])]),
+            }
+        }
+        block(id, "0", words)
+    };
+    let lists = ["conditions", "actions"]
+        .map(|key| block(id, key, items(&rule[key]).iter().map(item).collect()));
+    block(id, &text(&rule["name"]), lists.to_vec())
+}

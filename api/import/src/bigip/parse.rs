@@ -1,0 +1,328 @@
+//! Reads `bigip.conf`, the output of `tmsh list`, and tmsh commands.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use super::tcl;
+use crate::context::{Context, Id};
+use crate::directive::{Comments, DEPTH_MAX, Directive, is_in};
+use crate::files::File;
+
+/// Kinds whose name is preceded by a subtype.
+const WITH_SUBTYPE: &str = "monitor profile persistence data-group";
+/// Properties whose block lists names, each with an optional block of its own.
+const LISTS: &str = "members profiles rules vlans persist records policies cert-key-chain options conditions actions values \
+    controls requires addresses ports *-include *-includes *-exclude *-profiles";
+const FLAGS: &str = "disabled enabled vlans-enabled vlans-disabled ip-forward l2-forward internal reject stateless dhcp-relay legacy";
+const OPERATIONS: &str = "add replace-all-with modify delete";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shape {
+    Properties,
+    List,
+    /// A condition or action of a policy, which is a sequence of words.
+    Words,
+}
+
+struct Token {
+    text: String,
+    is_quoted: bool,
+    start: usize,
+    end: usize,
+    line: usize,
+}
+
+impl Token {
+    fn is(&self, brace: &str) -> bool {
+        !self.is_quoted && self.text == brace
+    }
+}
+
+struct Parser<'c, 'a, 't> {
+    cx: &'c mut Context<'a>,
+    file: Rc<str>,
+    text: &'t str,
+    at: usize,
+    line: usize,
+    comments: Comments,
+}
+
+pub(super) fn read(cx: &mut Context<'_>, file: &File, objects: &mut Vec<Directive>) {
+    let mut parser = Parser {
+        cx,
+        file: file.path.as_str().into(),
+        text: &file.text,
+        at: 0,
+        line: 1,
+        comments: Comments::default(),
+    };
+    let mut positions: HashMap<Vec<String>, usize> =
+        objects.iter().enumerate().map(|(i, it)| (it.words.clone(), i)).collect();
+    while let Some(first) = parser.next().filter(|_| parser.cx.spend(10)) {
+        let Some(object) = parser.object(&first) else { continue };
+        // `modify` changes an object that was read before.
+        match positions.get(&object.words) {
+            Some(at) => {
+                parser.cx.converted(object.id);
+                merge(
+                    parser.cx,
+                    objects[*at].block.get_or_insert_default(),
+                    object.block.unwrap_or_default(),
+                );
+            }
+            None => {
+                positions.insert(object.words.clone(), objects.len());
+                objects.push(object);
+            }
+        }
+    }
+}
+
+/// Adds properties. `add` extends a list, `delete` shortens it, and anything else replaces it.
+fn merge(cx: &mut Context<'_>, list: &mut Vec<Directive>, new: Vec<Directive>) {
+    for line in new {
+        let known = list
+            .iter_mut()
+            .rev()
+            .take(64)
+            .find(|it| it.name() == line.name())
+            .and_then(|it| it.block.as_mut());
+        if known.is_some() && is_in(OPERATIONS, line.arg(0)) {
+            cx.converted(line.id);
+        }
+        match (known, line.arg(0)) {
+            (Some(known), "add" | "modify") => known.extend(line.block.unwrap_or_default()),
+            (Some(known), "delete") => known.retain(|it| line.child(it.name()).is_none()),
+            _ => list.push(line),
+        }
+    }
+}
+
+impl Parser<'_, '_, '_> {
+    fn advance(&mut self, length: usize) {
+        self.line += self.text[self.at..self.at + length].bytes().filter(|it| *it == b'\n').count();
+        self.at += length;
+    }
+
+    /// Skips whitespace and comments, up to the end of the line if `stays`.
+    fn skip_blank(&mut self, stays: bool) {
+        loop {
+            let rest = &self.text[self.at..];
+            let length = match rest.chars().next() {
+                Some('\n') if stays => return,
+                Some('\\') if rest.starts_with("\\\n") => 2,
+                Some('#') => {
+                    let comment = rest.split('\n').next().unwrap_or(rest);
+                    self.comments.add(comment, "ltm tmsh create modify TMSH-VERSION:");
+                    comment.len()
+                }
+                Some(c) if c.is_whitespace() => c.len_utf8(),
+                _ => return,
+            };
+            self.advance(length);
+        }
+    }
+
+    fn next(&mut self) -> Option<Token> {
+        self.skip_blank(false);
+        let (start, line, rest) = (self.at, self.line, &self.text[self.at..]);
+        let (text, length) = match rest.chars().next()? {
+            '{' | '}' => (rest[..1].to_owned(), 1),
+            '"' => quoted(rest),
+            _ => {
+                let length = rest
+                    .find(|c: char| c.is_whitespace() || c == '{' || c == '}')
+                    .unwrap_or(rest.len());
+                (rest[..length].to_owned(), length)
+            }
+        };
+        self.advance(length);
+        Some(Token { text, is_quoted: rest.starts_with('"'), start, end: self.at, line })
+    }
+
+    /// The first character of the next token, if that is on the same line.
+    fn peek_in_line(&mut self) -> Option<char> {
+        self.skip_blank(true);
+        self.text[self.at..].chars().next().filter(|c| *c != '\n')
+    }
+
+    fn word_in_line(&mut self) -> Option<Token> {
+        self.peek_in_line().filter(|c| *c != '{' && *c != '}')?;
+        self.next()
+    }
+
+    fn record(&mut self, first: &Token, end: usize) -> Id {
+        let id = self.cx.record(
+            &self.file,
+            first.start,
+            first.line,
+            &self.text[first.start..end.max(first.end)],
+        );
+        self.cx.comment(id, self.comments.take());
+        id
+    }
+
+    /// Skips the rest of a command, with its blocks.
+    fn skip_command(&mut self) {
+        while let Some(c) = self.peek_in_line() {
+            match c {
+                '{' => self.advance(
+                    tcl::braced_length(&self.text[self.at..]).unwrap_or(self.text.len() - self.at),
+                ),
+                _ => drop(self.next()),
+            }
+        }
+    }
+
+    fn object(&mut self, first: &Token) -> Option<Directive> {
+        let mut module = first.text.trim_start_matches('/').to_owned();
+        while is_in("tmsh create modify -c", &module) {
+            module = self
+                .word_in_line()
+                .map(|it| it.text.trim_start_matches('/').to_owned())
+                .unwrap_or_default();
+        }
+        let kind = self.word_in_line().map(|it| it.text).unwrap_or_default();
+        if module != "ltm" {
+            let line_end = self.text[first.start..]
+                .find(['\n', '{'])
+                .map_or(self.text.len(), |at| first.start + at);
+            let id = self.record(first, line_end);
+            self.skip_command();
+            self.other_module(id, &module, &kind);
+            return None;
+        }
+        let subtype = is_in(WITH_SUBTYPE, &kind)
+            .then(|| self.word_in_line())
+            .flatten()
+            .map(|it| it.text)
+            .unwrap_or_default();
+        let name = self.word_in_line().map(|it| it.text).unwrap_or_default();
+        let id = self.record(first, self.at);
+        let block = match (kind.as_str(), self.peek_in_line()) {
+            ("rule", Some('{')) => self.rule(id),
+            (_, Some('{')) => {
+                self.next();
+                self.block(id, Shape::Properties, 0)
+            }
+            _ => {
+                let mut list = Vec::new();
+                while let Some(key) = self.word_in_line().filter(|_| self.cx.spend(5)) {
+                    let line = self.property(&key, Shape::Properties, 0);
+                    merge(self.cx, &mut list, vec![line]);
+                }
+                self.skip_command();
+                list
+            }
+        };
+        Some(Directive { id, words: vec![kind, subtype, name], block: Some(block) })
+    }
+
+    fn other_module(&mut self, id: Id, module: &str, kind: &str) {
+        match module {
+            "gtm" => self.cx.unconverted(id, note!("Configure global load balancing by hand (docs/global-dns.md).")),
+            "security" | "asm" | "apm" | "afm" => self.cx.unconverted(id, note!("Security modules are not converted. Virtual servers that use them deny all traffic.")),
+            "net" if kind == "packet-filter" => self.cx.unconverted(id, note!("Filter packets with the node's firewall.")),
+            _ if is_in("net sys cm auth cli analytics wom pem ilx save load cd submit", module) => {
+                self.cx.not_needed(id, note!("This configures the device or its network, which the node's operating system does."));
+            }
+            _ => self.cx.invalid(id, crate::note::bad_value(module)),
+        }
+    }
+
+    fn rule(&mut self, id: Id) -> Vec<Directive> {
+        let rest = &self.text[self.at..];
+        let Some(length) = tcl::braced_length(rest) else {
+            self.cx.invalid(id, note!("This block is never closed."));
+            self.advance(rest.len());
+            return Vec::new();
+        };
+        let commands = tcl::script(
+            self.cx,
+            &tcl::Origin {
+                file: &self.file,
+                offset: self.at + 1,
+                line: self.line,
+                counts_lines: true,
+            },
+            &rest[1..length - 1],
+            0,
+        );
+        self.advance(length);
+        commands
+    }
+
+    /// Reads up to the closing brace of directive `owner`.
+    fn block(&mut self, owner: Id, shape: Shape, depth: usize) -> Vec<Directive> {
+        let mut list = Vec::new();
+        while let Some(key) = self.next().filter(|_| self.cx.spend(5)) {
+            if key.is("}") {
+                return list;
+            }
+            let line = self.property(&key, shape, depth);
+            merge(self.cx, &mut list, vec![line]);
+        }
+        self.cx.invalid(owner, note!("This block is never closed."));
+        list
+    }
+
+    fn property(&mut self, key: &Token, shape: Shape, depth: usize) -> Directive {
+        let mut words = vec![key.text.clone()];
+        if shape == Shape::Properties && !is_in(FLAGS, &key.text) {
+            words.extend(self.word_in_line().map(|it| it.text));
+            if key.text == "monitor" {
+                self.monitor_rule(&mut words);
+            }
+        }
+        let id = self.record(key, self.at);
+        let has_block = self.peek_in_line() == Some('{')
+            && (words.len() == 1 || is_in(OPERATIONS, &words[1]) || !is_in(LISTS, &key.text));
+        if !has_block || depth >= DEPTH_MAX {
+            return Directive { id, words, block: None };
+        }
+        self.next();
+        let is_numbered = shape == Shape::List && key.text.parse::<u32>().is_ok();
+        let inner = match shape {
+            Shape::List
+                if is_numbered && !self.text[self.at..].trim_start().starts_with("data") =>
+            {
+                Shape::Words
+            }
+            Shape::List => Shape::Properties,
+            _ if is_in(LISTS, &key.text) => Shape::List,
+            _ => Shape::Properties,
+        };
+        Directive { id, words, block: Some(self.block(id, inner, depth + 1)) }
+    }
+
+    /// The rest of `monitor a and b` or `monitor min 1 of { a b }`.
+    fn monitor_rule(&mut self, words: &mut Vec<String>) {
+        if words.last().is_some_and(|it| it == "min") {
+            while let Some(token) =
+                self.peek_in_line().and_then(|_| self.next()).filter(|it| !it.is("}"))
+            {
+                words.extend((!token.is("{")).then_some(token.text));
+            }
+        }
+        while self.peek_in_line().is_some() && self.text[self.at..].starts_with("and ") {
+            self.next();
+            words.extend(self.word_in_line().map(|it| it.text));
+        }
+    }
+}
+
+/// The text of a quoted string at the start, and its length in the source. Escapes other than `\"` and `\?` stay.
+fn quoted(source: &str) -> (String, usize) {
+    let (mut text, mut chars) = (String::new(), source.char_indices().skip(1));
+    while let Some((at, c)) = chars.next() {
+        match c {
+            '"' => return (text, at + 1),
+            '\\' => match chars.next().map(|it| it.1) {
+                Some(c @ ('"' | '?' | '\\')) => text.push(c),
+                other => text.extend(['\\'].into_iter().chain(other)),
+            },
+            _ => text.push(c),
+        }
+    }
+    (text, source.len())
+}

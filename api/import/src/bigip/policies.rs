@@ -1,0 +1,175 @@
+//! Local traffic policies.
+
+use serde_json::json;
+
+use super::irule::Flow;
+use super::values::{Evaluator, Text, compare, unsupported};
+use crate::Outcome;
+use crate::context::Context;
+use crate::directive::{Directive, after, is_in};
+use crate::note::{Converted, logging, no_equivalent};
+use crate::policy::{Cond, Edit, Expr, Field, Side, Step};
+
+/// The words of a condition or action.
+fn words(item: &Directive) -> Vec<String> {
+    item.children().iter().map(|it| it.name().to_owned()).collect()
+}
+
+impl<'a> Flow<'_, 'a> {
+    pub(super) fn policy(&mut self, cx: &mut Context<'_>, policy: &'a Directive) {
+        cx.mark_all(policy, Outcome::Converted, None);
+        let strategy = policy.child("strategy");
+        if let Some(line) = strategy.filter(|it| it.arg(0).ends_with("best-match")) {
+            cx.differs(line.id, note!("Rules with more conditions go first, which is close to the best match. Check their order.").visible());
+        }
+        let mut rules: Vec<_> =
+            policy.child("rules").map_or(&[][..], Directive::children).iter().collect();
+        let count = |rule: &Directive| rule.child("conditions").map_or(0, |it| it.children().len());
+        rules
+            .sort_by_key(|rule| rule.child("ordinal").and_then(|it| it.arg(0).parse::<u32>().ok()));
+        rules.sort_by_key(|rule| {
+            std::cmp::Reverse(
+                strategy.filter(|it| it.arg(0).ends_with("best-match")).map(|_| count(rule)),
+            )
+        });
+        let (original, mut rest) = (self.request.clone(), Cond::TRUE);
+        for rule in rules {
+            let evaluator = Evaluator {
+                objects: self.objects,
+                rule: policy,
+                request: &original,
+                is_response: false,
+                depth: 0,
+            };
+            let conditions = rule.child("conditions").map_or(&[][..], Directive::children).iter();
+            let conditions = conditions.map(|it| {
+                let cond = condition(evaluator, it);
+                cx.settle(it.id, cond.clone()).unwrap_or_else(|| cond.unwrap_or_else(Cond::from))
+            });
+            let cond = Cond::all(conditions.collect::<Vec<_>>());
+            let step = Step::new(rule.id, rule.name(), &rest.and(&cond));
+            for action in rule.child("actions").map_or(&[][..], Directive::children) {
+                let result = self.action(
+                    cx,
+                    evaluator,
+                    &Step { id: action.id, ..step.clone() },
+                    &words(action),
+                );
+                cx.settle(action.id, result);
+            }
+            if strategy.is_none_or(|it| !it.arg(0).ends_with("all-match"))
+                && cx.spend(rest.measure().0)
+            {
+                rest = rest.and(&cond.assuming(false).not());
+            }
+        }
+    }
+
+    fn action(
+        &mut self,
+        cx: &mut Context<'_>,
+        evaluator: Evaluator<'_, 'a>,
+        step: &Step,
+        words: &[String],
+    ) -> Converted {
+        let has = |word: &str| words.iter().any(|it| it == word);
+        let mut value = |key| {
+            let text = after(words, key).ok_or_else(|| crate::note::undefined(key))?;
+            Ok(text
+                .strip_prefix("tcl:")
+                .map_or(text.into(), |tcl| evaluator.word(cx, &format!("\"{tcl}\"")).exact()))
+        };
+        let side = if has("response") { Side::Response } else { Side::Request };
+        match crate::directive::word(words, 0) {
+            "forward" if has("pool") => {
+                let name: Expr = value("pool")?;
+                self.select(cx, step, evaluator.rule, &name)
+            }
+            "forward" | "shutdown" if has("reset") || has("connection") || words.len() == 1 => {
+                self.rules.restrict(cx, step, json!({ "action": "close" }));
+                Ok(())
+            }
+            "http-reply" => {
+                let (target, status) = (
+                    value("location")?,
+                    after(words, "code").and_then(|it| it.parse().ok()).unwrap_or(302),
+                );
+                self.rules.redirect(cx, step, (&self.request, status), &target, &json!({}))
+            }
+            "http-uri" => self.set_target(
+                step,
+                &value(if has("path") { "path" } else { "value" })?,
+                !has("path"),
+            ),
+            "http-host" => {
+                let edit = Edit::Set(value("value")?);
+                self.header(cx, step, (Side::Request, "host", &edit))
+            }
+            "http-header" => {
+                let edit = if has("remove") {
+                    Edit::Remove
+                } else if has("insert") {
+                    Edit::Add(value("value")?)
+                } else {
+                    Edit::Set(value("value")?)
+                };
+                self.header(cx, step, (side, after(words, "name").unwrap_or_default(), &edit))
+            }
+            "asm" | "l7dos" | "bot-defense" if has("disable") => Ok(()),
+            "asm" => {
+                self.rules.deny(cx, step, super::virtuals::security_module());
+                Ok(())
+            }
+            "log" => {
+                cx.not_needed(step.id, logging());
+                Ok(())
+            }
+            other => Err(no_equivalent(other)),
+        }
+    }
+}
+
+fn condition(evaluator: Evaluator<'_, '_>, item: &Directive) -> Converted<Cond> {
+    let (words, request) = (words(item), evaluator.request);
+    let has = |word: &str| words.iter().any(|it| it == word);
+    let name = after(&words, "name").unwrap_or_default().to_owned();
+    let value = match crate::directive::word(&words, 0) {
+        _ if has("response") => return Err(unsupported("response")),
+        "http-uri" if has("path") => request.path.clone(),
+        "http-uri" if has("extension") => request.path.capture(r"\.([^./]*)$", 1),
+        "http-uri" if has("query-string") => request.query.clone(),
+        "http-uri" if has("query-parameter") => Field::Parameter(name).into(),
+        "http-uri" if has("path-segment") => {
+            let skipped = crate::units::number::<u8>(after(&words, "index").unwrap_or("1"))?
+                .saturating_sub(1);
+            request.path.capture(&format!("^(?:/[^/]*){{{skipped}}}/([^/]*)"), 1)
+        }
+        "http-uri" | "http-host" if has("host") => Field::Host.into(),
+        "http-uri" if !has("scheme") && !has("port") => request.target(),
+        "http-host" if !has("port") => request.header("host"),
+        "http-method" => Field::Method.into(),
+        "http-header" => request.header(&name),
+        "http-referer" if !has("host") && !has("path") => request.header("referer"),
+        "http-cookie" => Field::Cookie(name).into(),
+        "ssl-extension" if has("server-name") => Field::Sni.into(),
+        "tcp" if has("address") && !has("local") => Field::Client.into(),
+        other => return Err(unsupported(other)),
+    };
+    let operator = words
+        .iter()
+        .find(|it| is_in("starts-with ends-with contains equals matches", it))
+        .map_or("equals", String::as_str);
+    let list = match after(&words, "datagroup") {
+        Some(name) => evaluator.objects.find("data-group", name, evaluator.rule)?.child("records"),
+        None => item.child("values"),
+    };
+    let texts: Vec<_> =
+        list.map_or(&[][..], Directive::children).iter().map(Directive::name).collect();
+    let cond = match has("exists") {
+        true => value.matches(crate::policy::Pattern::Present),
+        false => {
+            compare(&Text { value, is_folded: !has("case-sensitive") }, operator, &texts, None)?
+        }
+    };
+    Ok(cond.negated_if(has("not")))
+}

@@ -1,0 +1,256 @@
+//! Health checks.
+
+use serde_json::{Value, json};
+
+use super::backend::{self, Server};
+use super::{Config, Proxy};
+use crate::address::{merge, push};
+use crate::context::Context;
+use crate::directive::{Directive, after, is_in, word};
+use crate::note::{Converted, no_equivalent};
+use crate::policy::regex::{Regex, is_match, unescape};
+use crate::probe;
+use crate::units::duration_ms;
+
+const KINDS: &str = "httpchk tcp-check ssl-hello-chk mysql-check pgsql-check redis-check smtpchk ldap-check external-check";
+
+/// Adds the monitors of a backend, and returns their names.
+pub(super) fn monitors<'a>(
+    cx: &mut Context<'_>,
+    config: &Config<'a>,
+    backend: &Proxy<'a>,
+    servers: &[Server<'a>],
+) -> Vec<String> {
+    let mut names = Vec::new();
+    if let Some(server) = servers.iter().find(|it| it.has("check")) {
+        names.extend(monitor(cx, config, backend, server));
+    } else if let Some((name, _)) = servers.iter().find_map(|it| it.get("track")?.split_once('/')) {
+        let tracked = config.backend(name).map(|it| (it, backend::servers(cx, it)));
+        if let Some((other, server)) = tracked
+            .as_ref()
+            .and_then(|(it, list)| Some((it, list.iter().find(|it| it.has("check"))?)))
+        {
+            names.extend(monitor(cx, config, other, server));
+        }
+    }
+    if let Some(server) = servers.iter().find(|it| it.has("agent-check")) {
+        let interval_ms =
+            server.get("agent-inter").and_then(|it| duration_ms(it, 1).ok()).unwrap_or(2_000);
+        let port = server.get("agent-port").and_then(|it| it.parse::<u16>().ok());
+        let spec = json!({ "type": "agent", "port": port, "interval_ms": interval_ms.max(100), "agent": { "send": server.get("agent-send") } });
+        names.push(cx.add_described(
+            "monitors",
+            &format!("{}-agent", backend.name()),
+            server.line.id,
+            "",
+            spec,
+        ));
+    }
+    names
+}
+
+fn monitor(
+    cx: &mut Context<'_>,
+    config: &Config<'_>,
+    backend: &Proxy<'_>,
+    server: &Server<'_>,
+) -> Option<String> {
+    let ms = |option| {
+        server
+            .get(option)
+            .and_then(|it| duration_ms(it, 1).ok())
+            .map(|it| it.clamp(100, 86_400_000))
+    };
+    let count = |option| {
+        server.get(option).and_then(|it| it.parse::<u64>().ok()).map(|it| it.clamp(1, 100))
+    };
+    let interval_ms = ms("inter").unwrap_or(2_000);
+    let timeout_ms =
+        backend.setting("timeout", "check").and_then(|it| cx.timeout_ms(it.id, it.arg(1), 1));
+    let mut spec = json!({
+        "type": "tcp", "interval_ms": interval_ms, "timeout_ms": timeout_ms.unwrap_or(interval_ms),
+        "transition_interval_ms": ms("fastinter"), "down_interval_ms": ms("downinter"), "rise": count("rise"), "fall": count("fall"),
+        "port": server.get("port").and_then(|it| it.parse::<u16>().ok()),
+    });
+    let option = backend.all("option").rfind(|it| it.name() == "option" && is_in(KINDS, it.arg(0)));
+    if let Some(line) = option {
+        let result = kind(cx, backend, line, &mut spec);
+        cx.settle(line.id, result);
+    }
+    if server.has("check-ssl") || spec["encryption"].is_object() {
+        let tls = backend::tls(cx, config, server);
+        let mut encryption = json!({ "server_name": server.get("check-sni") });
+        for key in ["verify", "verify_name", "ca_pem", "client_certificate", "server_name"] {
+            merge(&mut encryption[key], tls[key].clone());
+        }
+        spec["encryption"] = encryption;
+    }
+    Some(cx.add_described(
+        "monitors",
+        backend.name(),
+        option.map_or(server.line.id, |it| it.id),
+        "",
+        spec,
+    ))
+}
+
+fn kind(
+    cx: &mut Context<'_>,
+    backend: &Proxy<'_>,
+    line: &Directive,
+    spec: &mut Value,
+) -> Converted {
+    let user = after(line.args(), "user");
+    let fields = match line.arg(0) {
+        "httpchk" => json!({ "type": "http", "http": http(cx, backend, line, spec) }),
+        "tcp-check" => json!({ "tcp": tcp(cx, backend, spec) }),
+        "ssl-hello-chk" => json!({ "type": "tls" }),
+        "mysql-check" => {
+            json!({ "type": "mysql", "mysql": { "user": user.ok_or_else(|| note!("A MySQL monitor logs in, so it needs a user. A TCP monitor is used."))? } })
+        }
+        "pgsql-check" => {
+            json!({ "type": "postgresql", "postgresql": { "user": user.unwrap_or("postgres") } })
+        }
+        "redis-check" => json!({ "type": "redis" }),
+        "ldap-check" => json!({ "type": "ldap" }),
+        "smtpchk" => {
+            json!({ "type": "smtp", "smtp": line.args().get(2).map(|it| json!({ "hello": it })) })
+        }
+        _ => {
+            let command = backend
+                .setting("external-check", "command")
+                .ok_or_else(|| crate::note::undefined("external-check command"))?;
+            backend.all("external-check").for_each(|it| cx.converted(it.id));
+            json!({ "type": "external", "external": { "program": cx.node.program(command.arg(1)) } })
+        }
+    };
+    merge(spec, fields);
+    Ok(())
+}
+
+fn http(cx: &mut Context<'_>, backend: &Proxy<'_>, option: &Directive, spec: &mut Value) -> Value {
+    let mut http = json!({});
+    let request = match option.args_from(1) {
+        [] => "OPTIONS /".to_owned(),
+        [path] => format!("OPTIONS {path}"),
+        words => words.join(" "),
+    };
+    probe::http_request(cx, option.id, &request, &mut http);
+    let mut send_count = 0;
+    for line in backend.all("http-check") {
+        let result = match line.arg(0) {
+            "send" => {
+                send_count += 1;
+                after(line.args(), "meth").inspect(|it| probe::method(cx, line.id, it, &mut http));
+                merge(&mut http, json!({ "path": after(line.args(), "uri") }));
+                for header in line.args().windows(3).filter(|it| it[0] == "hdr") {
+                    probe::header(cx, line.id, &header[1], &header[2], &mut http);
+                }
+                if send_count > 1 {
+                    Err(note!(
+                        "A monitor sends one request, so only the last one is converted. Add a monitor for each other request."
+                    ))
+                } else {
+                    Ok(())
+                }
+            }
+            "expect" => expect(line.args_from(1), &mut http),
+            "connect" => {
+                connect(line, spec);
+                Ok(())
+            }
+            "comment" => Ok(()),
+            other => Err(no_equivalent(&format!("http-check {other}"))),
+        };
+        cx.settle(line.id, result);
+    }
+    if !http["expect_body"].is_null() && http["method"] == "HEAD" {
+        http["method"] = Value::Null;
+    }
+    http
+}
+
+fn connect(line: &Directive, spec: &mut Value) {
+    merge(
+        spec,
+        json!({ "port": after(line.args(), "port").and_then(|it| it.parse::<u16>().ok()) }),
+    );
+    if line.has("ssl") {
+        spec["encryption"] = json!({});
+    }
+}
+
+/// The test of an `expect` rule: whether it is negated, its kind, and its pattern.
+fn expectation(words: &[String]) -> (bool, &str, &str) {
+    let at = words.iter().position(|it| {
+        is_in(
+            "status rstatus string rstring binary rbinary hdr fhdr string-lf",
+            it.trim_start_matches('!'),
+        )
+    });
+    let at = at.unwrap_or(0);
+    (
+        words.iter().take(at + 1).any(|it| it.starts_with('!')),
+        word(words, at).trim_start_matches('!'),
+        word(words, at + 1),
+    )
+}
+
+fn expect(words: &[String], http: &mut Value) -> Converted {
+    match expectation(words) {
+        (is_negated, "status", list) => {
+            http["expect_status"] =
+                probe::statuses(|it| probe::is_listed(list.split(','), it) != is_negated);
+        }
+        (is_negated, "rstatus", regex) => {
+            let pattern = Regex::from_pcre(regex, false)?.pattern;
+            http["expect_status"] =
+                probe::statuses(|it| is_match(&pattern, &it.to_string()) != is_negated);
+        }
+        (false, kind @ ("string" | "rstring"), text) => {
+            let text = if kind == "string" { Some(text.to_owned()) } else { unescape(text) };
+            http["expect_body"] = json!(text.ok_or_else(|| note!(
+                "An HTTP monitor can look only for a fixed string, so this one checks only the status."
+            ))?);
+        }
+        _ => {
+            return Err(note!(
+                "An HTTP monitor can look only for a fixed string, so this one checks only the status."
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn tcp(cx: &mut Context<'_>, backend: &Proxy<'_>, spec: &mut Value) -> Value {
+    let (mut steps, mut connect_count) = (Value::Null, 0);
+    for line in backend.all("tcp-check") {
+        let step = match (line.arg(0), expectation(line.args_from(1))) {
+            ("connect", _) => {
+                connect_count += 1;
+                if connect_count == 1 {
+                    connect(line, spec);
+                }
+                Ok(Value::Null)
+            }
+            ("comment", _) => Ok(Value::Null),
+            ("send", _) => Ok(json!({ "send": line.arg(1) })),
+            ("send-binary", _) => Ok(json!({ "send_hex": line.arg(1) })),
+            ("expect", (false, "string", text)) => Ok(json!({ "expect": text })),
+            ("expect", (false, "binary", text)) => Ok(json!({ "expect_hex": text })),
+            ("expect", (false, "rstring", text)) => {
+                Regex::from_pcre(text, false).map(|it| json!({ "expect_regex": it.pattern }))
+            }
+            _ => Err(no_equivalent(&line.words.join(" "))),
+        };
+        let step = if connect_count > 1 {
+            Err(note!("A monitor opens one connection. Add a monitor for each further connection."))
+        } else {
+            step
+        };
+        if let Some(step) = cx.settle(line.id, step).filter(|it| !it.is_null()) {
+            push(&mut steps, step);
+        }
+    }
+    if steps.is_null() { steps } else { json!({ "steps": steps }) }
+}

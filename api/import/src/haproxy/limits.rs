@@ -1,0 +1,205 @@
+//! Rules that test the counters of stick tables, which become rate limits and per-source limits.
+
+use serde_json::json;
+
+use super::Proxy;
+use super::acl::{Special, split_condition};
+use super::phases::{Flow, Pass};
+use crate::context::Context;
+use crate::directive::{Directive, after, word};
+use crate::note::{Converted, undefined};
+use crate::policy::{Cond, Expr, Field, Step};
+use crate::units::duration_ms;
+
+/// Converts a rule that refuses requests above a counter. `status` is the response, if it sends one.
+///
+/// A limit does not decide who has access, so one that cannot be converted denies nothing.
+pub(super) fn convert<'f, 'a>(
+    cx: &mut Context<'_>,
+    flow: &mut Flow<'f, 'a>,
+    pass: &Pass<'f, 'a>,
+    (step, counter): (&Step, &Special),
+    status: Option<u16>,
+) {
+    let result = limit(cx, flow, pass, (step, counter), status);
+    cx.settle(step.id, result);
+}
+
+fn limit<'f, 'a>(
+    cx: &mut Context<'_>,
+    flow: &mut Flow<'f, 'a>,
+    pass: &Pass<'f, 'a>,
+    (step, counter): (&Step, &Special),
+    status: Option<u16>,
+) -> Converted {
+    let Special::Counter { fetch, argument, max } = counter else { return Ok(()) };
+    let (source, name) = fetch.split_once('_').unwrap_or_default();
+    let mut arguments = argument.split(',');
+    let slot = if source == "sc" {
+        arguments.next().unwrap_or_default()
+    } else {
+        source.trim_start_matches("sc")
+    };
+    let rules = [pass.proxy, flow.frontend]
+        .into_iter()
+        .flat_map(|proxy| proxy.lines.iter().map(move |it| (proxy, *it)));
+    let is_tracker = |word: &String| {
+        word.strip_prefix("track-sc").is_some_and(|it| it == slot || source == "src")
+    };
+    let tracker = rules.into_iter().find_map(|(proxy, line)| {
+        Some((proxy, &line.args()[line.args().iter().take(2).position(is_tracker)?..], line))
+    });
+    let (owner, words, line) =
+        tracker.ok_or_else(|| note!("No rule tracks this counter, so it never changes."))?;
+    let (action, condition) = split_condition(words);
+    let table = arguments.next().filter(|it| !it.is_empty()).or(after(action, "table"));
+    let table =
+        stick_table(flow, owner, table).ok_or_else(|| undefined(table.unwrap_or("stick-table")))?;
+    let scope = super::sample::Scope { proxy: owner, ..pass.scope(false) };
+    let (key, cond) = (key(cx, scope, word(action, 1)), scope.condition(cx, condition));
+    // A rule that runs before the tracker does not count the current connection yet.
+    let max = max + u64::from(line.id > step.id && std::ptr::eq(owner, pass.proxy));
+    let stored = table
+        .args()
+        .iter()
+        .flat_map(|it| it.split(','))
+        .find_map(|it| it.strip_prefix(name)?.strip_prefix('('));
+    let period_s = stored
+        .map(|it| duration_ms(it.trim_end_matches(')'), 1))
+        .transpose()?
+        .map(|ms| ms.div_ceil(1_000).max(1));
+    cx.converted(table.id);
+    let step = step.and(&cond);
+    match (name, period_s) {
+        ("http_req_rate", Some(interval_s)) if max > 0 => {
+            let key = key
+                .iter()
+                .map(|it| flow.rules.key_part(cx, &step, it))
+                .collect::<Converted<Vec<_>>>()?;
+            let status = status.filter(|it| *it != 429 && *it >= 400);
+            let limit =
+                json!({ "key": key, "requests": max, "interval_s": interval_s, "status": status });
+            flow.rules.push(
+                cx,
+                &Step { name: "rate-limit".to_owned(), ..step.clone() },
+                json!({ "rate_limits": [limit] }),
+            );
+            let why = note!(
+                "The limit is a token bucket that all nodes share. Refused requests do not count, so a client that stays above it gets the allowed rate."
+            );
+            cx.differs(step.id, why.visible());
+        }
+        ("conn_cur" | "conn_rate" | "sess_rate", _) if max > 0 && key == [Field::Client.into()] => {
+            let limits = &mut flow.server["source_limits"];
+            if let Some(period_s) = period_s {
+                limits["connection_rate_per_s"] = json!(max.div_ceil(period_s));
+                limits["connection_burst_count"] = json!(max);
+            } else {
+                limits["connection_max_count"] = json!(max);
+            }
+            if status.is_some() {
+                limits["on_excess"] = json!("respond");
+            }
+            if let Some(limited) = crate::stream::addresses(&step.when) {
+                flow.admission.exempt(&limited.complement());
+            } else {
+                cx.differs(step.id, note!("The limit applies to all connections of the virtual server, regardless of the condition.").visible());
+            }
+            if period_s.is_some() {
+                cx.differs(step.id, note!("The limit is a token bucket on each node, with a whole number of connections per second.").visible());
+            }
+        }
+        _ => {
+            return Err(note!(
+                "Ballast does not count `{}`. Use a rate limit or automatic bans (docs/security.md).",
+                name
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The parts of a tracked key.
+fn key(cx: &mut Context<'_>, scope: super::sample::Scope<'_, '_>, sample: &str) -> Vec<Expr> {
+    match sample {
+        "base32+src" | "url32+src" => {
+            vec![Field::Host.into(), Field::Path.into(), Field::Client.into()]
+        }
+        "base32" | "url32" => vec![Field::Host.into(), Field::Path.into()],
+        _ => vec![
+            scope
+                .evaluate(
+                    cx,
+                    &super::sample::calls(&sample.replace("hdr_ip(", "hdr(").replace(",-1)", ")")),
+                )
+                .0,
+        ],
+    }
+}
+
+/// The `stick-table` line of a section, or a `table` line of a `peers` section.
+pub(super) fn stick_table<'a>(
+    flow: &Flow<'_, 'a>,
+    own: &Proxy<'a>,
+    name: Option<&str>,
+) -> Option<&'a Directive> {
+    let Some(name) = name else { return own.last("stick-table") };
+    match name.split_once('/') {
+        Some((peers, table)) => {
+            flow.config.section("peers", peers)?.all("table").find(|it| it.arg(0) == table)
+        }
+        None => flow
+            .config
+            .proxies
+            .iter()
+            .filter(|it| it.name() == name)
+            .find_map(|it| it.last("stick-table")),
+    }
+}
+
+/// The persistence that a backend's `stick` rules give, and the requests that it applies to.
+pub(super) fn stickiness<'f, 'a>(
+    cx: &mut Context<'_>,
+    flow: &mut Flow<'f, 'a>,
+    pass: &Pass<'f, 'a>,
+    is_http: bool,
+) -> Option<(Cond, serde_json::Value)> {
+    for line in pass
+        .proxy
+        .all("stick")
+        .filter(|_| pass.proxy.all("stick").all(|it| it.arg(0).starts_with("store")))
+    {
+        cx.not_needed(line.id, note!("Without `stick match` or `stick on`, nothing reads the table, so the original has no persistence."));
+    }
+    let line = pass.proxy.all("stick").find(|it| it.arg(0) == "on" || it.arg(0) == "match")?;
+    let (action, condition) = split_condition(line.args());
+    let table = stick_table(flow, pass.proxy, after(action, "table"));
+    pass.proxy.all("stick").chain(table).for_each(|it| cx.converted(it.id));
+    if line.arg(1) == "dst" {
+        // The pool gets `failback: false`.
+        return None;
+    }
+    let scope = pass.scope(false);
+    let (key, cond) = (scope.sample(cx, line.arg(1)), scope.condition(cx, condition));
+    let mut persistence = match key.field() {
+        Some(Field::Client) => json!({ "type": "source" }),
+        _ if !is_http => {
+            cx.differs(
+                line.id,
+                note!("TCP connections can persist only by the client's address, so that is used.")
+                    .affects("member"),
+            );
+            json!({ "type": "source" })
+        }
+        Some(Field::Header(name)) => json!({ "type": "header", "name": name }),
+        Some(Field::Cookie(name)) => json!({ "type": "application_cookie", "name": name }),
+        _ => {
+            cx.settle(line.id, key.unknown().cloned().map_or(Ok(()), Err))?;
+            json!({ "type": "variable", "name": flow.rules.variable(cx, &pass.step(line, "stick", &Cond::TRUE), &key) })
+        }
+    };
+    let expire_ms = table.and_then(|it| duration_ms(after(it.args(), "expire")?, 1).ok());
+    persistence["idle_timeout_s"] =
+        json!(expire_ms.map_or(u64::MAX, |ms| ms / 1_000).clamp(1, 30 * 86_400));
+    Some((cond, persistence))
+}

@@ -1,0 +1,343 @@
+//! Rate limits, address lists and authentication.
+
+use serde_json::{Value, json};
+
+use super::keywords::RESTRICTIONS;
+use super::location::Pass;
+use super::{Scope, content, script};
+use crate::context::Context;
+use crate::directive::{Directive, is_in};
+use crate::files::{file_name, stem};
+use crate::networks::Networks;
+use crate::note::{Converted, Note, bad_value, undefined};
+use crate::policy::{Cond, Expr, Field, Rules, Step, Url};
+use crate::units::number;
+
+/// Whether a block may refuse requests.
+pub(super) fn restricts(block: &Directive) -> bool {
+    block.descendants().iter().any(|it| {
+        is_in("deny auth_basic auth_request internal limit_except", it.name()) && it.arg(0) != "off"
+            || it.name() == "return" && it.arg(0).starts_with('4')
+            || is_in(RESTRICTIONS, it.name())
+    })
+}
+
+/// The restrictions in a scope that cannot be converted.
+pub(super) fn unconvertible<'a>(
+    cx: &mut Context<'_>,
+    scope: &Scope<'a>,
+) -> Vec<(&'a Directive, Note)> {
+    let mut found = Vec::new();
+    for line in scope.everywhere("include") {
+        found.extend(crate::note::suggests_restriction(line.arg(0)).map(|why| (line, why)));
+    }
+    let names =
+        scope.0.iter().flat_map(|level| level.by_name.keys()).filter(|it| is_in(RESTRICTIONS, it));
+    for name in names.collect::<std::collections::BTreeSet<_>>() {
+        let why = note!(
+            "`{}` may restrict access, and Ballast has no equivalent. Use forward authentication, a JWT check or a Lua script.",
+            name
+        );
+        found.extend(scope.enabled(cx, name).map(|line| (line, why)));
+    }
+    found
+}
+
+/// The clients that `allow` and `deny` refuse, and those that they explicitly admit.
+pub(super) fn address_lists(cx: &mut Context<'_>, lines: &[&Directive]) -> (Cond, Networks) {
+    let (mut denied, mut allowed) = (Networks::default(), Networks::default());
+    for run in lines.chunk_by(|a, b| a.name() == b.name()) {
+        let mut sets = Vec::new();
+        for line in run {
+            let set = match line.arg(0) {
+                "all" => Ok(Networks::everything()),
+                "unix:" => Ok(Networks::default()),
+                text => Networks::parse([text]),
+            };
+            match set {
+                Err(why) if line.name() == "deny" => {
+                    cx.denied(line.id, why);
+                    sets.push(Networks::everything());
+                }
+                set => sets.extend(cx.settle(line.id, set)),
+            }
+        }
+        let (own, other) =
+            if run[0].name() == "deny" { (&mut denied, &allowed) } else { (&mut allowed, &denied) };
+        if cx.spend(own.range_count() + other.range_count() + 5 * run.len()) {
+            *own = Networks::union([&*own, &Networks::union(&sets).without(other)]);
+        }
+    }
+    // The shorter list is easier to read.
+    let admitted = denied.complement();
+    let cond = if admitted.cidrs().len() < denied.cidrs().len() {
+        Cond::source(admitted, None).not()
+    } else {
+        Cond::source(denied, None)
+    };
+    (cond, allowed)
+}
+
+/// Adds the rules of the preaccess and access phases. Returns whether any request can pass them.
+pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> bool {
+    rate_limits(cx, rules, pass);
+    let mut usual = pass.clone();
+    if let Some(block) = pass.location.and_then(|it| it.child("limit_except")) {
+        cx.converted(block.id);
+        let method = Expr::from(Field::Method);
+        let excepted = Cond::any(
+            block
+                .args()
+                .iter()
+                .map(String::as_str)
+                .chain(block.has("GET").then_some("HEAD"))
+                .map(|it| method.equals(it)),
+        );
+        let mut limited = pass.only(&excepted.not());
+        limited.scope = limited.scope.enter(cx, block);
+        check(cx, rules, &limited);
+        usual = pass.only(&excepted);
+    }
+    check(cx, rules, &usual) || usual.step.when != pass.step.when
+}
+
+fn check(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> bool {
+    let lines = pass.scope.list(&["allow", "deny"]);
+    let (denied, allowed) = address_lists(cx, &lines);
+    let methods: Vec<_> = ["auth_basic", "auth_request"]
+        .into_iter()
+        .filter_map(|it| pass.scope.enabled(cx, it))
+        .collect();
+    let is_any =
+        pass.scope.take(cx, "satisfy").is_some_and(|it| it.arg(0) == "any") && !methods.is_empty();
+    if let Some(last) = lines.last().filter(|_| !is_any) {
+        let refused = Pass { step: pass.step.part(last.id, "deny", &denied), ..pass.clone() };
+        script::respond(cx, rules, &refused, json!({ "status": 403 }), true);
+        if denied == Cond::TRUE {
+            return false;
+        }
+    }
+    let needs_credentials = if is_any { Cond::source(allowed, None).not() } else { Cond::TRUE };
+    for line in &methods {
+        let step = pass.step.part(line.id, "auth", &needs_credentials);
+        let filters = if line.name() == "auth_basic" {
+            basic_auth(cx, pass, line)
+        } else {
+            forward_auth(cx, pass, line)
+        };
+        match filters {
+            Ok(filters) => rules.restrict(cx, &step, json!({ "filters": filters })),
+            Err(why) => rules.deny(cx, &step, why),
+        }
+        if is_any && methods.len() > 1 {
+            cx.differs(
+                line.id,
+                note!("A request must pass both authentication methods, not just one.").visible(),
+            );
+        }
+    }
+    // The rules that follow are kept, for when these are resolved.
+    for (line, why) in unconvertible(cx, &pass.scope) {
+        rules.deny(cx, &Step { id: line.id, ..pass.step.clone() }, why);
+    }
+    true
+}
+
+fn basic_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Converted<Value> {
+    let users = pass
+        .scope
+        .take(cx, "auth_basic_user_file")
+        .ok_or_else(|| undefined("auth_basic_user_file"))?;
+    let (path, realm) = (pass.expand(cx, users.arg(0)), pass.expand(cx, line.arg(0)));
+    let (path, realm) = (
+        path.constant().ok_or_else(|| bad_value(users.arg(0)))?,
+        realm.constant().ok_or_else(|| bad_value(line.arg(0)))?,
+    );
+    let spec = json!({ "htpasswd": cx.file_reference(path) });
+    let set = cx.add_described(
+        "credential_sets",
+        Some(stem(path)).filter(|it| !it.is_empty()).unwrap_or(file_name(path)),
+        users.id,
+        "",
+        spec,
+    );
+    Ok(
+        json!({ "basic_auth": { "credential_set": set, "realm": realm, "forward_credentials": true } }),
+    )
+}
+
+fn forward_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Converted<Value> {
+    let service = pass.redirected(cx, line.arg(0)).ok_or_else(|| undefined(line.arg(0)))?;
+    let (pool, target) = content::subrequest(cx, &service)?;
+    let mut filter = json!({ "pool": pool, "path": target });
+    let host = service
+        .scope
+        .list(&["proxy_set_header"])
+        .into_iter()
+        .find(|it| it.arg(0).eq_ignore_ascii_case("host"));
+    filter["host"] = json!(host.map(|it| it.arg(1)).filter(|it| !it.contains('$')));
+    for assignment in pass.scope.list(&["auth_request_set"]) {
+        let source =
+            assignment.arg(1).strip_prefix("$upstream_http_").map(|it| it.replace('_', "-"));
+        let user = pass
+            .scope
+            .list(&["proxy_set_header"])
+            .into_iter()
+            .find(|it| it.arg(1) == assignment.arg(0));
+        if let (Some(source), Some(user)) = (&source, user) {
+            filter["copy_headers_as"][source] = json!(user.arg(0));
+        }
+        let is_used = user.is_some() || source.as_deref() == Some("set-cookie");
+        cx.settle(
+            assignment.id,
+            if is_used { Ok(()) } else { Err(crate::note::no_equivalent(assignment.arg(0))) },
+        );
+    }
+    if let Some(page) = pass.scope.list(&["error_page"]).into_iter().find(|it| it.has("401")) {
+        let url = sign_in_url(cx, pass, page);
+        filter["sign_in_url"] =
+            json!(cx.settle(page.id, url.map_err(|why| why.affects("status:401"))));
+    }
+    let why = note!(
+        "The service gets Ballast's X-Forwarded-* and X-Original-* headers, not those of the location. Clients get its responses other than 2xx as they are."
+    );
+    cx.differs(line.id, why.visible().affects("error-body"));
+    Ok(json!({ "forward_auth": filter }))
+}
+
+/// Where `error_page 401` sends clients.
+fn sign_in_url(cx: &mut Context<'_>, pass: &Pass<'_, '_>, page: &Directive) -> Converted<String> {
+    let mut target = page.words.last().map_or("", String::as_str);
+    if target.starts_with('@') {
+        let named = pass
+            .redirected(cx, target)
+            .and_then(|it| it.location?.child("return"))
+            .ok_or_else(|| bad_value(target))?;
+        cx.converted(named.id);
+        target = named.words.last().map_or("", String::as_str);
+    }
+    let urls = [
+        "$scheme://$http_host$request_uri",
+        "$scheme://$host$request_uri",
+        "https://$http_host$request_uri",
+        "https://$host$request_uri",
+        "$request_uri",
+    ];
+    let marked = urls.iter().fold(target.to_owned(), |text, it| text.replace(it, "\0"));
+    let value = pass.expand(cx, &marked);
+    let url = Url::split(&value);
+    let is_own_host =
+        url.authority.is(&Field::Host) || url.authority.is(&Field::Header("host".to_owned()));
+    let value = if is_own_host {
+        Expr::concat([
+            url.path,
+            url.query.map_or(Expr::default(), |it| Expr::concat(["?".into(), it])),
+        ])
+    } else {
+        value
+    };
+    Ok(value.constant().ok_or_else(|| bad_value(target))?.replace('\0', "${url}"))
+}
+
+fn rate_limits(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) {
+    if pass.scope.enabled(cx, "limit_req_dry_run").is_some() {
+        return;
+    }
+    for line in pass.scope.list(&["limit_req"]) {
+        let result = rate_limit(cx, rules, pass, line);
+        cx.settle(line.id, result);
+    }
+}
+
+/// The directive that defines a zone.
+fn zone<'a>(
+    cx: &mut Context<'_>,
+    pass: &Pass<'_, 'a>,
+    keyword: &str,
+    name: &str,
+) -> Converted<&'a Directive> {
+    let is_it =
+        |it: &&Directive| it.parameter("zone").and_then(|it| it.split(':').next()) == Some(name);
+    pass.config
+        .top
+        .own(keyword)
+        .find(is_it)
+        .inspect(|it| cx.converted(it.id))
+        .ok_or_else(|| undefined(name))
+}
+
+fn rate_limit(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    line: &Directive,
+) -> Converted {
+    let name = line.parameter("zone").unwrap_or_default();
+    let zone = zone(cx, pass, "limit_req_zone", name)?;
+    let (count, unit) = zone
+        .parameter("rate")
+        .and_then(|it| it.split_once("r/"))
+        .ok_or_else(|| bad_value("rate"))?;
+    let burst = line.parameter("burst").map_or(Ok(0), number::<u32>)?;
+    let status =
+        pass.scope.take(cx, "limit_req_status").map_or(Ok(503), |it| number::<u16>(it.arg(0)))?;
+    let key = pass.expand(cx, zone.arg(0));
+    if burst > 0 && !line.has("nodelay") {
+        cx.differs(
+            line.id,
+            note!("Requests within the burst are forwarded at once, as with `nodelay`.").visible(),
+        );
+    }
+    // Requests whose key is empty are not limited.
+    let value = single_value(&key);
+    let step = pass.step.part(line.id, "limit", &key.is_set());
+    let limit = json!({
+        "key": [rules.key_part(cx, &step, &value)?], "requests": number::<u32>(count)?, "interval_s": if unit == "m" { 60 } else { 1 },
+        "burst": u64::from(burst) + 1, "status": (status != 429).then_some(status),
+        "zone": crate::output::resource_name(&format!("{name}-{burst}")), "across_policies": true,
+    });
+    rules.push(cx, &step, json!({ "rate_limits": [limit] }));
+    Ok(())
+}
+
+/// The one value that a choice has when it is not empty, or else the choice itself.
+fn single_value(key: &Expr) -> Expr {
+    let mut values: Vec<_> = key
+        .cases(64)
+        .into_iter()
+        .flatten()
+        .map(|it| it.1)
+        .filter(|it| !it.parts().is_empty())
+        .collect();
+    values.dedup();
+    if values.len() == 1 { values.remove(0) } else { key.clone() }
+}
+
+/// `limit_conn`, which becomes a limit of the whole virtual server. The highest one applies.
+pub(super) fn connection_limits(cx: &mut Context<'_>, pass: &Pass<'_, '_>, spec: &mut Value) {
+    let own = pass.server.block.descendants().into_iter().filter(|it| it.name() == "limit_conn");
+    for line in pass.config.top.own("limit_conn").chain(own) {
+        let key = zone(cx, pass, "limit_conn_zone", line.arg(0))
+            .map(|it| single_value(&pass.expand(cx, it.arg(0))));
+        let limit = key.and_then(|key| Ok((key, number::<u64>(line.arg(1))?)));
+        let Some((key, limit)) = cx.settle(line.id, limit) else { continue };
+        let slot = match key.is(&Field::Client) {
+            true => &mut spec["source_limits"]["connection_max_count"],
+            false if key.constant().is_some() => &mut spec["connection_limit"],
+            false => {
+                cx.unconverted(
+                    line.id,
+                    note!(
+                        "Connections can be limited only per client address or per virtual server."
+                    ),
+                );
+                continue;
+            }
+        };
+        *slot = json!(limit.max(slot.as_u64().unwrap_or(0)));
+        if pass.config.is_http {
+            pass.scope.take(cx, "limit_conn_status");
+            cx.differs(line.id, note!("The limit counts all connections to the virtual server, including idle ones, and closes those above it.").visible());
+        }
+    }
+}

@@ -1,0 +1,355 @@
+//! What a location does with a request that is allowed: it passes it to an upstream, or serves a file.
+
+use serde_json::{Value, json};
+
+use super::location::{Pass, Selector, selector};
+use super::upstream::{self, Target};
+use super::{access, cache, files, headers, keywords, script};
+use crate::address::{merge, push};
+use crate::context::Context;
+use crate::directive::{Directive, is_in};
+use crate::note::{Converted, bad_value, no_equivalent, status_page};
+use crate::policy::{Cond, Expr, Rules, Url};
+
+/// The variable that is set once `rewrite … break` has changed the path. `proxy_pass` then ignores its own path.
+pub(super) const IS_REWRITTEN: &str = "#rewritten";
+const HANDLERS: [&str; 4] = ["proxy_pass", "fastcgi_pass", "uwsgi_pass", "grpc_pass"];
+
+/// The directive that passes requests on. Nested locations do not inherit it, but `if` blocks do.
+pub(super) fn handler<'a>(pass: &Pass<'_, 'a>) -> Option<&'a Directive> {
+    let own = pass
+        .scope
+        .lines()
+        .iter()
+        .copied()
+        .chain(pass.location.into_iter().flat_map(Directive::children));
+    own.into_iter().find(|it| HANDLERS.contains(&it.name()))
+}
+
+pub(super) fn serve(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) {
+    if pass.step.when == Cond::FALSE || !cx.spend(500) || !access::apply(cx, rules, pass) {
+        return;
+    }
+    let lines = pass.location.map_or(&[][..], Directive::children);
+    let path =
+        pass.location.and_then(|it| it.words.last()).map_or("", |it| it.trim_start_matches('='));
+    if let Some(line) = lines.iter().find(|it| keywords::is_status_page(it)) {
+        cx.not_needed(line.id, status_page().affects(format!("path:{path}")));
+        script::respond(cx, rules, pass, json!({ "status": 404 }), false);
+    } else if let Some(line) = lines.iter().find(|it| {
+        is_in("content_by_lua* js_content perl scgi_pass memcached_pass echo* empty_gif", it.name())
+    }) {
+        cx.unconverted(
+            line.id,
+            note!("Requests for this location get 503.").affects(format!("path:{path}")),
+        );
+        script::respond(cx, rules, pass, json!({ "status": 503 }), false);
+    } else if let Some(line) = handler(pass) {
+        if let Some(line) = pass.scope.own("try_files").next() {
+            cx.differs(line.id, note!("Ballast does not look for the file before it passes the request on. The member must respond with 404 itself.").affects("files"));
+        }
+        forward(cx, rules, pass, line, &json!({}), None);
+    } else if let Some(line) = lines.iter().find(|it| it.name().ends_with("_cache_purge")) {
+        cx.unconverted(
+            line.id,
+            note!(
+                "Use the cache_purge filter or `ballastctl cache purge` (docs/cache.md#purging)."
+            )
+            .affects("status:404"),
+        );
+        script::respond(cx, rules, pass, json!({ "status": 404 }), false);
+    } else {
+        files::serve(cx, rules, pass);
+    }
+}
+
+/// Adds the rules that pass requests to an upstream. They get the fields in `body`. A FastCGI upstream runs
+/// `front_controller` for paths that are not scripts.
+pub(super) fn forward(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    line: &Directive,
+    body: &Value,
+    front_controller: Option<&str>,
+) {
+    let target = pass.expand(cx, line.arg(0));
+    for (cond, target) in target.cases(1_000).unwrap_or_else(|| vec![(Cond::TRUE, target.clone())])
+    {
+        let mut pass = pass.only(&cond.assuming(false));
+        let result =
+            to_upstream(cx, rules, &mut pass, (line, &target), body.clone(), front_controller);
+        if cx.settle(line.id, result.map_err(|why| why.affects("status:502"))).is_none() {
+            script::respond(cx, rules, &pass, json!({ "status": 502 }), false);
+            for other in pass
+                .scope
+                .lines()
+                .iter()
+                .filter(|it| !cx.is_settled(it.id) && it.block.is_none())
+                .collect::<Vec<_>>()
+            {
+                cx.unconverted(
+                    other.id,
+                    note!("It depends on `{}`, which is not converted.", line.name()),
+                );
+            }
+        }
+        if let Some(why) = cond.unknown() {
+            cx.unconverted(line.id, why.clone());
+        }
+    }
+}
+
+fn to_upstream(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &mut Pass<'_, '_>,
+    (line, target): (&Directive, &Expr),
+    mut body: Value,
+    front_controller: Option<&str>,
+) -> Converted {
+    let module = line.name().trim_end_matches("_pass");
+    let (target, uri) = Target::read(module, target)?;
+    let mut protocol = json!({});
+    if module == "fastcgi" || module == "uwsgi" {
+        protocol[module] = parameters(cx, pass, module, front_controller);
+    } else {
+        pass.request.set_variable(&Cond::TRUE, "proxy_host", target.authority.as_str().into());
+        pass.request.set_header(&Cond::TRUE, "host", target.authority.as_str().into());
+    }
+    let (pool, persistence) =
+        upstream::pool(cx, pass.config, &pass.scope, (line, &target), protocol)?;
+    let mapping = url_mapping(cx, pass, &target, &uri);
+    replace_path(pass, line, &uri);
+    headers::request(cx, rules, pass, module, &mut body);
+    headers::response(cx, rules, pass, module);
+    cache::apply(cx, rules, pass, module);
+    rules.rewrite(cx, &pass.step, &pass.request)?;
+    let mut timeout = |name| pass.scope.timeout_ms(cx, &format!("{module}_{name}_timeout"));
+    let (read_ms, _) = (timeout("read"), timeout("send"));
+    let timeouts = read_ms.filter(|it| *it != 60_000).map(|ms| json!({ "response_timeout_ms": ms, "response_idle_timeout_ms": ms, "tunnel_idle_timeout_ms": ms }));
+    if let Some(line) = pass.scope.enabled(cx, "mirror") {
+        let pool = pass
+            .redirected(cx, line.arg(0))
+            .ok_or_else(|| bad_value(line.arg(0)))
+            .and_then(|it| subrequest(cx, &it));
+        body["mirror"] = json!(cx.settle(line.id, pool).map(|(pool, _)| json!({ "pool": pool })));
+    }
+    for name in [
+        "proxy_http_version",
+        "proxy_pass_request_headers",
+        &format!("{module}_buffering"),
+        &format!("{module}_request_buffering"),
+    ] {
+        if let Some(line) =
+            pass.scope.take(cx, name).filter(|it| it.words == ["proxy_pass_request_headers", "off"])
+        {
+            cx.unconverted(line.id, no_equivalent("proxy_pass_request_headers off"));
+        }
+    }
+    merge(
+        &mut body,
+        json!({ "timeouts": timeouts, "persistence": persistence, "filters": mapping.map(|it| json!({ "url_mapping": it })), "action": { "pool": pool } }),
+    );
+    rules.push(cx, &pass.step, body);
+    Ok(())
+}
+
+/// The pool and the target of a subrequest to this location.
+pub(super) fn subrequest(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Converted<(String, String)> {
+    let mut pass = pass.clone();
+    for line in pass.location.into_iter().flat_map(Directive::children) {
+        cx.converted(line.id);
+        if line.name() == "set" {
+            let value = pass.expand(cx, line.arg(1));
+            pass.request.set_variable(
+                &Cond::TRUE,
+                &line.arg(0).trim_start_matches('$').to_ascii_lowercase(),
+                value,
+            );
+        }
+    }
+    let line = handler(&pass)
+        .filter(|it| it.name() == "proxy_pass")
+        .ok_or_else(|| note!("The location of the subrequest must have `proxy_pass`."))?;
+    let (target, uri) = Target::read("proxy", &pass.expand(cx, line.arg(0)))?;
+    let (pool, _) = upstream::pool(cx, pass.config, &pass.scope, (line, &target), json!({}))?;
+    replace_path(&mut pass, line, &uri);
+    let query =
+        pass.request.query.constant().filter(|it| !it.is_empty()).map(|it| format!("?{it}"));
+    Ok((
+        pool,
+        format!("{}{}", pass.request.path.constant().unwrap_or("/"), query.unwrap_or_default()),
+    ))
+}
+
+/// The path that a prefix or exact location matches.
+pub(super) fn own_path<'a>(pass: &Pass<'_, 'a>) -> Option<&'a str> {
+    match selector(pass.location?) {
+        Selector::Exact(path) | Selector::Prefix { path, .. } => Some(path),
+        _ => None,
+    }
+}
+
+/// The path in `proxy_pass` replaces the location's own, or the whole target if the directive has variables.
+fn replace_path(pass: &mut Pass<'_, '_>, line: &Directive, uri: &Expr) {
+    let (url, request) = (Url::split(uri), &pass.request);
+    if uri.parts().is_empty() {
+    } else if line.arg(0).contains('$') {
+        (pass.request.path, pass.request.query) = (url.path, url.query.unwrap_or_default());
+    } else if let Some(own) = own_path(pass).filter(|it| {
+        !request.variables.contains_key(IS_REWRITTEN) && url.path.constant() != Some(it)
+    }) {
+        let is_exact = pass.location.is_some_and(|it| it.arg(0).starts_with('='));
+        pass.request.path =
+            if is_exact { url.path } else { Expr::concat([url.path, request.path.after(own)]) };
+        if let Some(query) = url.query {
+            pass.request.query = query;
+        }
+    }
+}
+
+/// `proxy_redirect`, `proxy_cookie_path` and `proxy_cookie_domain`.
+fn url_mapping(
+    cx: &mut Context<'_>,
+    pass: &Pass<'_, '_>,
+    target: &Target,
+    uri: &Expr,
+) -> Option<Value> {
+    let mut mapping = json!({});
+    let lines = pass.scope.list(&["proxy_redirect"]);
+    if target.module == "proxy"
+        && (lines.is_empty() || lines.iter().any(|it| it.arg(0) == "default"))
+    {
+        let (member, public) =
+            uri.constant().filter(|it| !it.is_empty()).zip(own_path(pass)).unwrap_or(("/", "/"));
+        let scheme = if target.is_tls { "https" } else { "http" };
+        if !target.is_socket() && !target.authority.contains('_') {
+            push(
+                &mut mapping["urls"],
+                json!({ "member": format!("{scheme}://{}{member}", target.authority), "public": public }),
+            );
+        }
+    }
+    for (keyword, key) in [
+        ("proxy_redirect", "urls"),
+        ("proxy_cookie_path", "cookie_paths"),
+        ("proxy_cookie_domain", "cookie_domains"),
+    ] {
+        for line in pass.scope.list(&[keyword]).into_iter().filter(|_| target.module == "proxy") {
+            let [member, public] = [0, 1].map(|at| pass.expand(cx, line.arg(at)));
+            let url = Url::split(&public);
+            let public = if url.scheme.is_some() && url.authority.constant().is_none() {
+                url.path
+            } else {
+                public
+            };
+            let public = if public.field().is_some() && key == "cookie_domains" {
+                Expr::default()
+            } else {
+                public
+            };
+            match (member.constant(), public.constant()) {
+                (Some("off" | "default"), _) => {}
+                (Some("http://"), Some("https://")) => mapping["automatic"] = json!(true),
+                (Some(member), Some(public))
+                    if !member.starts_with('~') && !public.contains(';') =>
+                {
+                    push(&mut mapping[key], json!({ "member": member, "public": public }));
+                }
+                (_, Some(public)) if public.to_ascii_lowercase().contains("secure") => {
+                    mapping["secure_cookies"] = json!(true);
+                    cx.differs(
+                        line.id,
+                        note!("Only the Secure attribute is added to cookies.")
+                            .visible()
+                            .affects("response-header:set-cookie"),
+                    );
+                }
+                _ => cx.unconverted(
+                    line.id,
+                    note!(
+                        "URLs and cookies can be mapped only by fixed prefixes (docs/rewriting.md)."
+                    )
+                    .affects("response-header:location"),
+                ),
+            }
+            cx.converted(line.id);
+        }
+    }
+    (mapping != json!({})).then(|| {
+        mapping["automatic"] = json!(mapping["automatic"].is_null().then_some(false));
+        mapping
+    })
+}
+
+/// The `fastcgi` or `uwsgi` settings of a pool.
+fn parameters(
+    cx: &mut Context<'_>,
+    pass: &Pass<'_, '_>,
+    module: &str,
+    front_controller: Option<&str>,
+) -> Value {
+    const STANDARD: &str = "QUERY_STRING REQUEST_* CONTENT_* SCRIPT_NAME DOCUMENT_* SERVER_* GATEWAY_INTERFACE REMOTE_* HTTPS REDIRECT_STATUS PATH_INFO PATH_TRANSLATED HTTP_PROXY HTTP_HOST";
+    let mut settings = json!({});
+    let mut script =
+        if module == "fastcgi" { pass.expand(cx, "$document_root$uri") } else { Expr::default() };
+    for line in pass.scope.list(&[&format!("{module}_param")]) {
+        let value = pass.expand(cx, line.arg(1));
+        let is_literal = !line.arg(1).contains('$');
+        let result = match (line.arg(0), value.constant()) {
+            ("SCRIPT_FILENAME", _) => {
+                script = value;
+                Ok(())
+            }
+            (name, _)
+                if is_in(STANDARD, name)
+                    && (!is_literal
+                        || is_in("GATEWAY_INTERFACE REDIRECT_STATUS HTTP_PROXY", name)) =>
+            {
+                Ok(())
+            }
+            (name, Some(value)) => {
+                settings["parameters"][name] = json!(value);
+                Ok(())
+            }
+            _ => Err(note!(
+                "Parameters are fixed text. For a value from the request, set a header in a rule."
+            )),
+        };
+        cx.settle(line.id, result);
+    }
+    if module == "fastcgi" {
+        pass.scope.take(cx, "fastcgi_split_path_info");
+        settings["index"] = json!(
+            pass.scope
+                .take(cx, "fastcgi_index")
+                .map(|it| it.arg(0))
+                .filter(|it| *it != "index.php")
+        );
+        let is_script_location =
+            pass.location.is_some_and(|it| it.words.last().is_some_and(|it| it.contains("php")));
+        let path = pass
+            .request
+            .path
+            .constant()
+            .or(front_controller)
+            .filter(|it| script.start().ends_with(it));
+        let (root, only) = match (script.constant(), path) {
+            (Some(file), Some(path)) => (&file[..file.len() - path.len()], None),
+            (Some(file), None) => {
+                (crate::files::parent(file), Some(format!("/{}", crate::files::file_name(file))))
+            }
+            _ => (script.start(), None),
+        };
+        if only.is_some() || !is_script_location {
+            settings["script_extensions"] = json!([]);
+        }
+        settings["root"] = json!(
+            Some(root.trim_end_matches('/'))
+                .filter(|it| it.starts_with('/') && (is_script_location || only.is_some()))
+        );
+        settings["front_controller"] = json!(only.as_deref().or(front_controller));
+    }
+    settings
+}

@@ -1,0 +1,243 @@
+//! The headers that a location sets on requests and responses.
+
+use serde_json::{Value, json};
+
+use super::location::Pass;
+use crate::context::Context;
+use crate::directive::{Directive, after, is_in};
+use crate::note::{Converted, bad_value};
+use crate::policy::{Cond, Edit, Expr, Field, Rules, Side, Step, edit_header};
+use crate::units::duration_ms;
+
+/// The statuses that `add_header` applies to without `always`.
+const USUAL_STATUSES: [u16; 10] = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
+
+/// A change of a response header, for the listed statuses or for all.
+struct Change<'a> {
+    line: &'a Directive,
+    statuses: Vec<u16>,
+    name: &'a str,
+    edit: Edit,
+}
+
+fn changes<'a>(cx: &mut Context<'_>, pass: &Pass<'_, 'a>) -> Vec<Change<'a>> {
+    let mut list = Vec::new();
+    for line in pass.scope.list(&["add_header"]) {
+        cx.converted(line.id);
+        // The cache and the authentication filter send these themselves.
+        let is_auth_cookie =
+            pass.scope.list(&["auth_request_set"]).iter().any(|it| it.arg(0) == line.arg(1));
+        if line.arg(1) == "$upstream_cache_status"
+            || is_auth_cookie && line.arg(0).eq_ignore_ascii_case("set-cookie")
+            || line.arg(1).is_empty()
+        {
+            continue;
+        }
+        let statuses = if line.arg(2) == "always" { Vec::new() } else { USUAL_STATUSES.to_vec() };
+        let value = pass.expand(cx, line.arg(1));
+        let edit = if line.arg(0).eq_ignore_ascii_case("last-modified") {
+            Edit::Set(value)
+        } else if line.arg(0).eq_ignore_ascii_case("content-type") {
+            let why =
+                note!("nginx sends a second Content-Type header. Ballast replaces the first.");
+            cx.differs(line.id, why.visible().affects("response-header:content-type"));
+            Edit::Set(value)
+        } else {
+            Edit::Add(value)
+        };
+        list.push(Change { line, statuses, name: line.arg(0), edit });
+    }
+    for line in
+        pass.scope.everywhere("more_set_headers").chain(pass.scope.everywhere("more_clear_headers"))
+    {
+        let statuses: Vec<u16> = after(line.args(), "-s")
+            .iter()
+            .flat_map(|it| it.split_whitespace())
+            .filter_map(|it| it.parse().ok())
+            .collect();
+        for (name, edit) in more_headers(cx, pass, line) {
+            list.push(Change { line, statuses: statuses.clone(), name, edit });
+        }
+    }
+    list
+}
+
+/// The arguments of a directive of the headers-more module.
+fn more_headers<'a>(
+    cx: &mut Context<'_>,
+    pass: &Pass<'_, 'a>,
+    line: &'a Directive,
+) -> Vec<(&'a str, Edit)> {
+    let (mut list, mut words) = (Vec::new(), line.args().iter());
+    cx.converted(line.id);
+    while let Some(word) = words.next() {
+        let (name, value) = word.split_once(':').unwrap_or((word, ""));
+        match word.as_str() {
+            "-s" => drop(words.next()),
+            "-t" | "-r" | "-a" => {
+                words.next().filter(|_| word == "-t");
+                cx.differs(line.id, note!("The parameter `{}` is left out.", word));
+            }
+            _ if value.trim().is_empty() => list.push((name, Edit::Remove)),
+            _ => list.push((name, Edit::Set(pass.expand(cx, value.trim())))),
+        }
+    }
+    list
+}
+
+fn add(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    change: &Change<'_>,
+    body: &mut Value,
+) {
+    let step = Step { id: change.line.id, ..pass.step.clone() };
+    let result = edit_header(cx, rules, &step, body, (Side::Response, change.name, &change.edit));
+    cx.settle(
+        step.id,
+        result.map_err(|why| why.affects(format!("response-header:{}", change.name))),
+    );
+}
+
+/// The `expires_s` that applies.
+fn expires(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Option<u64> {
+    let line = pass.scope.enabled(cx, "expires")?;
+    let seconds = match line.arg(0) {
+        "max" => Ok(315_360_000),
+        text if text == "epoch" || text.starts_with('-') => Ok(0),
+        text if line.args().len() == 1 => {
+            duration_ms(text.trim_start_matches('+'), 1_000).map(|ms| (ms / 1_000).min(315_360_000))
+        }
+        text => Err(bad_value(text)),
+    };
+    let effects = |why: crate::note::Note| {
+        why.affects("response-header:expires").affects("response-header:cache-control")
+    };
+    cx.settle(line.id, seconds.map_err(effects))
+}
+
+/// The fields of a rule that responds with this status itself.
+pub(super) fn for_status(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    status: u16,
+) -> Value {
+    let mut body = json!({});
+    for change in changes(cx, pass)
+        .iter()
+        .filter(|it| it.statuses.is_empty() || it.statuses.contains(&status))
+    {
+        add(cx, rules, pass, change, &mut body);
+    }
+    if let Some(seconds) = expires(cx, pass).filter(|_| USUAL_STATUSES.contains(&status)) {
+        body["response_headers"]["expires_s"] = json!(seconds);
+    }
+    body
+}
+
+/// Adds the rules that change responses of members and files. `module` is the prefix of `proxy_hide_header`.
+pub(super) fn response(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>, module: &str) {
+    let step = pass.step.part(pass.step.id, "headers", &Cond::TRUE);
+    let mut groups: Vec<(Vec<u16>, Value)> =
+        vec![(Vec::new(), json!({})), (USUAL_STATUSES.to_vec(), json!({}))];
+    let hidden = pass.scope.list(&[&format!("{module}_hide_header")]);
+    let hidden = hidden.into_iter().map(|line| Change {
+        line,
+        statuses: Vec::new(),
+        name: line.arg(0),
+        edit: Edit::Remove,
+    });
+    for change in hidden.chain(changes(cx, pass)) {
+        let at = groups.iter().position(|it| it.0 == change.statuses).unwrap_or(groups.len());
+        groups.extend((at == groups.len()).then(|| (change.statuses.clone(), json!({}))));
+        add(cx, rules, pass, &change, &mut groups[at].1);
+    }
+    for line in pass.scope.list(&[&format!("{module}_pass_header")]) {
+        cx.converted(line.id);
+    }
+    if let Some(seconds) = expires(cx, pass) {
+        groups[1].1["response_headers"]["expires_s"] = json!(seconds);
+    }
+    for (statuses, mut body) in groups.into_iter().filter(|it| !it.1["response_headers"].is_null())
+    {
+        if !statuses.is_empty() {
+            body["response_headers"]["statuses"] = json!(statuses);
+        }
+        rules.push(cx, &step, body);
+    }
+}
+
+/// Applies `proxy_set_header` or `grpc_set_header` to a rule and to the request's host.
+pub(super) fn request(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &mut Pass<'_, '_>,
+    module: &str,
+    body: &mut Value,
+) {
+    let mut edits = Vec::new();
+    for line in pass
+        .scope
+        .everywhere("more_set_input_headers")
+        .chain(pass.scope.everywhere("more_clear_input_headers"))
+    {
+        edits.extend(
+            more_headers(cx, pass, line).into_iter().map(|(name, edit)| (line, name, edit)),
+        );
+    }
+    let from_service = pass.scope.list(&["auth_request_set"]);
+    for line in pass.scope.list(&[&format!("{module}_set_header")]) {
+        cx.converted(line.id);
+        let is_automatic = is_in("connection upgrade", &line.arg(0).to_ascii_lowercase());
+        if !is_automatic && from_service.iter().all(|it| it.arg(0) != line.arg(1)) {
+            // nginx builds the request before it has chosen a server.
+            let is_unset = is_in("$upstream_addr $upstream_*_time $upstream_status", line.arg(1));
+            let value = if is_unset { Expr::default() } else { pass.expand(cx, line.arg(1)) };
+            edits.push((
+                line,
+                line.arg(0),
+                if value.parts().is_empty() { Edit::Remove } else { Edit::Set(value) },
+            ));
+        }
+    }
+    let mut seen = std::collections::HashSet::new();
+    for (line, name, edit) in edits {
+        if !seen.insert(name.to_ascii_lowercase()) && line.name().ends_with("_set_header") {
+            cx.differs(
+                line.id,
+                note!("The header is set twice, so nginx sends it twice. Ballast sends only the last value.")
+                    .affects(format!("request-header:{name}")),
+            );
+        }
+        let result = request_header(cx, rules, pass, line, (name, &edit), body);
+        cx.settle(line.id, result.map_err(|why| why.affects(format!("request-header:{name}"))));
+    }
+}
+
+fn request_header(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &mut Pass<'_, '_>,
+    line: &Directive,
+    (name, edit): (&str, &Edit),
+    body: &mut Value,
+) -> Converted {
+    let step = Step { id: line.id, ..pass.step.clone() };
+    match edit {
+        Edit::Set(value) if name.eq_ignore_ascii_case("host") => {
+            value.unknown().cloned().map_or(Ok(()), Err)?;
+            pass.request.set_header(&Cond::TRUE, "host", value.clone());
+            Ok(())
+        }
+        Edit::Set(value) if *value == Expr::from(Field::Header(name.to_ascii_lowercase())) => {
+            Ok(())
+        }
+        _ => edit_header(cx, rules, &step, body, (Side::Request, name, edit)).inspect_err(|_| {
+            // Members may trust this header, so a client must not be able to supply it.
+            let _invalid_name =
+                edit_header(cx, rules, &step, body, (Side::Request, name, &Edit::Remove));
+        }),
+    }
+}

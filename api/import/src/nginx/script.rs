@@ -1,0 +1,343 @@
+//! The rewrite module: `set`, `if`, `rewrite`, `return` and `break`.
+
+use serde_json::{Value, json};
+
+use super::location::Pass;
+use super::variables::{is_true, set_captures};
+use super::{content, headers, settings};
+use crate::Outcome;
+use crate::context::Context;
+use crate::directive::{Directive, is_in, word};
+use crate::networks::Networks;
+use crate::note::{Converted, bad_value};
+use crate::policy::regex::Regex;
+use crate::policy::{Cond, Expr, Field, Rules, Step, Url};
+
+const SCRIPT: &str = "set if rewrite return break";
+/// The statuses with which `return` refuses a request.
+const REFUSALS: [u16; 6] = [401, 403, 404, 405, 444, 451];
+
+struct Script<'r, 'p, 'a> {
+    rules: &'r mut Rules,
+    pass: Pass<'p, 'a>,
+    /// The `if` blocks with settings of their own. The last one that holds applies.
+    branches: Vec<(Cond, &'a Directive)>,
+    /// The requests whose path a `rewrite` without a flag has changed.
+    rewritten: Cond,
+    /// Whether all requests of the pass have a final action.
+    is_done: bool,
+}
+
+/// Runs the directives of a server or location, and goes on to the next phase.
+pub(super) fn run(cx: &mut Context<'_>, rules: &mut Rules, pass: Pass<'_, '_>) {
+    let lines = pass.scope.lines().to_vec();
+    let mut script =
+        Script { rules, pass, branches: Vec::new(), rewritten: Cond::FALSE, is_done: false };
+    script.block(cx, &lines, &Cond::TRUE, None);
+    if script.is_done {
+        return;
+    }
+    let mut pass = script.pass.clone();
+    if script.rewritten != Cond::FALSE && pass.location.is_some() {
+        search_again(cx, script.rules, pass.only(&script.rewritten));
+    }
+    pass.redirect_count += usize::from(script.rewritten != Cond::FALSE && pass.location.is_none());
+    if !script.covers(&script.rewritten) || pass.location.is_none() {
+        script.go_on(cx, &pass);
+    }
+}
+
+/// Selects a location for a rewritten path.
+fn search_again(cx: &mut Context<'_>, rules: &mut Rules, mut pass: Pass<'_, '_>) {
+    pass.redirect_count += 1;
+    pass.dispatch(cx, rules);
+}
+
+impl<'p, 'a> Script<'_, 'p, 'a> {
+    fn covers(&self, cond: &Cond) -> bool {
+        self.pass.step.and(&cond.assuming(false).not()).when == Cond::FALSE
+    }
+
+    /// The next phase: the search for a location, or the location's own work.
+    fn go_on(&mut self, cx: &mut Context<'_>, pass: &Pass<'p, 'a>) {
+        if pass.location.is_none() {
+            return pass.dispatch(cx, self.rules);
+        }
+        for (cond, block) in
+            self.branches.iter().rev().filter(|it| pass.step.and(&it.0).when != Cond::FALSE)
+        {
+            let mut branch = pass.only(cond);
+            branch.scope = branch.scope.enter(cx, block);
+            branch.step = branch.step.part(block.id, "if", &Cond::TRUE);
+            settings::apply(cx, self.rules, &mut branch);
+            content::serve(cx, self.rules, &branch);
+        }
+        content::serve(cx, self.rules, pass);
+    }
+
+    /// Runs `lines` for the requests that match `cond`. They are those of `within`, if that is an `if`.
+    fn block(
+        &mut self,
+        cx: &mut Context<'_>,
+        lines: &[&'a Directive],
+        cond: &Cond,
+        within: Option<&'a Directive>,
+    ) {
+        for line in lines.iter().filter(|it| is_in(SCRIPT, it.name())) {
+            if self.is_done || !cx.spend(20 + self.pass.request.size()) {
+                return;
+            }
+            let mut pass = self.pass.only(cond);
+            pass.step.id = line.id;
+            if let Some(block) = within {
+                pass.scope = pass.scope.enter(cx, block);
+            }
+            let result = match line.name() {
+                "set" => self.set(cx, line, cond),
+                "if" if within.is_none() => self.branch(cx, line),
+                "rewrite" => self.rewrite(cx, line, cond, pass),
+                "return" => {
+                    self.is_done = self.covers(cond);
+                    give(cx, self.rules, &pass, line)
+                }
+                "break" => {
+                    self.go_on(cx, &self.pass.only(&cond.assuming(false)));
+                    self.is_done = self.covers(cond);
+                    Ok(())
+                }
+                _ => Err(bad_value(line.name())),
+            };
+            cx.settle(line.id, result);
+            if is_in("return break", line.name()) {
+                return;
+            }
+        }
+    }
+
+    fn set(&mut self, cx: &mut Context<'_>, line: &Directive, cond: &Cond) -> Converted {
+        let (name, value) = (
+            line.arg(0).trim_start_matches('$').to_ascii_lowercase(),
+            self.pass.expand(cx, line.arg(1)),
+        );
+        let unknown = value.unknown().or(cond.unknown()).cloned();
+        match name.as_str() {
+            "args" if unknown.is_none() => self.pass.request.set_query(cond, value),
+            _ => self.pass.request.set_variable(cond, &name, value),
+        }
+        unknown.map_or(Ok(()), Err)
+    }
+
+    fn branch(&mut self, cx: &mut Context<'_>, line: &'a Directive) -> Converted {
+        let words = &condition_words(line);
+        let is_refusal =
+            line.all("return").any(|it| it.arg(0).parse().is_ok_and(|it| REFUSALS.contains(&it)));
+        let cond = if is_in("-f -d -e -x !-f !-d !-e !-x", word(words, 0)) {
+            if is_in("!-f !-e", word(words, 0)) && word(words, 1) == "$request_filename" {
+                self.pass.if_missing = Some(line);
+                return Ok(());
+            }
+            let why = note!(
+                "Rules cannot test for files, so this condition never holds. Use `try_paths` or an error page (docs/static-files.md)."
+            );
+            cx.mark_all(line, Outcome::Unconverted, Some(&why.affects("files")));
+            return Ok(());
+        } else {
+            self.condition(cx, words)
+        };
+        if let Some(why) = cond.unknown().filter(|_| !is_refusal) {
+            cx.mark_all(line, Outcome::Unconverted, Some(why));
+        }
+        if line.children().iter().any(|it| !is_in(SCRIPT, it.name()) && it.name() != "access_log") {
+            self.branches.push((cond.assuming(false), line));
+        }
+        if cond != Cond::FALSE {
+            self.block(cx, &line.children().iter().collect::<Vec<_>>(), &cond, Some(line));
+        }
+        cond.unknown().filter(|_| !is_refusal).cloned().map_or(Ok(()), Err)
+    }
+
+    fn condition(&mut self, cx: &mut Context<'_>, words: &[String]) -> Cond {
+        let (subject, operator) = (self.pass.expand(cx, word(words, 0)), word(words, 1));
+        let cond = match operator.trim_start_matches('!') {
+            "" => is_true(&subject),
+            "=" => match self.pass.expand(cx, word(words, 2)).constant() {
+                Some(text) if subject.is(&Field::Client) => {
+                    Networks::parse([text]).map_or_else(Cond::from, |it| Cond::source(it, None))
+                }
+                Some(text) => subject.equals(text),
+                None => {
+                    note!("Rules cannot compare two variables. Use a Lua script (docs/scripts.md).")
+                        .into()
+                }
+            },
+            "~" | "~*" => match Regex::from_pcre(word(words, 2), operator.ends_with('*')) {
+                Ok(regex) => {
+                    let cond = subject.matches_regex(&regex.pattern);
+                    if !regex.groups.is_empty() {
+                        set_captures(&mut self.pass.request, &Cond::TRUE, &subject, &regex);
+                    }
+                    cond
+                }
+                Err(why) => why.into(),
+            },
+            other => bad_value(other).into(),
+        };
+        cond.negated_if(operator.starts_with('!'))
+    }
+
+    /// `pass` has the requests that match `cond`.
+    fn rewrite(
+        &mut self,
+        cx: &mut Context<'_>,
+        line: &Directive,
+        cond: &Cond,
+        mut pass: Pass<'p, 'a>,
+    ) -> Converted {
+        let (regex, path) = (Regex::from_pcre(line.arg(0), false)?, pass.request.path.clone());
+        let cond = cond.assuming(false).and(&path.matches_regex(&regex.pattern));
+        pass.step = self.pass.step.part(line.id, "rewrite", &cond);
+        if pass.step.when == Cond::FALSE {
+            return Ok(());
+        }
+        set_captures(&mut pass.request, &Cond::TRUE, &path, &regex);
+        let (text, keeps_query) =
+            line.arg(1).strip_suffix('?').map_or((line.arg(1), true), |it| (it, false));
+        let mut target = pass.expand(cx, text);
+        if let Some(why) = target.unknown().or(cond.unknown()) {
+            return Err(why.clone());
+        }
+        let url = Url::split(&target);
+        let old_query = if keeps_query { pass.request.query.clone() } else { Expr::default() };
+        if url.scheme.is_some() || is_in("redirect permanent", line.arg(2)) {
+            if keeps_query && url.query.is_none() {
+                target = Expr::concat([target, pass.request.query_suffix()]);
+            } else if keeps_query {
+                let joined = Expr::concat([target.clone(), "&".into(), old_query.clone()]);
+                target = Expr::when("target", &old_query.is_set(), joined, target);
+            }
+            redirect(
+                cx,
+                self.rules,
+                &pass,
+                if line.arg(2) == "permanent" { 301 } else { 302 },
+                &target,
+            );
+            self.is_done = self.covers(&cond);
+            return Ok(());
+        }
+        let query = match url.query {
+            Some(query) if text.contains('?') => Expr::when(
+                "query",
+                &old_query.is_set(),
+                Expr::concat([query.clone(), "&".into(), old_query]),
+                query,
+            ),
+            Some(query) => query,
+            None => old_query,
+        };
+        if line.arg(2).is_empty() {
+            self.pass.request.set_path(&cond, url.path);
+            self.pass.request.set_query(&cond, query);
+            self.rewritten = self.rewritten.or(&cond);
+            return Ok(());
+        }
+        (pass.request.path, pass.request.query, pass.scope) =
+            (url.path, query, self.pass.scope.clone());
+        if line.arg(2) == "break" && pass.location.is_some() {
+            pass.request.set_variable(&Cond::TRUE, content::IS_REWRITTEN, "1".into());
+            pass.step.name.clone_from(&self.pass.step.name);
+            self.go_on(cx, &pass);
+        } else {
+            search_again(cx, self.rules, pass);
+        }
+        self.is_done = self.covers(&cond);
+        Ok(())
+    }
+}
+
+/// The words between the parentheses of an `if`.
+fn condition_words(line: &Directive) -> Vec<String> {
+    let mut words = line.args().to_vec();
+    if let Some(last) = words.last_mut().filter(|it| it.ends_with(')')) {
+        last.pop();
+        words.pop_if(|it| it.is_empty());
+    }
+    if let Some(first) = words.first_mut().filter(|it| it.starts_with('(')) {
+        first.remove(0);
+        let is_empty = first.is_empty();
+        words.drain(..usize::from(is_empty));
+    }
+    words
+}
+
+/// `return`.
+fn give(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    line: &Directive,
+) -> Converted {
+    let (status, text) =
+        line.arg(0).parse::<u16>().map_or((302, line.arg(0)), |status| (status, line.arg(1)));
+    let value = pass.expand(cx, text);
+    if [301, 302, 303, 307, 308].contains(&status) {
+        redirect(cx, rules, pass, status, &value);
+    } else if status == 444 {
+        rules.restrict(cx, &pass.step, json!({ "action": "close" }));
+    } else {
+        let body = value.constant().filter(|it| !it.is_empty() && status != 204);
+        let content_type =
+            body.map(|_| pass.scope.take(cx, "default_type").map_or("text/plain", |it| it.arg(0)));
+        respond(
+            cx,
+            rules,
+            pass,
+            json!({ "status": status, "body": body, "content_type": content_type }),
+            REFUSALS.contains(&status),
+        );
+        if value.constant().is_none() {
+            return Err(note!("The body of a fixed response cannot contain variables.")
+                .affects(format!("status:{status}")));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn respond(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    mut respond: Value,
+    restricts: bool,
+) {
+    let status = respond["status"].as_u64().unwrap_or(0) as u16;
+    let mut body = headers::for_status(cx, rules, pass, status);
+    // nginx would send this header next to its own.
+    let added = body.pointer_mut("/response_headers/add").and_then(Value::as_object_mut);
+    if let Some(content_type) = added.and_then(|it| {
+        it.remove(&it.keys().find(|it| it.eq_ignore_ascii_case("content-type"))?.clone())
+    }) {
+        respond["content_type"] = content_type;
+    }
+    if body["response_headers"] == json!({ "add": {} }) {
+        body = json!({});
+    }
+    body["action"] = json!({ "respond": respond });
+    if restricts { rules.restrict(cx, &pass.step, body) } else { rules.push(cx, &pass.step, body) }
+}
+
+pub(super) fn redirect(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    status: u16,
+    target: &Expr,
+) {
+    let body = headers::for_status(cx, rules, pass, status);
+    if let Err(why) = rules.redirect(cx, &pass.step, (&pass.request, status), target, &body) {
+        cx.unconverted(pass.step.id, why.affects(format!("status:{status}")));
+        // Later rules are not meant for these requests.
+        let step = Step { when: pass.step.when.assuming(false), ..pass.step.clone() };
+        rules.push(cx, &step, json!({ "action": { "respond": { "status": 503 } } }));
+    }
+}

@@ -1,0 +1,255 @@
+//! Settings that blocks inherit: limits, timeouts and filters.
+
+use serde_json::{Map, Value, json};
+
+use super::listen::Server;
+use super::location::Pass;
+use super::{Scope, files, waf};
+use crate::address::{merge, push};
+use crate::context::Context;
+use crate::networks::network;
+use crate::policy::{Cond, Rules, Step};
+use crate::units::size;
+
+/// Stands for `client_max_body_size 0` where an outer block sets a limit.
+const UNLIMITED_BYTES: u64 = 1 << 40;
+
+pub(super) fn describe_defaults(cx: &mut Context<'_>) {
+    crate::defaults::describe_common(cx);
+    cx.defaults.extend([
+        note!("Ballast passes the member's Server and Date headers on, and adds no Server header of its own.").visible().affects("response-header:server"),
+        note!("Request headers with underscores in their names reach the members, unless they could be mistaken for one that a rule sets.").affects("request-header:*_*"),
+        note!("Members are reached with HTTP/1.1 and keep-alive. Bodies are streamed, unless you set `http.buffering`."),
+        note!("WebSockets work in every location. Other upgrades must be listed in `http.upgrades`.").visible().affects("upgrade"),
+        note!("Redirects to a path have a relative Location header.").visible(),
+    ]);
+    if !cx.node.directories.is_empty() {
+        let why = note!(
+            "Static files have Ballast's media types and ETags. Dotfiles and PHP source are never sent, and a directory without an index gets 404. So does a missing file, whatever the method."
+        );
+        cx.defaults.push(why.visible().affects("static-files"));
+    }
+}
+
+/// The settings of a virtual server, which its default server decides.
+pub(super) fn of_listener(
+    cx: &mut Context<'_>,
+    default: &Server<'_>,
+    servers: &[&Server<'_>],
+    has_proxy_protocol: bool,
+    spec: &mut Value,
+) {
+    const SHARED: [&str; 6] = [
+        "client_header_timeout",
+        "keepalive_timeout",
+        "large_client_header_buffers",
+        "set_real_ip_from",
+        "real_ip_header",
+        "underscores_in_headers",
+    ];
+    let scope = &default.scope;
+    let mut http = crate::defaults::http();
+    merge(
+        &mut http,
+        json!({
+            "header_timeout_ms": scope.timeout_ms(cx, "client_header_timeout").unwrap_or(60_000),
+            "body_idle_timeout_ms": 60_000, "response_idle_timeout_ms": 60_000, "tunnel_idle_timeout_ms": 60_000,
+        }),
+    );
+    match scope.take(cx, "keepalive_timeout").map(|it| it.arg(0)) {
+        Some("0") => http["keep_alive"] = json!(false),
+        _ => {
+            http["keep_alive_timeout_ms"] =
+                json!(scope.timeout_ms(cx, "keepalive_timeout").unwrap_or(75_000));
+        }
+    }
+    let buffers = scope.take(cx, "large_client_header_buffers");
+    let total = buffers.and_then(|it| size(it.arg(1)).ok()?.checked_mul(it.arg(0).parse().ok()?));
+    http["header_max_bytes"] = json!(total.filter(|it| *it > 65_536).map(|it| it.min(1 << 20)));
+    spec["http"] = http;
+    real_ip(
+        cx,
+        servers
+            .iter()
+            .map(|it| &it.scope)
+            .find(|it| it.peek("set_real_ip_from").is_some())
+            .unwrap_or(scope),
+        has_proxy_protocol,
+        spec,
+    );
+    for server in servers {
+        for line in SHARED.iter().flat_map(|it| server.scope.list(&[it])) {
+            if scope.list(&[line.name()]).iter().all(|it| it.words != line.words) {
+                cx.differs(line.id, note!("`{}` applies to a whole virtual server, so all servers on this port share one value.", line.name()));
+            }
+            cx.converted(line.id);
+        }
+    }
+}
+
+/// The proxies whose word on the client's address counts.
+pub(super) fn real_ip(
+    cx: &mut Context<'_>,
+    scope: &Scope<'_>,
+    has_proxy_protocol: bool,
+    spec: &mut Value,
+) {
+    let lines = scope.list(&["set_real_ip_from"]);
+    let mut trusted: Vec<_> = lines
+        .iter()
+        .filter_map(|it| cx.settle(it.id, network(it.arg(0))))
+        .map(|it| it.to_string())
+        .collect();
+    trusted.sort();
+    trusted.dedup();
+    let header = scope.take(cx, "real_ip_header");
+    scope.take(cx, "real_ip_recursive");
+    if has_proxy_protocol {
+        let sources = if trusted.is_empty() {
+            vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()]
+        } else {
+            trusted
+        };
+        spec["accept_proxy_protocol"] = json!({ "trusted_sources": sources });
+        for line in lines {
+            cx.differs(
+                line.id,
+                note!(
+                    "Only these addresses can connect, because the port expects the PROXY protocol."
+                )
+                .visible(),
+            );
+        }
+    } else if let Some(first) = lines.first().filter(|_| {
+        !spec["http"].is_null() && header.is_none_or(|it| it.arg(0) != "proxy_protocol")
+    }) {
+        spec["http"]["trusted_proxies"] = json!(trusted);
+        if header.is_none_or(|it| !it.arg(0).eq_ignore_ascii_case("x-forwarded-for")) {
+            cx.differs(header.unwrap_or(first).id, note!("The client's address is taken from X-Forwarded-For, which the proxy in front must set."));
+        }
+    }
+}
+
+/// Adds a rule with the settings of the pass's block that earlier rules have not set.
+pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &mut Pass<'_, '_>) {
+    let wanted = of_block(cx, rules, pass);
+    let mut body = json!({});
+    let none = Map::new();
+    let (new_filters, old_filters) = (
+        wanted["filters"].as_object().unwrap_or(&none),
+        pass.settings["filters"].as_object().unwrap_or(&none),
+    );
+    for (name, filter) in new_filters.iter().filter(|it| old_filters.get(it.0) != Some(it.1)) {
+        body["filters"][name] = filter.clone();
+    }
+    for name in old_filters.keys().filter(|it| !new_filters.contains_key(*it)) {
+        push(&mut body["filters"]["disable"], json!(name));
+    }
+    for (key, unset) in [
+        ("body_max_bytes", json!(UNLIMITED_BYTES)),
+        ("timeouts", Value::Null),
+        ("access_log", json!(true)),
+    ] {
+        if wanted[key] != pass.settings[key] {
+            merge(
+                &mut body,
+                json!({ key: if wanted[key].is_null() { &unset } else { &wanted[key] } }),
+            );
+        }
+    }
+    rules.push(cx, &pass.step.part(pass.step.id, "settings", &Cond::TRUE), body);
+    pass.settings = wanted;
+}
+
+fn of_block(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> Value {
+    let scope = &pass.scope;
+    cx.spend(300 + pass.server.block.children().len());
+    let limit = scope
+        .peek("client_max_body_size")
+        .and_then(|it| cx.settle(it.id, size(it.arg(0))))
+        .unwrap_or(1 << 20);
+    let idle_ms =
+        scope.timeout_ms(cx, "client_body_timeout").max(scope.timeout_ms(cx, "send_timeout"));
+    scope.take(cx, "server_tokens");
+    let waf = waf::filter(cx, scope).unwrap_or_else(|why| {
+        let id = scope.peek("modsecurity").map_or(pass.step.id, |it| it.id);
+        rules.deny(cx, &Step { id, ..pass.step.clone() }, why);
+        Value::Null
+    });
+    let internal = files::internal_locations(cx, pass);
+    let filters = json!({
+        "compression": compression(cx, scope), "error_pages": files::error_pages(cx, pass), "substitution": substitution(cx, pass),
+        "waf": waf, "static_files": (!internal.is_null()).then(|| json!({ "internal_locations": internal })),
+    });
+    let mut settings = json!({ "filters": {} });
+    merge(
+        &mut settings,
+        json!({
+            "body_max_bytes": (limit > 0).then_some(limit), "timeouts": idle_ms.map(|ms| json!({ "body_idle_timeout_ms": ms })),
+            "access_log": scope.peek("access_log").filter(|it| it.arg(0) == "off").map(|_| false), "filters": filters,
+        }),
+    );
+    settings
+}
+
+fn compression(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
+    let algorithms: Vec<_> =
+        ["brotli", "gzip"].into_iter().filter(|it| scope.enabled(cx, it).is_some()).collect();
+    let decompress = scope.enabled(cx, "gunzip").map(|_| true);
+    if algorithms.is_empty() && decompress.is_none() {
+        return Value::Null;
+    }
+    crate::defaults::describe_compression(cx);
+    scope.take(cx, "gzip_vary");
+    let lines = [scope.list(&["gzip_types"]), scope.list(&["brotli_types"])].concat();
+    let types =
+        lines.iter().inspect(|it| cx.converted(it.id)).flat_map(|it| it.args()).map(String::as_str);
+    let types: std::collections::BTreeSet<_> =
+        types.chain(["text/html"]).map(|it| if it == "*" { "*/*" } else { it }).collect();
+    let proxied = scope
+        .enabled(cx, "gzip_proxied")
+        .map_or(Vec::new(), |it| it.args().iter().map(|it| it.replace('-', "_")).collect());
+    json!({
+        "algorithms": algorithms, "content_types": types, "decompress": decompress, "proxied": (proxied != ["any"]).then_some(proxied),
+        "gzip_level": scope.take(cx, "gzip_comp_level").and_then(|it| it.arg(0).parse::<u8>().ok()),
+        "min_bytes": scope.peek("gzip_min_length").and_then(|it| cx.settle(it.id, size(it.arg(0)))).unwrap_or(20),
+    })
+}
+
+fn substitution(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
+    let (scope, mut filter) = (&pass.scope, Value::Null);
+    for line in scope.list(&["sub_filter"]) {
+        let texts = [0, 1].map(|at| pass.expand(cx, line.arg(at)));
+        let pair = texts[0].constant().zip(texts[1].constant());
+        if let Some((find, replace)) = cx.settle(
+            line.id,
+            pair.ok_or_else(|| {
+                note!("Replacements in bodies cannot contain variables.").affects("body")
+            }),
+        ) {
+            let once = scope.take(cx, "sub_filter_once").is_none_or(|it| it.arg(0) != "off");
+            push(
+                &mut filter["replacements"],
+                json!({ "find": find, "replace": replace, "once": once, "ignore_case": true }),
+            );
+            cx.mark(
+                line.id,
+                crate::Outcome::Converted,
+                Some(
+                    note!("The ETag of a changed response gets a suffix.")
+                        .affects("response-header:etag")
+                        .affects("request-header:accept-encoding"),
+                ),
+            );
+        }
+    }
+    if let Some(line) = scope.take(cx, "sub_filter_types").filter(|_| !filter.is_null()) {
+        let types =
+            line.args().iter().map(|it| if it == "*" { "*/*" } else { it }).chain(["text/html"]);
+        filter["content_types"] = json!(types.collect::<std::collections::BTreeSet<_>>());
+    }
+    if let Some(line) = scope.enabled(cx, "charset") {
+        filter["default_charset"] = json!(line.arg(0).to_ascii_lowercase());
+    }
+    filter
+}

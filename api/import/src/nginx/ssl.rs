@@ -1,0 +1,165 @@
+//! TLS towards clients and towards upstreams.
+
+use serde_json::{Value, json};
+
+use super::Scope;
+use super::listen::Server;
+use crate::address::push;
+use crate::context::{Context, Id};
+use crate::policy::server_name;
+use crate::tls;
+
+/// Sets the certificates and TLS settings of a virtual server.
+pub(super) fn listener(
+    cx: &mut Context<'_>,
+    default: &Server<'_>,
+    servers: &[&Server<'_>],
+    spec: &mut Value,
+) {
+    let mut settings = of_server(cx, &default.scope);
+    let others = servers.iter().filter(|it| !std::ptr::eq(**it, default));
+    let (mut certificates, mut by_name) = (Vec::<(String, Vec<String>)>::new(), Value::Null);
+    for server in [&default].into_iter().chain(others) {
+        let names: Vec<_> = server.names.iter().filter_map(server_name).collect();
+        cx.spend(certificates.len());
+        for name in self::certificates(cx, &server.scope) {
+            match certificates.iter_mut().find(|it| it.0 == name) {
+                Some(known) => known.1.extend(names.iter().cloned()),
+                None => certificates.push((name, names.clone())),
+            }
+        }
+        let own = of_server(cx, &server.scope);
+        if own["client_auth"] == settings["client_auth"] {
+            continue;
+        }
+        if names.len() < server.names.len() && !own["client_auth"].is_null() {
+            spec["enabled"] = json!(false);
+            cx.denied(server.block.id, note!("Client certificates cannot be required for these server names, so the virtual server is disabled."));
+        } else if !names.is_empty() {
+            push(
+                &mut by_name,
+                json!({ "server_names": names, "tls": if own.is_null() { json!({}) } else { own } }),
+            );
+        }
+    }
+    if default.scope.enabled(cx, "ssl_reject_handshake").is_some() {
+        settings["unknown_name"] = json!("refuse");
+    }
+    settings["by_name"] = by_name;
+    spec["tls"] = tls::tidy(settings);
+    if certificates.is_empty() {
+        certificates.push((missing_certificate(cx, default.block.id), Vec::new()));
+    }
+    let has_several = certificates.len() > 1;
+    for (name, mut names) in certificates {
+        // nginx selects a certificate by the server's names, and Ballast by the certificate's, unless it is told otherwise.
+        if let Some(certificate) =
+            cx.resources.spec("certificates", &name).filter(|_| has_several && !names.is_empty())
+        {
+            names.extend(
+                certificate["server_names"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|it| Some(it.as_str()?.to_owned())),
+            );
+            certificate["server_names"] =
+                json!(names.into_iter().collect::<std::collections::BTreeSet<_>>());
+        }
+        push(&mut spec["certificates"], json!(name));
+    }
+}
+
+pub(super) fn missing_certificate(cx: &mut Context<'_>, id: Id) -> String {
+    cx.unconverted(id, note!("It uses TLS, but has no `ssl_certificate`. The result refers to certificate.pem in its place."));
+    tls::certificate(cx, id, "certificate.pem", None)
+}
+
+pub(super) fn certificates(cx: &mut Context<'_>, scope: &Scope<'_>) -> Vec<String> {
+    let keys = scope.list(&["ssl_certificate_key"]);
+    let mut names = Vec::new();
+    for (i, line) in scope.list(&["ssl_certificate"]).into_iter().enumerate() {
+        if line.arg(0).contains('$') {
+            cx.unconverted(line.id, note!("Certificates cannot be selected by a variable. Add each one, and Ballast selects by server name."));
+            continue;
+        }
+        let key = keys.get(i).inspect(|it| cx.converted(it.id)).map(|it| it.arg(0));
+        let name = tls::certificate(cx, line.id, line.arg(0), key);
+        if scope.enabled(cx, "ssl_stapling").is_some()
+            && let Some(spec) = cx.resources.spec("certificates", &name)
+        {
+            spec["ocsp_fetch"] = json!(true);
+        }
+        cx.converted(line.id);
+        names.push(name);
+    }
+    names
+}
+
+fn protocols(cx: &mut Context<'_>, scope: &Scope<'_>, keyword: &str, settings: &mut Value) {
+    if let Some(line) = scope.peek(keyword) {
+        let versions = line.args().iter().map(|it| tls::version(it));
+        tls::versions(
+            cx,
+            line.id,
+            (versions.clone().min().unwrap_or(2), versions.max().unwrap_or(3)),
+            settings,
+        );
+    }
+}
+
+pub(super) fn of_server(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
+    let mut settings = json!({});
+    protocols(cx, scope, "ssl_protocols", &mut settings);
+    if let Some(line) = scope.peek("ssl_ciphers") {
+        tls::ciphers(cx, line.id, line.arg(0), false, &mut settings);
+    }
+    if let Some(line) = scope.peek("ssl_ecdh_curve") {
+        tls::curves(cx, line.id, line.arg(0), &mut settings);
+    }
+    if let Some(line) = scope.enabled(cx, "ssl_verify_client") {
+        let mode = match line.arg(0) {
+            "optional" => "optional",
+            "optional_no_ca" => "optional_unverified",
+            _ => "required",
+        };
+        let mut file = |name| scope.take(cx, name).map(|it| cx.file_reference(it.arg(0)));
+        let ca = file("ssl_client_certificate").or_else(|| file("ssl_trusted_certificate"));
+        settings["client_auth"] = json!({ "mode": mode, "ca_pem": ca, "crl_pem": file("ssl_crl"), "identity_headers": false });
+        if mode == "required" {
+            cx.differs(
+                line.id,
+                note!("Without a valid client certificate, the handshake fails. nginx responds with 400.")
+                    .visible()
+                    .affects("handshake"),
+            );
+        }
+    }
+    tls::tidy(settings)
+}
+
+/// The `tls` settings of a pool whose upstream has the name `host`.
+pub(super) fn of_pool(cx: &mut Context<'_>, scope: &Scope<'_>, host: &str) -> Value {
+    let mut settings = json!({});
+    protocols(cx, scope, "proxy_ssl_protocols", &mut settings);
+    let verifies = scope.enabled(cx, "proxy_ssl_verify").is_some();
+    if verifies {
+        settings["ca_pem"] = json!(
+            scope.take(cx, "proxy_ssl_trusted_certificate").map(|it| cx.file_reference(it.arg(0)))
+        );
+    } else {
+        settings["verify"] = json!(false);
+    }
+    if scope.enabled(cx, "proxy_ssl_server_name").is_some() || verifies {
+        match scope.take(cx, "proxy_ssl_name").map_or(host, |it| it.arg(0)) {
+            "$proxy_host" => settings["server_name"] = json!(host),
+            name if name.contains('$') => settings["server_name_from_host"] = json!(true),
+            name => settings["server_name"] = json!(name),
+        }
+    }
+    if let Some(line) = scope.take(cx, "proxy_ssl_certificate") {
+        let key = scope.take(cx, "proxy_ssl_certificate_key").map(|it| it.arg(0));
+        settings["client_certificate"] = json!(tls::certificate(cx, line.id, line.arg(0), key));
+    }
+    settings
+}

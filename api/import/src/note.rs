@@ -1,0 +1,150 @@
+//! The sentences of a report, which keep their arguments apart so that they can be translated.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use serde::{Deserialize, Serialize};
+
+/// Pairs of lines: a template, and its translation, in which `{0}` is the first argument.
+const CHINESE: &str = include_str!("zh-CN.txt");
+/// Longer arguments are cut.
+const ARGUMENT_MAX_CHARS: usize = 200;
+
+/// Makes a [`Note`]. Each `{}` stands for one argument. A test requires a translation in `zh-CN.txt`.
+macro_rules! note {
+    ($template:literal $(, $argument:expr)* $(,)?) => {
+        $crate::note::Note::new($template, vec![$($argument.to_string()),*])
+    };
+}
+
+/// The language of a report.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ImportLanguage))]
+#[non_exhaustive]
+pub enum Language {
+    /// English.
+    #[default]
+    #[serde(rename = "en")]
+    English,
+    /// Simplified Chinese.
+    #[serde(rename = "zh-CN")]
+    Chinese,
+}
+
+/// A difference, or the reason why something was not converted.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Note {
+    template: &'static str,
+    arguments: Vec<String>,
+    pub(crate) clients_notice: bool,
+    pub(crate) effects: Vec<String>,
+}
+
+/// A value, or the reason why there is none.
+pub(crate) type Converted<T = ()> = Result<T, Note>;
+
+impl Note {
+    pub(crate) fn new(template: &'static str, mut arguments: Vec<String>) -> Self {
+        for argument in &mut arguments {
+            *argument = shortened(argument, ARGUMENT_MAX_CHARS);
+        }
+        Self { template, arguments, clients_notice: false, effects: Vec::new() }
+    }
+
+    /// Marks a difference that clients can notice.
+    pub(crate) fn visible(mut self) -> Self {
+        self.clients_notice = true;
+        self
+    }
+
+    /// Names the part of the traffic that differs; see [`Remark::effects`](crate::Remark::effects).
+    pub(crate) fn affects(mut self, effect: impl Into<String>) -> Self {
+        self.effects.push(effect.into());
+        self
+    }
+
+    pub(crate) fn text(&self, language: Language) -> String {
+        let translation = TRANSLATIONS.get(self.template).filter(|_| language == Language::Chinese);
+        let mut pieces = translation.unwrap_or(&self.template).split('{');
+        let mut text = pieces.next().unwrap_or_default().to_owned();
+        let mut next = 0..;
+        for piece in pieces {
+            let argument = piece.split_once('}').and_then(|(index, rest)| {
+                let index = if index.is_empty() { next.next() } else { index.parse().ok() };
+                Some((self.arguments.get(index?)?, rest))
+            });
+            text.extend(argument.map_or(["{", piece], |(argument, rest)| [argument, rest]));
+        }
+        text
+    }
+}
+
+pub(crate) static TRANSLATIONS: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
+    let mut lines = CHINESE.lines().filter(|line| !line.is_empty());
+    std::iter::from_fn(|| Some((lines.next()?, lines.next()?))).collect()
+});
+
+pub(crate) fn shortened(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// The reason for a directive or parameter that Ballast has no counterpart for.
+pub(crate) fn no_equivalent(what: &str) -> Note {
+    note!("Ballast has no equivalent of `{}`. Check whether you still need it.", what)
+}
+
+/// The reason for a value that cannot be read.
+pub(crate) fn bad_value(value: &str) -> Note {
+    note!("`{}` is not a valid value here. Correct it, and import again.", value)
+}
+
+/// The remark on a directive about logs.
+pub(crate) fn logging() -> Note {
+    note!("Logs are configured in node.toml.")
+}
+
+/// The remark on a directive that tunes the process or the network stack.
+pub(crate) fn tuning() -> Note {
+    note!(
+        "This tunes the process, buffers or the TCP stack, and does not change how traffic is handled."
+    )
+}
+
+/// The remark on a definition that nothing refers to.
+pub(crate) fn unused() -> Note {
+    note!("Nothing in these files uses this, or it is overridden wherever it applies.")
+}
+
+/// The remark on a status page.
+pub(crate) fn status_page() -> Note {
+    note!("The console, `ballastctl status` and /metrics replace the status page.")
+}
+
+/// The reason for embedded code.
+pub(crate) fn code() -> Note {
+    note!("Code is not converted. Port it to a Lua script (docs/scripts.md).")
+}
+
+/// The reason for a reference that leads nowhere.
+pub(crate) fn undefined(name: &str) -> Note {
+    note!("`{}` is not defined in these files. Import the file that defines it too.", name)
+}
+
+/// The reason to treat a missing file or iRule as a restriction, if its name is one.
+pub(crate) fn suggests_restriction(path: &str) -> Option<Note> {
+    const WORDS: &str =
+        "deny* denied allow* block* auth* acl* white* black* restrict* protect* ban bans banned";
+    let name = crate::files::file_name(path).to_ascii_lowercase();
+    let mut words = name.split(|c: char| !c.is_ascii_alphabetic());
+    let why = note!("`{}` is missing, and its name suggests that it restricts access.", path);
+    words.any(|it| crate::directive::is_in(WORDS, it) || it.ends_with("auth")).then_some(why)
+}
+
+/// The difference of every algorithm that hashes.
+pub(crate) fn other_hash() -> Note {
+    note!("The hash function differs, so clients move to another member once, at the cutover.")
+        .affects("member")
+}

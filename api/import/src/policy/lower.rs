@@ -1,0 +1,347 @@
+//! Turns conditions and values into those of a policy.
+
+use serde_json::{Value, json};
+
+use super::cond::{Cond, Pattern};
+use super::expr::{Expr, Field, Part};
+use super::regex;
+use super::rules::{Rules, Step};
+use crate::context::{Context, has_marker};
+use crate::note::Converted;
+
+/// Within the limits of a policy, with room for what is added around them.
+const NESTING_MAX_DEPTH: usize = 5;
+const LIST_MAX_COUNT: usize = 48;
+const REGEX_MAX_BYTES: usize = 900;
+const NAME_LIST_MAX_COUNT: usize = 1_000;
+/// Longer lists of networks become regions.
+const INLINE_NETWORK_MAX_COUNT: usize = 32;
+
+impl Rules {
+    /// The JSON of a condition without unknown parts.
+    pub(super) fn condition(&mut self, cx: &mut Context<'_>, step: &Step, cond: &Cond) -> Value {
+        self.nested(cx, step, cond, 0)
+    }
+
+    fn nested(&mut self, cx: &mut Context<'_>, step: &Step, cond: &Cond, depth: usize) -> Value {
+        let is_leaf = !matches!(cond, Cond::All(_) | Cond::Any(_) | Cond::Not(_));
+        if depth >= NESTING_MAX_DEPTH && !is_leaf {
+            return self.flag(cx, step, cond);
+        }
+        match cond {
+            Cond::Any(list) if list.len() > LIST_MAX_COUNT => self.flag(cx, step, cond),
+            Cond::All(list) if list.len() > LIST_MAX_COUNT => {
+                let any = Cond::any(list.iter().map(Cond::not));
+                json!({ "not": self.flag(cx, step, &any) })
+            }
+            Cond::All(list) | Cond::Any(list) => {
+                let list: Vec<_> =
+                    list.iter().map(|it| self.nested(cx, step, it, depth + 1)).collect();
+                json!({ if matches!(cond, Cond::All(_)) { "all" } else { "any" }: list })
+            }
+            Cond::Not(inner) => json!({ "not": self.nested(cx, step, inner, depth + 1) }),
+            Cond::Match { subject, patterns, ignore_case } => {
+                let mut list = self.matches(cx, step, subject, patterns, *ignore_case);
+                if list.len() == 1 { list.remove(0) } else { json!({ "any": list }) }
+            }
+            Cond::Source { networks, name } => {
+                let cidrs = networks.cidrs();
+                if name.is_none() && cidrs.len() <= INLINE_NETWORK_MAX_COUNT {
+                    return json!({ "source": cidrs });
+                }
+                let name = name.as_deref().unwrap_or(&step.name);
+                json!({ "region": [cx.add_described("regions", name, step.id, "", json!({ "cidrs": cidrs }))] })
+            }
+            Cond::HeaderCount(name, count) => json!({ "header": { "name": name, "count": count } }),
+            Cond::Const(true) => json!({ "all": [] }),
+            // An HTTP request starts with neither a TLS handshake nor silence.
+            Cond::Const(false) | Cond::Stream(_) | Cond::Unknown(_) => json!({ "any": [] }),
+        }
+    }
+
+    /// Evaluates a large condition in rules of its own, which set a variable.
+    fn flag(&mut self, cx: &mut Context<'_>, step: &Step, cond: &Cond) -> Value {
+        let known = self.flags.get(cond).cloned();
+        let name = known.unwrap_or_else(|| {
+            let name = self.variable_name("matched");
+            for chunk in cond.alternatives().chunks(LIST_MAX_COUNT) {
+                let step = Step::new(step.id, &name, &Cond::any(chunk.iter().cloned()));
+                self.push(cx, &step, json!({ "variables": [{ "name": name, "value": "1" }] }));
+            }
+            self.flags.insert(cond.clone(), name.clone());
+            name
+        });
+        json!({ "variable": { "name": name } })
+    }
+
+    /// Conditions of which one must match.
+    fn matches(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: &Step,
+        subject: &Expr,
+        patterns: &[Pattern],
+        ignore_case: bool,
+    ) -> Vec<Value> {
+        if let Some((key, names)) = name_list(subject, patterns) {
+            return names.chunks(NAME_LIST_MAX_COUNT).map(|chunk| json!({ key: chunk })).collect();
+        }
+        let is_target = subject.parts() == [Field::Path, Field::QuerySuffix].map(Part::Field);
+        if is_target || subject.is(&Field::Path) {
+            let patterns: Vec<_> = patterns.iter().map(encoded).collect();
+            let plain =
+                patterns.iter().map(|it| plain_path(it, ignore_case).filter(|_| !is_target));
+            let plain = plain.collect::<Option<Vec<_>>>().filter(|it| it.len() <= 8);
+            let key = if is_target { "uri" } else { "path" };
+            let regexes = regexes(&patterns, ignore_case).into_iter();
+            return plain
+                .unwrap_or_else(|| regexes.map(|it| json!({ key: { "regex": it } })).collect());
+        }
+        let (key, field) = match subject.field() {
+            Some(Field::Header(name)) if name != "host" => ("header", json!({ "name": name })),
+            Some(Field::Cookie(name)) => ("cookie", json!({ "name": name })),
+            Some(Field::Parameter(name)) => ("query", json!({ "name": name })),
+            Some(Field::Certificate(field)) => ("client_certificate", json!({ "field": field })),
+            _ => ("variable", json!({ "name": self.variable(cx, step, subject) })),
+        };
+        let with = |test: &str, value: &str| {
+            let mut field = field.clone();
+            field[test] = json!(value);
+            json!({ key: field })
+        };
+        match patterns {
+            [Pattern::Present] => vec![json!({ key: field })],
+            [Pattern::NotEmpty] if key == "variable" => vec![json!({ key: field })],
+            [Pattern::Exact(text)] if !ignore_case => vec![with("equals", text)],
+            [Pattern::Prefix(text)] if !ignore_case => vec![with("prefix", text)],
+            _ => regexes(patterns, ignore_case).iter().map(|it| with("regex", it)).collect(),
+        }
+    }
+
+    /// A template with the value. The groups of `own`, a pattern on the path, are available as `$1` and so on.
+    pub(crate) fn template(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: &Step,
+        value: &Expr,
+        own: Option<&str>,
+    ) -> Converted<String> {
+        cx.spend(value.size());
+        match value.unknown() {
+            Some(why) => Err(why.clone()),
+            None => Ok(self.known_template(cx, step, value, own)),
+        }
+    }
+
+    fn known_template(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: &Step,
+        value: &Expr,
+        own: Option<&str>,
+    ) -> String {
+        let piece = |part: &Part| match part {
+            Part::Literal(text) => text.replace('$', "$$"),
+            Part::Field(field) if *field != Field::QuerySuffix => {
+                format!("${{{}}}", field_name(field))
+            }
+            Part::Capture { of, pattern, group }
+                if own == Some(pattern) && of.is(&Field::Path) && *group < 10 =>
+            {
+                format!("${group}")
+            }
+            _ => format!("${{var.{}}}", self.variable(cx, step, &Expr::new([part.clone()]))),
+        };
+        value.parts().iter().map(piece).collect()
+    }
+
+    /// The name of a variable with the value, which must be known.
+    pub(crate) fn variable(&mut self, cx: &mut Context<'_>, step: &Step, value: &Expr) -> String {
+        let part = match value.parts() {
+            [Part::Field(Field::QuerySuffix)] => {
+                let query = Expr::from(Field::Query);
+                let suffix = Expr::concat(["?".into(), query.clone()]);
+                return self.variable(
+                    cx,
+                    step,
+                    &Expr::when("query", &query.is_set(), suffix, "".into()),
+                );
+            }
+            [part] => part.clone(),
+            _ => Part::Choice { name: "value".into(), arms: [].into(), otherwise: value.clone() },
+        };
+        if !cx.spend(value.size()) {
+            return String::new();
+        }
+        if let Some(name) = self.values.get(&part) {
+            return name.clone();
+        }
+        let name = self.variable_name(&match &part {
+            Part::Choice { name, .. } => name.to_string(),
+            Part::Field(field) => field_name(field),
+            Part::Quotient { .. } => "quotient".to_owned(),
+            _ => "part".to_owned(),
+        });
+        let mut assign = |when: &Cond, value: &Expr, mut assignment: Value| {
+            assignment["name"] = json!(name);
+            assignment["value"] = json!(self.known_template(cx, step, value, None));
+            let step = Step::new(step.id, &format!("set-{name}"), when);
+            self.push(cx, &step, json!({ "variables": [assignment] }));
+        };
+        match &part {
+            Part::Capture { of, pattern, group } => {
+                assign(&Cond::TRUE, of, json!({ "extract": regex::only_group(pattern, *group) }));
+            }
+            Part::Quotient { of, divisor } => {
+                assign(&Cond::TRUE, of, json!({ "divide_by": divisor }));
+            }
+            Part::Choice { arms, otherwise, .. } => {
+                if !otherwise.parts().is_empty() {
+                    assign(&Cond::TRUE, otherwise, json!({}));
+                }
+                // The last assignment counts.
+                arms.iter().rev().for_each(|(when, then)| assign(when, then, json!({})));
+            }
+            _ => assign(&Cond::TRUE, value, json!({})),
+        }
+        self.values.insert(part, name.clone());
+        name
+    }
+
+    /// A part of a rate limit's key.
+    pub(crate) fn key_part(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: &Step,
+        value: &Expr,
+    ) -> Converted<Value> {
+        Ok(match (value.unknown(), value.field()) {
+            (Some(why), _) => return Err(why.clone()),
+            (_, Some(Field::Client)) => json!("address"),
+            (_, Some(Field::Host)) => json!("host"),
+            (_, Some(Field::Path)) => json!("path"),
+            (_, Some(Field::Header(name))) if name == "host" => json!("host"),
+            (_, Some(Field::Header(name))) => json!({ "header": name }),
+            (_, Some(Field::Cookie(name))) => json!({ "cookie": name }),
+            _ => json!({ "variable": self.variable(cx, step, value) }),
+        })
+    }
+
+    fn variable_name(&mut self, wanted: &str) -> String {
+        let plain =
+            wanted.chars().take(48).map(|c| if c.is_ascii_alphanumeric() { c } else { '_' });
+        self.variable_names.unique(&plain.collect::<String>().to_ascii_lowercase())
+    }
+}
+
+fn field_name(field: &Field) -> String {
+    let name = match field {
+        Field::Certificate(name) => return format!("client_certificate.{name}"),
+        Field::Cookie(name) => return format!("cookie.{name}"),
+        Field::Header(name) => return format!("header.{name}"),
+        Field::Parameter(name) => return format!("query.{name}"),
+        Field::Client => "client_address",
+        Field::Date => "date",
+        Field::Host => "host",
+        Field::Method => "method",
+        Field::Path => "path",
+        Field::Peer => "peer_address",
+        Field::Port => "port",
+        Field::Query | Field::QuerySuffix => "query",
+        Field::RequestId => "request_id",
+        Field::Sni => "sni",
+    };
+    name.to_owned()
+}
+
+/// The patterns as a list of hosts, methods or ports.
+fn name_list(subject: &Expr, patterns: &[Pattern]) -> Option<(&'static str, Vec<Value>)> {
+    let key = match subject.field()? {
+        Field::Host => "host",
+        Field::Header(name) if name == "host" => "host",
+        Field::Sni => "sni",
+        Field::Method => "method",
+        Field::Port => "port",
+        _ => return None,
+    };
+    let name = |pattern: &Pattern| match (key, pattern) {
+        ("port", Pattern::Exact(port)) => port.parse::<u16>().ok().map(Value::from),
+        ("method", Pattern::Exact(method)) => Some(json!(method)),
+        ("host" | "sni", _) => server_name(pattern).map(Value::from),
+        _ => None,
+    };
+    Some((key, patterns.iter().map(name).collect::<Option<_>>()?))
+}
+
+/// A pattern as `example.com` or `*.example.com`.
+pub(crate) fn server_name(pattern: &Pattern) -> Option<String> {
+    let (wildcard, name) = match pattern {
+        Pattern::Exact(name) => ("", name.as_str()),
+        Pattern::Suffix(suffix) => ("*.", suffix.strip_prefix('.')?),
+        _ => return None,
+    };
+    let is_label = |label: &str| {
+        let is_plain = label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
+        (1..64).contains(&label.len()) && is_plain || has_marker(label)
+    };
+    name.split('.').all(is_label).then(|| format!("{wildcard}{}", name.to_ascii_lowercase()))
+}
+
+/// A pattern as `exact` or `prefix`.
+fn plain_path(pattern: &Pattern, ignore_case: bool) -> Option<Value> {
+    let (key, path) = match pattern {
+        Pattern::Exact(path) if !ignore_case => ("exact", path),
+        Pattern::Segments(path) => {
+            (if ignore_case { "prefix_ignore_case" } else { "prefix" }, path)
+        }
+        _ => return None,
+    };
+    is_plain_path(path).then(|| json!({ "path": { key: path } }))
+}
+
+pub(super) fn is_plain_path(path: &str) -> bool {
+    path.starts_with('/')
+        && !["//", "/./", "/../"].iter().any(|it| format!("{path}x").contains(it))
+        && path.bytes().all(|b| b.is_ascii_alphanumeric() || b"/-._~@:".contains(&b))
+}
+
+/// Percent-encodes what a normalized path cannot contain.
+pub(super) fn encode_path(text: &str, reserved: &str) -> String {
+    let encode = |c: char| match c {
+        _ if c.is_ascii_graphic() && !reserved.contains(c) || has_marker(&c.to_string()) => {
+            c.to_string()
+        }
+        _ => c.to_string().bytes().map(|byte| format!("%{byte:02X}")).collect(),
+    };
+    text.chars().map(encode).collect()
+}
+
+fn encoded(pattern: &Pattern) -> Pattern {
+    let mut pattern = pattern.clone();
+    if let Pattern::Exact(text)
+    | Pattern::Prefix(text)
+    | Pattern::Segments(text)
+    | Pattern::Suffix(text)
+    | Pattern::Contains(text) = &mut pattern
+    {
+        *text = encode_path(text, "");
+    }
+    pattern
+}
+
+/// Joins the patterns into as few regular expressions as fit the limit.
+fn regexes(patterns: &[Pattern], ignore_case: bool) -> Vec<String> {
+    let flags = if ignore_case { "(?i)" } else { "" };
+    let (mut list, mut open) = (Vec::<String>::new(), false);
+    for regex in patterns.iter().map(Pattern::regex) {
+        let has_flags = regex.contains("(?i");
+        match list.last_mut() {
+            Some(last) if open && !has_flags && last.len() + regex.len() < REGEX_MAX_BYTES => {
+                last.extend(["|", &regex]);
+            }
+            _ => list.push(format!("{flags}{regex}")),
+        }
+        open = !has_flags;
+    }
+    list
+}

@@ -1,0 +1,1 @@
+//! Behavior of the original that a conversion must keep, or report.

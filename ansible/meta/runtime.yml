@@ -20,6 +20,7 @@ action_groups:
     - global_name
     - global_site
     - identity_provider
+    - import_info
     - jwt_provider
     - mesh
     - mesh_call_info

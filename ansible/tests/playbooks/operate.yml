@@ -119,6 +119,39 @@
         nodes: [lb1, lb2, witness]
         index: "{{ change.index }}"
 
+    - name: Convert an HAProxy configuration, without masking its private key or variables
+      ballast.lb.import_info:
+        files:
+          haproxy.cfg: |
+            listen legacy
+              mode http
+              bind :18443 ssl crt /etc/haproxy/shop.pem
+              server one "192.0.2.21:${PORT}"
+          shop.pem: "{{ query('ansible.builtin.file', 'shop.pem', 'shop.key') | join('\n') }}"
+        variables: {PORT: 8080}
+        prefix: old-
+        labels: {made-by: import}
+      register: imported
+      failed_when: >-
+        imported is changed or imported.report.product != 'haproxy' or imported.report.summary.denied != 0
+        or imported.report.entries | length != 4 or imported.configuration.pools.0.spec.members.0.port != 8080
+
+    - name: Apply the result
+      ballast.lb.config:
+        declaration: "{{ imported.configuration }}"
+      register: change
+      failed_when: change is failed or change.resources | map(attribute='action') != ['create'] * 3
+
+    - name: Delete the imported resources
+      ballast.lb.config:
+        declaration: {certificates: [], pools: [], virtual_servers: []}
+        prune: true
+        allow_empty: true
+        label: made-by=import
+        delete_max_percent: 100
+      register: change
+      failed_when: change is failed or change.resources | map(attribute='action') != ['delete'] * 3
+
     - name: Ban a client and lift the ban, twice each
       ballast.lb.ban:
         virtual_server: site

@@ -10,7 +10,7 @@ use crate::files::{File, Files, INPUT_MAX_BYTES, Source};
 use crate::node::NodeSettings;
 use crate::note::{Converted, Note, shortened};
 use crate::output::Resources;
-use crate::{Error, Outcome};
+use crate::{Error, Outcome, Product};
 
 /// An environment variable that is not set expands to one private-use character, counted from this one. It passes
 /// through parsing, escaping and case folding, and is finally written as an `!env` reference.
@@ -40,9 +40,12 @@ pub(crate) struct Record {
 }
 
 pub(crate) struct Context<'a> {
+    pub(crate) product: Product,
     pub(crate) files: Files<'a>,
     pub(crate) resources: Resources,
     pub(crate) records: Vec<Record>,
+    /// The top-level blocks, which the report names for the directives that follow them.
+    pub(crate) sections: Vec<Id>,
     /// Differences between the products' defaults.
     pub(crate) defaults: Vec<Note>,
     pub(crate) missing_files: BTreeSet<String>,
@@ -56,11 +59,18 @@ pub(crate) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub(crate) fn new(source: &'a dyn Source, main: &[String], prefix: &str) -> Self {
+    pub(crate) fn new(
+        product: Product,
+        source: &'a dyn Source,
+        main: &[String],
+        prefix: &str,
+    ) -> Self {
         Self {
+            product,
             files: Files::new(source, main),
             resources: Resources::new(prefix),
             records: Vec::new(),
+            sections: Vec::new(),
             defaults: Vec::new(),
             missing_files: BTreeSet::new(),
             unset: Vec::new(),

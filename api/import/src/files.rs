@@ -30,6 +30,10 @@ pub trait Source {
     fn read(&self, path: &str) -> Option<Vec<u8>>;
     /// The names in a directory, or `None` if it is not one.
     fn list(&self, directory: &str) -> Option<Vec<String>>;
+    /// The target of a symbolic link.
+    fn link(&self, _path: &str) -> Option<String> {
+        None
+    }
     /// The value of an environment variable.
     fn variable(&self, name: &str) -> Option<String>;
     /// The path by which the written configuration refers to a file.
@@ -79,6 +83,8 @@ pub(crate) struct Files<'a> {
     opened: HashMap<String, Option<Rc<File>>>,
     /// The absolute path that each copy stands for. `a/key.pem` and `b/key.pem` must not find the same copy.
     copies: HashMap<String, String>,
+    /// What a wildcard matched, and could not be read.
+    pub(crate) dangling: BTreeSet<String>,
     pub(crate) read_bytes: usize,
 }
 
@@ -92,7 +98,8 @@ impl<'a> Files<'a> {
         }
         bases.push(String::new());
         bases.dedup();
-        Self { source, bases, opened: HashMap::new(), copies: HashMap::new(), read_bytes: 0 }
+        let (opened, copies, dangling) = (HashMap::new(), HashMap::new(), BTreeSet::new());
+        Self { source, bases, opened, copies, dangling, read_bytes: 0 }
     }
 
     /// The file at exactly this path.
@@ -121,7 +128,17 @@ impl<'a> Files<'a> {
     /// The files that match a shell pattern, in alphabetical order; `None` if their directory is missing.
     pub(crate) fn matching(&mut self, pattern: &str) -> Option<Vec<Rc<File>>> {
         let paths = self.candidates(pattern, 2).into_iter().find_map(|it| self.expand(&it))?;
-        Some(paths.iter().filter_map(|path| self.open(path)).collect())
+        let open = |path: &String| {
+            // The links in a copy of sites-enabled still point to the original's directory.
+            let target = self.source.link(path).filter(|it| it.starts_with('/'));
+            let file = target.and_then(|it| self.find(&it)).or_else(|| self.open(path));
+            if file.is_none() && is_pattern(file_name(pattern)) && self.source.list(path).is_none()
+            {
+                self.dangling.insert(path.clone());
+            }
+            file
+        };
+        Some(paths.iter().filter_map(open).collect())
     }
 
     /// The places where `path` may be. A copy has at least the last `kept` segments of an absolute path.

@@ -19,6 +19,7 @@ mod bigip;
 mod context;
 mod defaults;
 mod directive;
+mod dump;
 mod files;
 mod haproxy;
 mod keepalived;
@@ -158,7 +159,13 @@ pub fn import(
     options: &Options,
 ) -> Result<Imported, Error> {
     output::check_options(options)?;
-    let mut cx = Context::new(source, files, &options.prefix);
+    let dump = match files {
+        [only] if product == Product::Nginx => dump::Dump::read(only, source),
+        _ => None,
+    };
+    let files = dump.as_ref().map_or(files, |it| std::slice::from_ref(&it.main));
+    let source = dump.as_ref().map_or(source, |it| it);
+    let mut cx = Context::new(product, source, files, &options.prefix);
     match product {
         Product::Haproxy => haproxy::convert(&mut cx, files)?,
         Product::Nginx => nginx::convert(&mut cx, files)?,
@@ -166,7 +173,7 @@ pub fn import(
         Product::Bigip => bigip::convert(&mut cx, files)?,
     }
     cx.within_limits()?;
-    output::finish(cx, product, options)
+    output::finish(cx, options)
 }
 
 #[cfg(test)]

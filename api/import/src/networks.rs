@@ -105,6 +105,26 @@ impl Networks {
         list
     }
 
+    /// Regular expressions for the IPv4 addresses, and whether there are IPv6 addresses too.
+    pub(crate) fn ipv4_patterns(&self) -> (Vec<String>, bool) {
+        let cidrs = Self([self.0[0].clone(), Vec::new()]).cidrs();
+        let pattern = |cidr: Cidr| {
+            let IpAddr::V4(address) = cidr.address() else { return None };
+            let octets = address.octets().into_iter().zip([8u8, 16, 24, 32]).map(|(first, end)| {
+                let free_bits = end.saturating_sub(cidr.prefix_length()).min(8);
+                let values = (0..1u16 << free_bits).map(|it| (u16::from(first) + it).to_string());
+                match free_bits {
+                    0 => first.to_string(),
+                    8 => r"\d+".to_owned(),
+                    _ => format!("(?:{})", values.collect::<Vec<_>>().join("|")),
+                }
+            });
+            Some(format!("^{}$", octets.collect::<Vec<_>>().join(r"\.")))
+        };
+        let patterns = cidrs.iter().filter_map(|it| pattern(network(it).ok()?));
+        (patterns.collect(), !self.0[1].is_empty())
+    }
+
     fn normalized(mut self) -> Self {
         for ranges in &mut self.0 {
             ranges.sort_unstable();

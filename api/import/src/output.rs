@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::context::{Context, Id, has_marker};
 use crate::note::{Note, unused};
-use crate::{Entry, Error, Imported, Language, Options, Outcome, Product, Remark, Report, Summary};
+use crate::{Entry, Error, Imported, Language, Options, Outcome, Remark, Report, Summary};
 
 /// The key, in any object of a resource, of the directive that the object comes from.
 pub(crate) const ORIGIN: &str = "#origin";
@@ -112,11 +112,7 @@ pub(crate) fn check_options(options: &Options) -> Result<(), Error> {
     first.map_or(Ok(()), |it| Err(Error::Options(format!("a label {}", it.message))))
 }
 
-pub(crate) fn finish(
-    mut cx: Context<'_>,
-    product: Product,
-    options: &Options,
-) -> Result<Imported, Error> {
+pub(crate) fn finish(mut cx: Context<'_>, options: &Options) -> Result<Imported, Error> {
     let mut document = json!(std::mem::take(&mut cx.resources.lists));
     visit(&mut document, &mut |value| {
         if let Value::Object(fields) = value {
@@ -132,9 +128,9 @@ pub(crate) fn finish(
     {
         resource["labels"] = json!(options.labels);
     }
-    let yaml = yaml::write(&cx, product, &document);
+    let yaml = yaml::write(&cx, cx.product, &document);
     let is_complete = resolve(&mut cx, &mut document);
-    let report = report(cx, product, options.language);
+    let report = report(cx, &document, options.language);
     Ok(Imported { configuration: is_complete.then_some(document), yaml, report })
 }
 
@@ -188,8 +184,14 @@ fn resolve(cx: &mut Context<'_>, document: &mut Value) -> bool {
     is_complete
 }
 
-fn report(mut cx: Context<'_>, product: Product, language: Language) -> Report {
+fn report(mut cx: Context<'_>, document: &Value, language: Language) -> Report {
     let records = std::mem::take(&mut cx.records);
+    let sections = cx.sections.iter().map(|id| &records[id.0]);
+    let sections: BTreeMap<_, _> =
+        sections.map(|it| ((it.file.clone(), it.line), it.text.clone())).collect();
+    let lists = document.as_object().into_iter().flatten();
+    let counts = lists.map(|(kind, list)| (kind.clone(), list.as_array().map_or(0, Vec::len)));
+    cx.missing_files.append(&mut cx.files.dangling);
     let remark = |note: &Note| Remark {
         text: cx.unmarked(&note.text(language)),
         clients_notice: note.clients_notice,
@@ -205,7 +207,10 @@ fn report(mut cx: Context<'_>, product: Product, language: Language) -> Report {
         record.notes.retain(|it| it.0 != Outcome::NotNeeded || outcome == Outcome::NotNeeded);
         record.notes.sort_by_key(|it| it.0);
         let notes = record.notes.iter().map(|it| remark(&it.1)).collect();
+        let section = sections.range(..=(record.file.clone(), record.line)).next_back();
+        let section = section.filter(|(at, text)| at.0 == record.file && **text != record.text);
         Entry {
+            within: section.map(|it| it.1.clone()).unwrap_or_default(),
             file: record.file.to_string(),
             line: record.line,
             directive: record.text,
@@ -216,8 +221,9 @@ fn report(mut cx: Context<'_>, product: Product, language: Language) -> Report {
     let mut entries: Vec<_> = entries.collect();
     entries.sort_by_key(|it| it.outcome);
     Report {
-        product,
+        product: cx.product,
         summary,
+        resource_counts: counts.collect(),
         entries,
         defaults: cx.defaults.iter().map(remark).collect(),
         missing_files: cx.missing_files.iter().map(|it| cx.unmarked(it)).collect(),

@@ -9,6 +9,7 @@ mod actions;
 mod cond;
 mod expr;
 mod lower;
+mod paths;
 pub(crate) mod regex;
 mod request;
 mod rules;

@@ -1,5 +1,7 @@
 //! The report: what became of each directive.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::Product;
@@ -33,6 +35,8 @@ pub struct Report {
     pub product: Product,
     /// The number of directives with each outcome.
     pub summary: Summary,
+    /// The number of resources in the result, by kind.
+    pub resource_counts: BTreeMap<String, usize>,
     /// One entry per directive, sorted by outcome with `denied` first, and then by position.
     pub entries: Vec<Entry>,
     /// Differences that come from the products' defaults and not from a directive.
@@ -93,6 +97,8 @@ pub struct Entry {
     pub line: usize,
     /// Its text, shortened and without passwords.
     pub directive: String,
+    /// The section or object that it is in, such as `backend web`. Empty for nginx and at the top level.
+    pub within: String,
     /// What became of it.
     pub outcome: Outcome,
     /// The differences, or why it was not converted and what to do instead.

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::{ORIGIN, RESTRICTS};
 use crate::context::{Context, Id};
+use crate::note::Note;
 use crate::policy::denial;
 
 /// A removal can make what contains it, or refers to it, invalid in turn.
@@ -31,6 +32,7 @@ const GUARDS: [&str; 9] = [
 type Placeholders = BTreeSet<String>;
 
 pub(super) fn repair(cx: &mut Context<'_>, document: &mut Value) {
+    let mut reasons = BTreeMap::new();
     for _ in 0..ROUND_MAX_COUNT {
         let errors = errors(cx, document);
         if errors.is_empty() || !cx.spend(document.to_string().len() / 8) {
@@ -48,7 +50,7 @@ pub(super) fn repair(cx: &mut Context<'_>, document: &mut Value) {
             let unit =
                 pointer(&path[..path.len().min(if path.get(3) == Some(&"rules") { 5 } else { 4 })]);
             if unit != last_unit && !last_unit.starts_with(&format!("{unit}/")) {
-                take_out(cx, document, &path, &error);
+                take_out(cx, document, (&path, &error), &mut reasons);
             }
             last_unit = unit;
         }
@@ -60,18 +62,26 @@ fn pointer(path: &[&str]) -> String {
 }
 
 /// Reports an error, and removes the smallest part of the document that contains it.
-fn take_out(cx: &mut Context<'_>, document: &mut Value, path: &[&str], error: &FieldError) {
+fn take_out(
+    cx: &mut Context<'_>,
+    document: &mut Value,
+    (path, error): (&[&str], &FieldError),
+    reasons: &mut BTreeMap<(Id, String), Note>,
+) {
     let origin = |length| document.pointer(&pointer(&path[..length]))?.get(ORIGIN)?.as_u64();
     let Some(id) = (2..=path.len()).rev().find_map(origin).map(|it| Id(it as usize)) else {
         return;
     };
     let field: Vec<_> =
         path.iter().skip(3).filter(|it| it.parse::<usize>().is_err()).copied().collect();
-    let why = note!(
-        "Ballast rejects the result: `{}` {}. Configure it by hand.",
-        field.join("."),
-        error.message
-    );
+    let name = document.pointer(&pointer(&path[..2])).and_then(|it| it["name"].as_str());
+    let resource = format!("{}/{}", path[0].replace('_', "-"), name.unwrap_or_default());
+    // A removal causes further errors, which would only hide the first.
+    let why = reasons.entry((id, resource.clone())).or_insert_with(|| {
+        let field = if field.is_empty() { "spec".to_owned() } else { field.join(".") };
+        note!("In the resulting {}, `{}` {}. Configure it by hand.", resource, field, error.message)
+    });
+    let why = why.clone();
     let is_guard = path.iter().skip(3).any(|it| GUARDS.contains(it));
     let is_rule = path.first() == Some(&"policies") && path.len() > 4 && path[3] == "rules";
     let whole = document.pointer_mut(&pointer(&path[..if is_rule { 5 } else { 2 }]));
@@ -108,8 +118,16 @@ fn take_out(cx: &mut Context<'_>, document: &mut Value, path: &[&str], error: &F
     while length > 2 && (length == 3 || document.pointer(&pointer(&path[..length])).is_none()) {
         length -= 1;
     }
-    let key = path[length - 1].replace("~1", "/").replace("~0", "~");
-    match document.pointer_mut(&pointer(&path[..length - 1])) {
+    if length == 2 {
+        cx.unconverted(id, note!("The result has no {}.", resource));
+    }
+    remove(document, &path[..length]);
+}
+
+fn remove(document: &mut Value, path: &[&str]) {
+    let Some((key, parent)) = path.split_last() else { return };
+    let key = key.replace("~1", "/").replace("~0", "~");
+    match document.pointer_mut(&pointer(parent)) {
         Some(Value::Object(fields)) => drop(fields.remove(&key)),
         Some(Value::Array(list)) => {
             drop(key.parse().ok().filter(|i| *i < list.len()).map(|i| list.remove(i)));

@@ -7,7 +7,7 @@ use super::expr::{Expr, Field, Part};
 use super::lower::{encode_path, is_plain_path};
 use super::regex;
 use super::request::Request;
-use super::rules::{Rules, Step};
+use super::rules::{Rules, Step, is_gate};
 use crate::address::{merge, push};
 use crate::context::{Context, is_secret};
 use crate::directive::is_in;
@@ -234,6 +234,12 @@ impl Rules {
         target: &Expr,
         body: &Value,
     ) -> Converted {
+        let mut literals = target.parts().iter();
+        let leads_to_gate = literals.any(|it| matches!(it, Part::Literal(text) if is_gate(text)));
+        if let Some(why) = target.unknown().filter(|_| leads_to_gate) {
+            self.deny(cx, step, why.clone());
+            return Ok(());
+        }
         let cases = target.cases(10_000).unwrap_or_else(|| vec![(Cond::TRUE, target.clone())]);
         for (cond, target) in cases {
             let (step, mut body) = (step.and(&cond), body.clone());

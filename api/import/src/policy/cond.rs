@@ -158,6 +158,18 @@ impl Cond {
         if let Some(why) = subject.unknown() {
             return why.clone().into();
         }
+        let is_unescaped =
+            |it: &Pattern| matches!(it, Pattern::Regex(it) if crate::context::has_marker(it));
+        let is_text = match subject.field() {
+            Some(Field::Header(name)) => name != "host",
+            field => matches!(field, Some(Field::Cookie(_) | Field::Parameter(_))),
+        };
+        if is_text && patterns.iter().any(is_unescaped) {
+            return note!(
+                "The pattern contains a variable that is not set. Set it, and import again."
+            )
+            .into();
+        }
         if patterns == [Pattern::NotEmpty]
             && matches!(subject.field(), Some(Field::Client | Field::Method | Field::Port))
         {
@@ -188,6 +200,21 @@ impl Cond {
             true => Self::Const(!networks.is_empty()),
             false => Self::Source { networks: Rc::new(networks), name: name.map(Rc::from) },
         }
+    }
+
+    /// Whether a value is one address, which is in the networks.
+    pub(crate) fn address_in(value: &Expr, networks: &Networks) -> Self {
+        if value.is(&Field::Client) {
+            return Self::source(networks.clone(), None);
+        }
+        let (patterns, has_ipv6) = networks.ipv4_patterns();
+        let listed =
+            Self::matches(value, patterns.into_iter().map(Pattern::Regex).collect(), false);
+        let why = note!(
+            "Rules can compare only IPv4 addresses in a header with networks. Set `http.trusted_proxies`, and test the source."
+        );
+        let is_ipv6 = value.matches(Pattern::Contains(":".to_owned()));
+        listed.or(&Self::all([Self::Const(has_ipv6), is_ipv6, why.into()]))
     }
 
     /// The second condition of the first arm whose first condition holds.

@@ -31,6 +31,8 @@ pub(crate) enum Field {
     QuerySuffix,
     RequestId,
     Sni,
+    /// The whole URL, as the client sent it.
+    Url,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

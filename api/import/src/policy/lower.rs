@@ -4,8 +4,9 @@ use serde_json::{Value, json};
 
 use super::cond::{Cond, Pattern};
 use super::expr::{Expr, Field, Part};
-use super::regex;
 use super::rules::{Rules, Step};
+use super::{paths, regex};
+use crate::Product;
 use crate::context::{Context, has_marker};
 use crate::note::Converted;
 
@@ -42,7 +43,11 @@ impl Rules {
             Cond::Not(inner) => json!({ "not": self.nested(cx, step, inner, depth + 1) }),
             Cond::Match { subject, patterns, ignore_case } => {
                 let mut list = self.matches(cx, step, subject, patterns, *ignore_case);
-                if list.len() == 1 { list.remove(0) } else { json!({ "any": list }) }
+                match list.len() {
+                    1 => list.remove(0),
+                    0..=LIST_MAX_COUNT => json!({ "any": list }),
+                    _ => self.any_in_rules(cx, step, &list),
+                }
             }
             Cond::Source { networks, name } => {
                 let cidrs = networks.cidrs();
@@ -74,6 +79,21 @@ impl Rules {
         json!({ "variable": { "name": name } })
     }
 
+    /// Tests a long list of conditions in rules of their own, which set a variable.
+    fn any_in_rules(&mut self, cx: &mut Context<'_>, step: &Step, list: &[Value]) -> Value {
+        let name = self.variable_name("matched");
+        for chunk in list.chunks(LIST_MAX_COUNT) {
+            let body = json!({ "variables": [{ "name": name, "value": "1" }] });
+            self.add(
+                cx,
+                Step::new(step.id, &name, &Cond::TRUE),
+                Some(json!({ "any": chunk })),
+                body,
+            );
+        }
+        json!({ "variable": { "name": name } })
+    }
+
     /// Conditions of which one must match.
     fn matches(
         &mut self,
@@ -86,9 +106,13 @@ impl Rules {
         if let Some((key, names)) = name_list(subject, patterns) {
             return names.chunks(NAME_LIST_MAX_COUNT).map(|chunk| json!({ key: chunk })).collect();
         }
+        if let Some(sent) = paths::unnormalized(cx.product, subject, patterns) {
+            return self.matches(cx, step, &sent, patterns, ignore_case);
+        }
         let is_target = subject.parts() == [Field::Path, Field::QuerySuffix].map(Part::Field);
         if is_target || subject.is(&Field::Path) {
-            let patterns: Vec<_> = patterns.iter().map(encoded).collect();
+            let is_decoded = cx.product == Product::Nginx && !is_target;
+            let patterns: Vec<_> = patterns.iter().map(|it| encoded(it, is_decoded)).collect();
             let plain =
                 patterns.iter().map(|it| plain_path(it, ignore_case).filter(|_| !is_target));
             let plain = plain.collect::<Option<Vec<_>>>().filter(|it| it.len() <= 8);
@@ -179,6 +203,7 @@ impl Rules {
         let name = self.variable_name(&match &part {
             Part::Choice { name, .. } => name.to_string(),
             Part::Field(field) => field_name(field),
+            Part::Capture { of, .. } if of.is(&Field::Url) => "sent_path".to_owned(),
             Part::Quotient { .. } => "quotient".to_owned(),
             _ => "part".to_owned(),
         });
@@ -250,6 +275,7 @@ fn field_name(field: &Field) -> String {
         Field::Query | Field::QuerySuffix => "query",
         Field::RequestId => "request_id",
         Field::Sni => "sni",
+        Field::Url => "url",
     };
     name.to_owned()
 }
@@ -311,12 +337,15 @@ pub(super) fn encode_path(text: &str, reserved: &str) -> String {
         _ if c.is_ascii_graphic() && !reserved.contains(c) || has_marker(&c.to_string()) => {
             c.to_string()
         }
-        _ => c.to_string().bytes().map(|byte| format!("%{byte:02X}")).collect(),
+        _ => paths::encoded(c),
     };
     text.chars().map(encode).collect()
 }
 
-fn encoded(pattern: &Pattern) -> Pattern {
+fn encoded(pattern: &Pattern, is_decoded: bool) -> Pattern {
+    if let (Pattern::Regex(regex), true) = (pattern, is_decoded) {
+        return Pattern::Regex(paths::for_encoded_path(regex));
+    }
     let mut pattern = pattern.clone();
     if let Pattern::Exact(text)
     | Pattern::Prefix(text)
@@ -333,8 +362,11 @@ fn encoded(pattern: &Pattern) -> Pattern {
 fn regexes(patterns: &[Pattern], ignore_case: bool) -> Vec<String> {
     let flags = if ignore_case { "(?i)" } else { "" };
     let (mut list, mut open) = (Vec::<String>::new(), false);
-    for regex in patterns.iter().map(Pattern::regex) {
-        let has_flags = regex.contains("(?i");
+    for mut regex in patterns.iter().map(Pattern::regex) {
+        if let Some(body) = regex.strip_prefix("(?i)").filter(|_| patterns.len() > 1) {
+            regex = format!("(?i:{body})");
+        }
+        let has_flags = regex.contains("(?i)");
         match list.last_mut() {
             Some(last) if open && !has_flags && last.len() + regex.len() < REGEX_MAX_BYTES => {
                 last.extend(["|", &regex]);

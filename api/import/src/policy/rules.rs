@@ -6,8 +6,10 @@ use serde_json::{Map, Value, json};
 
 use super::cond::Cond;
 use super::expr::Part;
+use super::paths;
 use crate::address::merge;
 use crate::context::{Context, Id};
+use crate::directive::is_in;
 use crate::note::Note;
 use crate::output::{Names, ORIGIN, RESTRICTS};
 
@@ -57,16 +59,31 @@ impl Rules {
     /// Adds a rule. Requests for which its condition is unknown skip it.
     pub(crate) fn push(&mut self, cx: &mut Context<'_>, step: &Step, body: Value) {
         if let Some(why) = step.when.unknown() {
+            if body.get("action").is_some_and(|it| it.get("pool").is_none())
+                && is_gate(&body.to_string())
+            {
+                return self.restrict(cx, step, body);
+            }
             cx.unconverted(step.id, why.clone());
         }
         let step = Step { when: step.when.assuming(false), ..step.clone() };
         let is_empty = body.as_object().is_none_or(Map::is_empty);
-        let is_within_limits =
-            cx.spend(50 + 4 * step.when.measure().0 + body.to_string().len() / 4);
+        let is_within_limits = cx.spend(4 * step.when.measure().0);
         if self.is_complete || step.when == Cond::FALSE || is_empty || !is_within_limits {
             return;
         }
         let when = (step.when != Cond::TRUE).then(|| self.condition(cx, &step, &step.when));
+        self.add(cx, step, when, body);
+    }
+
+    pub(super) fn add(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: Step,
+        when: Option<Value>,
+        body: Value,
+    ) {
+        cx.spend(50 + body.to_string().len() / 4);
         self.is_complete = when.is_none() && body.get("action").is_some();
         match self.list.last_mut() {
             Some(last) if last.when == when && can_merge(&last.body, &body) => {
@@ -82,7 +99,8 @@ impl Rules {
     /// Adds a rule that restricts access. It also applies to requests for which its condition is unknown.
     pub(crate) fn restrict(&mut self, cx: &mut Context<'_>, step: &Step, mut body: Value) {
         body[RESTRICTS] = json!(true);
-        let known = Step { when: step.when.assuming(false), ..step.clone() };
+        let when = paths::restricted(cx.product, &step.when.assuming(false));
+        let known = Step { when: when.assuming(true), ..step.clone() };
         self.push(cx, &known, body);
         if let Some(why) = step.when.unknown() {
             self.deny(cx, step, why.clone());
@@ -92,8 +110,8 @@ impl Rules {
     /// Denies the requests of a restriction that could not be converted.
     pub(crate) fn deny(&mut self, cx: &mut Context<'_>, step: &Step, why: Note) {
         cx.denied(step.id, why);
-        let step =
-            Step::new(step.id, &format!("{}-unconverted", step.name), &step.when.assuming(true));
+        let when = paths::restricted(cx.product, &step.when.assuming(true)).assuming(true);
+        let step = Step::new(step.id, &format!("{}-unconverted", step.name), &when);
         let body = denial(cx, step.id);
         self.push(cx, &step, body);
     }
@@ -113,6 +131,13 @@ impl Rules {
         merge(&mut spec, json!({ "rules": rules, "secrets": secrets }));
         (!is_empty).then(|| cx.add_described("policies", name, id, "", spec))
     }
+}
+
+/// Whether a redirect or response with this text turns clients away, or sends them to sign in.
+pub(super) fn is_gate(text: &str) -> bool {
+    const WORDS: &str = "auth authenticate authorize authelia authentik oauth* login* logon signin sign sso \
+        banned block blocked denied forbidden restricted unauthorized";
+    text.to_ascii_lowercase().split(|c: char| !c.is_ascii_alphabetic()).any(|it| is_in(WORDS, it))
 }
 
 /// The fields of a rule that stands in for an unconverted restriction.

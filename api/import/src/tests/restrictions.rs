@@ -43,3 +43,51 @@ fn an_unconverted_connection_rule_denies_every_source() {
     let server = resource(&imported, "virtual_servers", "a").to_string();
     assert!(server.contains("\"deny\"") && !server.contains("\"allow\""), "{server}");
 }
+
+#[test]
+fn a_restriction_also_sees_the_path_as_it_was_sent() {
+    for (test, is_needed) in
+        [("path_beg /a", false), ("path_end .php", true), ("path_sub //", true)]
+    {
+        let text = format!("listen a :80\n mode http\n http-request deny if {{ {test} }}");
+        let yaml = convert(Product::Haproxy, &text).yaml;
+        assert_eq!(yaml.contains("${url}"), is_needed, "{yaml}");
+    }
+}
+
+#[test]
+fn a_regex_location_matches_encoded_characters() {
+    let yaml = convert(Product::Nginx, r#"server { location ~ "é|[<{]|\s" { deny all; } }"#).yaml;
+    for encoding in ["%C3%A9", "%3C", "%7B", "%20"] {
+        assert!(yaml.contains(encoding), "{yaml}");
+    }
+}
+
+#[test]
+fn only_a_redirect_to_a_login_page_is_a_restriction() {
+    for (target, denied) in [("/login", 1), ("/authors", 0)] {
+        let rule = format!("http-request redirect location {target} if {{ lua.is_new -m bool }}");
+        let imported = convert(Product::Haproxy, &format!("listen a :80\n mode http\n {rule}"));
+        assert_eq!(imported.report.summary.denied, denied, "{target}");
+    }
+}
+
+#[test]
+fn a_long_block_list_is_converted() {
+    let bots: String = (0..700).map(|i| format!("~*bot{i}x 1;\n")).collect();
+    let text =
+        format!("map $http_user_agent $bad {{ {bots} }} server {{ if ($bad) {{ return 403; }} }}");
+    let summary = convert(Product::Nginx, &text).report.summary;
+    assert_eq!((summary.denied, summary.unconverted), (0, 0));
+}
+
+#[test]
+fn an_address_in_a_header_is_compared_with_networks() {
+    let networks = crate::networks::Networks::parse(["10.16.0.0/12", "192.0.2.7"]).unwrap();
+    let is_in = |address: &str| crate::policy::Cond::address_in(&address.into(), &networks);
+    for (address, expected) in
+        [("10.31.0.1", true), ("10.32.0.1", false), ("192.0.2.7", true), ("192.0.2.70", false)]
+    {
+        assert_eq!(is_in(address), crate::policy::Cond::Const(expected), "{address}");
+    }
+}

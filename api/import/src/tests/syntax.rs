@@ -106,3 +106,15 @@ fn a_syntax_error_is_reported_on_its_line() {
         assert_eq!(lines(&convert(product, text), Outcome::Invalid), [2], "{text}");
     }
 }
+
+#[test]
+fn the_output_of_nginx_dash_capital_t_is_split_into_its_files() {
+    let dump = "nginx: the configuration file /etc/nginx/nginx.conf syntax is ok\n\
+        # configuration file /etc/nginx/nginx.conf:\nhttp { include /etc/nginx/conf.d/*.conf; }\n\n\
+        # configuration file /etc/nginx/conf.d/a.conf:\nserver { listen 81;\n bogus on; return 204; }\n";
+    let local = ("/etc/nginx/conf.d/b.conf", "server { listen 82; return 204; }");
+    let imported = try_import(Product::Nginx, &[("dump", dump), local]).unwrap();
+    let first = &imported.report.entries[0];
+    assert_eq!((first.file.as_str(), first.line), ("/etc/nginx/conf.d/a.conf", 2));
+    assert_eq!(imported.report.resource_counts["virtual_servers"], 1);
+}

@@ -45,7 +45,7 @@ pub(super) fn render(report: &Report, lists_all: bool, colours: bool) -> String 
         report.missing_files.iter().map(|it| indented(it)).collect(),
     );
     list(
-        "Unset variables: set them when you apply the result, or import again with --env",
+        "Unset variables: import again with --env. Those that the result refers to with !env can also be set for apply",
         report.missing_variables.iter().map(|it| indented(it)).collect(),
     );
     list(
@@ -69,11 +69,14 @@ fn section(entries: &[&Entry], lists_all: bool) -> String {
     let mut lines = Vec::new();
     for group in groups {
         let shown = if lists_all { group.len() } else { group.len().min(LISTED_MAX_COUNT) };
-        lines.extend(
-            group[..shown]
-                .iter()
-                .map(|it| format!("  {}:{}  {}", safe(&it.file), it.line, safe(&it.directive))),
-        );
+        lines.extend(group[..shown].iter().map(|it| {
+            let within = if it.within.is_empty() {
+                String::new()
+            } else {
+                format!("  (in {})", safe(&it.within))
+            };
+            format!("  {}:{}  {}{within}", safe(&it.file), it.line, safe(&it.directive))
+        }));
         lines.extend(
             (shown < group.len())
                 .then(|| format!("  and {} more (--all lists them)", group.len() - shown)),
@@ -119,5 +122,9 @@ fn summary(report: &Report, colours: bool) -> String {
         .map(|(count, what)| format!("{count} {what}"))
         .collect();
     let total = counted(total, "directive that affects traffic", "directives that affect traffic");
-    format!("{bar} {done} of {total}\n{}", counts.join(", "))
+    let resources = report.resource_counts.iter().filter(|it| *it.1 > 0);
+    let resources: Vec<_> =
+        resources.map(|(kind, count)| format!("{} {count}", kind.replace('_', " "))).collect();
+    let resources = if resources.is_empty() { "nothing".to_owned() } else { resources.join(", ") };
+    format!("{bar} {done} of {total}\n{}\nResult: {resources}", counts.join(", "))
 }

@@ -28,6 +28,10 @@ impl Source for Disk {
         Some(entries.flatten().filter_map(|it| it.file_name().into_string().ok()).collect())
     }
 
+    fn link(&self, path: &str) -> Option<String> {
+        fs::read_link(path).ok()?.into_os_string().into_string().ok()
+    }
+
     fn variable(&self, name: &str) -> Option<String> {
         let is_name = !name.is_empty() && !name.contains(['=', '\0']);
         self.variables.get(name).cloned().or_else(|| is_name.then(|| std::env::var(name).ok())?)
@@ -57,6 +61,10 @@ pub(super) fn main_files(
             files.push(path.clone());
             continue;
         }
+        if let Some(partitions) = partitions(path).filter(|_| product == Product::Bigip) {
+            files.extend(partitions);
+            continue;
+        }
         let mut inside: Vec<_> =
             fs::read_dir(path).map_err(unreadable)?.flatten().map(|it| it.path()).collect();
         inside.retain(|it| {
@@ -76,6 +84,18 @@ pub(super) fn main_files(
         files.extend(main.map_or(inside, |it| vec![it]));
     }
     files.iter().map(|path| check(path, product)).collect()
+}
+
+/// The `bigip.conf` of each partition in an extracted UCS archive, or in its `config` directory.
+fn partitions(directory: &Path) -> Option<Vec<PathBuf>> {
+    let homes = [directory.join("config"), directory.to_owned()];
+    let home = homes.into_iter().find(|it| it.join("bigip.conf").is_file())?;
+    let others = fs::read_dir(home.join("partitions")).into_iter().flatten().flatten();
+    let mut files: Vec<_> =
+        others.map(|it| it.path().join("bigip.conf")).filter(|it| it.is_file()).collect();
+    files.sort();
+    files.insert(0, home.join("bigip.conf"));
+    Some(files)
 }
 
 /// Refuses a file that cannot be read as `product`, and returns its path.

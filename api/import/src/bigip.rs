@@ -1,13 +1,21 @@
 //! F5 BIG-IP. `bigip.conf`, tmsh commands and AS3 declarations are all read into the objects of `bigip.conf`.
 
 mod as3;
+mod cases;
+mod effects;
+mod filestore;
 mod irule;
+mod listeners;
+mod modules;
 mod monitors;
 mod names;
 mod parse;
 mod policies;
 mod pools;
 mod profiles;
+mod responses;
+mod ssl;
+mod target;
 mod tcl;
 mod values;
 mod virtuals;
@@ -21,7 +29,7 @@ use crate::note::{Converted, no_equivalent, undefined};
 use crate::{Error, Outcome};
 
 /// Kinds of objects that are converted where a virtual server uses them.
-const HANDLED: &str = "virtual virtual-address pool node monitor profile persistence rule policy snatpool snat-translation data-group";
+const HANDLED: &str = "virtual virtual-address pool node monitor profile persistence rule policy snatpool snat-translation data-group traffic-matching-criteria";
 /// Properties that only describe an object.
 const BOOKKEEPING: &str = "app-service creation-time last-modified-time last-modified vs-index partition metadata class label";
 
@@ -36,13 +44,18 @@ pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Erro
     let mut all = Vec::new();
     for path in files {
         let Some(file) = cx.main_file(path)?.filter(|it| cx.start_parsing(it)) else { continue };
-        if file.text.trim_start().starts_with('{') {
+        if file.text.trim_start().starts_with(['{', '[']) {
             as3::read(cx, &file, &mut all);
         } else {
             parse::read(cx, &file, &mut all);
         }
     }
     for object in &all {
+        let is_off = object.name() == "default-node-monitor"
+            && object.child("rule").is_none_or(|it| it.arg(0) == "none");
+        if is_in(modules::KINDS, object.name()) || is_off {
+            continue;
+        }
         if !is_in(HANDLED, object.name()) {
             cx.mark_all(
                 object,
@@ -60,6 +73,7 @@ pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Erro
         by_last_segment: all.iter().map(|it| ((it.name(), file_name(it.arg(1))), it)).collect(),
     };
     virtuals::convert(cx, &objects);
+    modules::report_used(cx, &objects);
     for pool in objects.of_kind("pool").filter(|it| !cx.is_settled(it.id)).collect::<Vec<_>>() {
         pools::add(cx, &objects, pool, &pools::Usage::default());
     }
@@ -82,6 +96,19 @@ fn label(object: &Directive) -> &str {
 /// The properties of an object that affect it.
 fn properties(object: &Directive) -> impl Iterator<Item = &Directive> {
     object.children().iter().filter(|it| !is_in(BOOKKEEPING, it.name()))
+}
+
+/// The keys and data of a data group.
+fn records(group: &Directive) -> Converted<Vec<(String, &str)>> {
+    if group.arg(0) == "external" {
+        return Err(note!(
+            "The records of an external data group are in a file. Make it an internal one, and export again."
+        ));
+    }
+    let records = group.child("records").map_or(&[][..], Directive::children).iter();
+    Ok(records
+        .map(|it| (it.name().replace("\\*", "*"), it.child("data").map_or("", |it| it.arg(0))))
+        .collect())
 }
 
 /// An object's `description`, or its comment.

@@ -1,5 +1,7 @@
 //! Reads an AS3 declaration into the objects that it would create.
 
+mod service;
+
 use std::collections::HashMap;
 use std::rc::Rc;
 
@@ -11,10 +13,10 @@ use super::tcl;
 use crate::context::{Context, Id};
 use crate::directive::{Directive, is_in};
 use crate::files::File;
-use crate::note::no_equivalent;
+use crate::note::{no_equivalent, suggests_restriction};
 
 /// Properties that have a tmsh counterpart with a plain value: the class, the property, and the counterpart.
-const PLAIN: [(&str, &str, &str); 32] = [
+const PLAIN: [(&str, &str, &str); 35] = [
     ("*", "remark", "description"),
     ("Service_*", "pool", "pool"),
     ("Service_*", "maxConnections", "connection-limit"),
@@ -26,6 +28,9 @@ const PLAIN: [(&str, &str, &str); 32] = [
     ("Service_*", "profileAccess", "waf-policy"),
     ("Service_*", "policyFirewallEnforced", "fw-enforced-policy"),
     ("Service_*", "securityLogProfiles", "security-log-profiles"),
+    ("Service_*", "sourceAddress", "source-address-list"),
+    ("Service_*", "policyIPIntelligence", "ip-intelligence-policy"),
+    ("Data_Group", "keyDataType", "type"),
     ("Service_*", "mirroring", "mirror"),
     ("Pool", "loadBalancingMode", "load-balancing-mode"),
     ("Pool", "minimumMembersActive", "min-active-members"),
@@ -49,9 +54,10 @@ const PLAIN: [(&str, &str, &str); 32] = [
     ("TLS_Client", "serverName", "server-name"),
 ];
 /// The kind and subtype of the object for each class.
-const CLASSES: [(&str, &str, &str); 17] = [
+const CLASSES: [(&str, &str, &str); 18] = [
     ("Service_Address", "virtual-address", ""),
     ("Service_*", "virtual", ""),
+    ("Net_Address_List", "address-list", ""),
     ("Pool", "pool", ""),
     ("Monitor", "monitor", ""),
     ("Persist", "persistence", ""),
@@ -120,7 +126,7 @@ fn places(text: &str) -> HashMap<Vec<String>, (usize, usize)> {
                     is_end
                 });
                 let end = end.map_or(at + 1, |it| it.0);
-                let is_shallow = path.len() <= 5;
+                let is_shallow = path.len() <= 6;
                 if let Some(last) = path.last_mut().filter(|_| {
                     is_shallow && end - at < 256 && text[end + 1..].trim_start().starts_with(':')
                 }) {
@@ -187,6 +193,11 @@ impl Reader<'_, '_> {
     }
 
     fn walk(&mut self, value: &Value, siblings: &Fields, objects: &mut Vec<Directive>) {
+        for inner in value.as_array().into_iter().flatten().filter(|it| it.is_object()) {
+            self.path.push(String::new());
+            self.walk(inner, siblings, objects);
+            self.path.pop();
+        }
         let Some(fields) = value.as_object().filter(|it| self.cx.spend(100 * it.len())) else {
             return;
         };
@@ -194,11 +205,19 @@ impl Reader<'_, '_> {
             Some(class) if !is_in("AS3 ADC Tenant Application Controls Constants", class) => {
                 self.object(class, fields, siblings, objects);
             }
-            _ if self.path.len() < 4 => {
+            _ if self.path.len() < 5 => {
+                let first = objects.len();
                 for (key, inner) in fields {
                     self.path.push(key.clone());
                     self.walk(inner, fields, objects);
                     self.path.pop();
+                }
+                if value["enable"] == false {
+                    let id = self.record(Some("enable"));
+                    let servers = objects[first..].iter_mut().filter(|it| it.name() == "virtual");
+                    servers.for_each(|it| {
+                        it.block.get_or_insert_default().push(line(id, &["disabled"]));
+                    });
                 }
             }
             _ => {}
@@ -213,6 +232,7 @@ impl Reader<'_, '_> {
         objects: &mut Vec<Directive>,
     ) {
         let id = self.record(None);
+        self.cx.sections.push(id);
         let Some((_, kind, subtype)) = CLASSES.iter().find(|it| is_in(it.0, class)) else {
             return self
                 .cx
@@ -234,6 +254,7 @@ impl Reader<'_, '_> {
             last.clone_from(application);
         }
         let field = |key: &str| fields.get(key).map(text).unwrap_or_default();
+        let subtype = if field("storageType") == "external" { "external" } else { subtype };
         let subtype = format!(
             "{subtype}{}{}",
             field("monitorType"),
@@ -241,7 +262,7 @@ impl Reader<'_, '_> {
         );
         let mut children = Vec::new();
         for (key, value) in fields.iter().filter(|it| {
-            !is_in("class label monitorType persistenceMethod shareAddresses keyDataType", it.0)
+            !is_in("class label monitorType persistenceMethod shareAddresses storageType", it.0)
         }) {
             let id = self.record(Some(key));
             match PLAIN.iter().find(|it| is_in(it.0, class) && it.1 == key) {
@@ -275,48 +296,6 @@ impl Reader<'_, '_> {
             parts.map(|(name, key)| line(id, &[name, &text(&certificate[key])])).collect()
         };
         vec![match (class, key) {
-            (_, "enable") if *value == false => line(id, &["disabled"]),
-            (_, "iRules") => names(id, "rules", value),
-            (_, "policyEndpoint") => names(id, "policies", value),
-            (_, "allowVlans" | "rejectVlans") => names(id, "vlans", value),
-            (_, "persistenceMethods") => block(
-                id,
-                "persist",
-                items(value)
-                    .iter()
-                    .map(|it| {
-                        line(
-                            id,
-                            &[&text(it)
-                                .replace("source-address", "source_addr")
-                                .replace("tls-session-id", "ssl")],
-                        )
-                    })
-                    .collect(),
-            ),
-            ("Service_Address", "virtualAddress") => line(id, &["address", &text(value)]),
-            ("SNAT_Pool", "snatAddresses") => names(id, "members", value),
-            ("Monitor", "targetPort") => line(id, &["destination", &format!("*:{}", text(value))]),
-            ("Pool", "monitors") => Directive {
-                words: ["monitor".to_owned()]
-                    .into_iter()
-                    .chain(items(value).iter().map(|it| text(it).replace("tcp-half-open", "tcp")))
-                    .collect(),
-                ..line(id, &[])
-            },
-            ("Pool", "members") => {
-                block(id, "members", items(value).iter().flat_map(|it| members(id, it)).collect())
-            }
-            ("Data_Group", "records") => block(
-                id,
-                "records",
-                items(value)
-                    .iter()
-                    .map(|it| {
-                        block(id, &text(&it["key"]), vec![line(id, &["data", &text(&it["value"])])])
-                    })
-                    .collect(),
-            ),
             ("TLS_Server", "certificates") => block(
                 id,
                 "cert-key-chain",
@@ -333,111 +312,89 @@ impl Reader<'_, '_> {
             ("Endpoint_Policy", "rules") => {
                 block(id, "rules", items(value).iter().map(|it| policy_rule(id, it)).collect())
             }
-            ("iRule", "iRule") if value.get("url").is_none() => {
-                self.cx.converted(id);
-                let origin = tcl::Origin {
-                    file: &self.file,
-                    offset: self.text.len() + (id.0 << 20),
-                    line: self.cx.records[id.0].line,
-                    counts_lines: false,
-                };
-                return tcl::script(self.cx, &origin, &text(value), 0);
-            }
+            ("iRule", "iRule") => return self.code(id, value),
             // `service` reads these.
             _ if class.starts_with("Service_")
-                && is_in("virtual* redirect80 snat serverTLS clientTLS profile* enable", key) =>
+                && is_in("virtual* redirect80 snat serverTLS clientTLS profile* enable", key)
+                && (key != "enable" || *value != false) =>
             {
                 return Vec::new();
             }
-            _ => line(id, &[key, &text(value)]),
+            _ => counterpart(id, (class, key), value),
         }]
     }
 
-    /// Adds a virtual server for each address and port of a service, with the defaults of its class.
-    fn service(
-        &mut self,
-        class: &str,
-        fields: &Fields,
-        object: &Directive,
-        objects: &mut Vec<Directive>,
-    ) {
-        let mut children = object.children().to_vec();
-        let is_http = class.starts_with("Service_HTTP");
-        let mut profiles: Vec<_> = [(is_http, "http"), (class == "Service_L4", "fastL4")]
-            .into_iter()
-            .filter(|it| it.0)
-            .map(|it| line(object.id, &[it.1]))
-            .collect();
-        for (key, value) in fields
-            .iter()
-            .filter(|it| is_in("serverTLS clientTLS profile*", it.0) && it.0 != "profileAccess")
-        {
-            let id = self.record(Some(key));
-            self.cx.converted(id);
-            let named = items(value).iter().map(text).map(|it| {
-                if key == "profileHTTPCompression" && is_in("basic wan", &it) {
-                    "httpcompression".to_owned()
-                } else {
-                    it
-                }
-            });
-            profiles.extend(
-                named
-                    .filter(|it| !is_in("basic normal lan wan mobile", it))
-                    .map(|it| line(id, &[&it])),
-            );
+    fn code(&mut self, id: Id, value: &Value) -> Vec<Directive> {
+        if let Some(url) = value.get("url") {
+            let url = url["url"].as_str().map_or_else(|| text(url), str::to_owned);
+            let name = self.path.last().map_or("", String::as_str);
+            let restricts = [name, &url].into_iter().any(|it| suggests_restriction(it).is_some());
+            return vec![line(id, &["url", if restricts { "reject" } else { "" }])];
         }
-        children.push(block(object.id, "profiles", profiles));
-        let mut take = |key: &str| {
-            fields
-                .get(key)
-                .map(|value| (self.record(Some(key)), value))
-                .inspect(|it| self.cx.converted(it.0))
+        self.cx.converted(id);
+        let origin = tcl::Origin {
+            file: &self.file,
+            offset: self.text.len() + (id.0 << 20),
+            line: self.cx.records[id.0].line,
+            counts_lines: false,
         };
-        let (snat, redirect, addresses, ports) =
-            (take("snat"), take("redirect80"), take("virtualAddresses"), take("virtualPort"));
-        let (id, kind) = snat.map_or((object.id, "auto".to_owned()), |it| (it.0, text(it.1)));
-        let translation = if is_in("auto self none", &kind) {
-            line(id, &["type", if kind == "none" { "none" } else { "automap" }])
-        } else {
-            line(id, &["pool", &kind])
-        };
-        children.push(block(id, "source-address-translation", vec![translation]));
-        children.extend((class == "Service_UDP").then(|| line(object.id, &["ip-protocol", "udp"])));
-        children.extend((class == "Service_Forwarding").then(|| line(object.id, &["ip-forward"])));
-        if object.child("persist").is_none() {
-            children.push(block(
-                object.id,
-                "persist",
-                vec![line(object.id, &[if is_http { "cookie" } else { "source_addr" }])],
-            ));
+        tcl::script(self.cx, &origin, &text(value).replace("\r\n", "\n"), 0)
+    }
+}
+
+/// The line for a property that depends on no other object.
+fn counterpart(id: Id, (class, key): (&str, &str), value: &Value) -> Directive {
+    match (class, key) {
+        (_, "enable") if *value == false => line(id, &["disabled"]),
+        (_, "adminState") => line(id, &[if *value == "enable" { "enabled" } else { "disabled" }]),
+        (_, "knownMethods") => block(id, "enforcement", vec![names(id, "known-methods", value)]),
+        (_, "unknownMethodAction") => {
+            block(id, "enforcement", vec![line(id, &["unknown-method", &text(value)])])
         }
-        let default_port = Value::from(if class == "Service_HTTPS" { 443 } else { 80 });
-        for address in items(addresses.map_or(&Value::Null, |it| it.1)).iter().take(256) {
-            let (address, source) =
-                (text(items(address).first().unwrap_or(address)), items(address).get(1).map(text));
-            let address = address.strip_suffix("/32").unwrap_or(&address);
-            let mut add = |name: String, port: &str, mut children: Vec<Directive>| {
-                children.push(line(object.id, &["destination", &destination(address, port)]));
-                children.extend(source.as_ref().map(|it| line(object.id, &["source", it])));
-                objects.push(Directive {
-                    block: Some(children),
-                    ..line(object.id, &["virtual", "", &name])
-                });
-            };
-            for port in items(ports.map_or(&default_port, |it| it.1))
+        ("Net_Address_List", "addresses" | "addressLists") => names(id, key, value),
+        ("TLS_Server", "requireSNI") => line(id, &["sni-require", &value.to_string()]),
+        (_, "iRules") => names(id, "rules", value),
+        (_, "policyEndpoint") => names(id, "policies", value),
+        (_, "allowVlans" | "rejectVlans") => names(id, "vlans", value),
+        (_, "persistenceMethods") => block(
+            id,
+            "persist",
+            items(value)
                 .iter()
-                .take(64)
-                .filter(|_| self.cx.spend(100 * object.descendants().len()))
-            {
-                add(object.arg(1).to_owned(), &text(port), children.clone());
-            }
-            if class == "Service_HTTPS" && redirect.is_none_or(|it| *it.1 != false) {
-                let parts = [("profiles", "http"), ("rules", "_sys_https_redirect")]
-                    .map(|it| block(object.id, it.0, vec![line(object.id, &[it.1])]));
-                add(format!("{}-redirect", object.arg(1)), "80", parts.to_vec());
-            }
+                .map(|it| {
+                    line(
+                        id,
+                        &[&text(it)
+                            .replace("source-address", "source_addr")
+                            .replace("tls-session-id", "ssl")],
+                    )
+                })
+                .collect(),
+        ),
+        ("Service_Address", "virtualAddress") => line(id, &["address", &text(value)]),
+        ("SNAT_Pool", "snatAddresses") => names(id, "members", value),
+        ("Monitor", "targetPort") => line(id, &["destination", &format!("*:{}", text(value))]),
+        ("Pool", "monitors") => Directive {
+            words: ["monitor".to_owned()]
+                .into_iter()
+                .chain(items(value).iter().map(|it| text(it).replace("tcp-half-open", "tcp")))
+                .collect(),
+            ..line(id, &[])
+        },
+        ("Pool", "members") => {
+            block(id, "members", items(value).iter().flat_map(|it| members(id, it)).collect())
         }
+        ("Data_Group", "records") => block(
+            id,
+            "records",
+            items(value)
+                .iter()
+                .map(|it| {
+                    block(id, &text(&it["key"]), vec![line(id, &["data", &text(&it["value"])])])
+                })
+                .collect(),
+        ),
+        _ => line(id, &[key, &text(value)]),
     }
 }
 

@@ -2,15 +2,21 @@
 
 use serde_json::json;
 
-use super::values::{Evaluator, compare, folded_key, unsupported};
+use super::cases::excluding;
+use super::effects::{may_limit_cache, may_refuse, written};
+use super::responses::{EVERY_COOKIE, replacement};
+use super::values::{Evaluator, Text, compare, folded_key, unsupported};
 use super::{Objects, pools, tcl};
 use crate::Outcome;
 use crate::context::Context;
 use crate::directive::{Directive, after, is_in};
-use crate::note::{Converted, code, logging};
-use crate::policy::{Cond, Edit, Expr, Request, Rules, Side, Step, Url, edit_header};
+use crate::note::{Converted, Note, code, logging};
+use crate::policy::{Cond, Edit, Expr, Request, Rules, Side, Step, edit_header};
 use crate::stream::Admission;
 use crate::units::number;
+
+/// The events that are run.
+const EVENTS: &str = "RULE_INIT CLIENT_ACCEPTED HTTP_REQUEST HTTP_RESPONSE HTTP_RESPONSE_RELEASE";
 
 /// The conversion of one virtual server's iRules and policies.
 pub(super) struct Flow<'f, 'a> {
@@ -21,45 +27,118 @@ pub(super) struct Flow<'f, 'a> {
     pub(super) request: Request,
     /// The pools that were selected. The last one whose condition holds applies.
     pub(super) selections: Vec<(Step, String)>,
+    /// The events that `event disable` has turned off, and for which requests.
+    pub(super) disabled: Vec<(&'a str, Cond)>,
+}
+
+/// The requests that no longer reach a command or policy rule.
+#[derive(Default)]
+pub(super) struct Exits {
+    known: Vec<Cond>,
+    doubtful: Vec<Cond>,
+}
+
+impl Exits {
+    pub(super) fn add(&mut self, cond: &Cond) {
+        self.known.push(cond.assuming(false));
+        self.doubtful.extend(cond.unknown().map(|_| cond.clone()));
+    }
+
+    /// The requests among `cond` that may still be there.
+    pub(super) fn remaining(&self, cx: &mut Context<'_>, cond: &Cond) -> Cond {
+        excluding(cx, cond, &self.known)
+    }
+
+    /// The step of a restriction, which also denies the requests that may have left, and reports that.
+    pub(super) fn restriction(&self, cx: &mut Context<'_>, step: &Step) -> Step {
+        Step { when: excluding(cx, &step.when, &self.doubtful), ..step.clone() }
+    }
 }
 
 /// One event of one iRule.
 struct Event<'a> {
     rule: &'a Directive,
     name: &'a str,
-    /// The requests for which the event has not returned.
-    active: Cond,
+    exits: Exits,
 }
 
-/// Whether Tcl that is not converted may refuse a client.
-fn may_refuse(command: &Directive) -> bool {
-    let words = command
-        .descendants()
-        .into_iter()
-        .flat_map(|it| &it.words)
-        .flat_map(|it| it.split(|c: char| c.is_whitespace() || "{}[];".contains(c)));
-    let words: Vec<_> = words.collect();
-    words.iter().any(|it| is_in("reject drop discard TCP::close ACCESS::* AUTH::*", it))
-        || words.windows(2).any(|it| it[0] == "HTTP::respond" && is_in("401 403 404", it[1]))
+fn report_first_match(cx: &mut Context<'_>, command: &Directive) {
+    if command.args().iter().any(|it| it.contains("[string map ")) {
+        let why =
+            note!("`string map` replaces only the first match, and leaves the query as it is.");
+        cx.differs(command.id, why.visible().affects("path"));
+    }
 }
 
 impl<'a> Flow<'_, 'a> {
     /// Runs the events of these iRules that `names` lists, by priority.
     pub(super) fn events(&mut self, cx: &mut Context<'_>, rules: &[&'a Directive], names: &str) {
-        let events = rules.iter().flat_map(|rule| rule.all("when").map(move |when| (*rule, when)));
-        let mut events: Vec<_> = events.filter(|it| is_in(names, it.1.arg(0))).collect();
-        events.sort_by_key(|it| {
-            after(it.1.args(), "priority").and_then(|it| it.parse().ok()).unwrap_or(500)
-        });
-        for (rule, when) in events {
-            cx.converted(when.id);
-            self.block(
-                cx,
-                &mut Event { rule, name: when.arg(0), active: Cond::TRUE },
-                when.children(),
-                &Cond::TRUE,
-            );
+        let mut events = Vec::new();
+        for rule in rules {
+            let mut default = 500;
+            for command in rule.children() {
+                let priority = after(&command.words, "priority").and_then(|it| it.parse().ok());
+                match command.name() {
+                    "priority" => default = priority.unwrap_or(default),
+                    "when" if is_in(names, command.arg(0)) => {
+                        events.push((priority.unwrap_or(default), *rule, command));
+                    }
+                    _ => {}
+                }
+            }
         }
+        events.sort_by_key(|it| it.0);
+        for (_, rule, when) in events {
+            let mut event = Event { rule, name: when.arg(0), exits: Exits::default() };
+            let disabled = self.disabled.iter().filter(|it| it.0 == "all" || it.0 == event.name);
+            disabled.for_each(|it| event.exits.add(&it.1));
+            cx.converted(when.id);
+            self.block(cx, &mut event, when.children(), &Cond::TRUE);
+        }
+    }
+
+    /// Makes the global variables unknown that other connections may write.
+    pub(super) fn assume_other_clients(&mut self, cx: &mut Context<'_>, rules: &[&'a Directive]) {
+        let events =
+            rules.iter().flat_map(|it| it.all("when")).filter(|it| it.arg(0) != "RULE_INIT");
+        for command in events.flat_map(Directive::descendants) {
+            self.forget(cx, command, &Cond::TRUE, |name| name.contains("::"));
+        }
+    }
+
+    /// Allows for the effects of the events that are not run.
+    pub(super) fn assume_other_events(&mut self, cx: &mut Context<'_>, rules: &[&'a Directive]) {
+        for event in
+            rules.iter().flat_map(|it| it.children()).filter(|it| !is_in(EVENTS, it.arg(0)))
+        {
+            for command in event.descendants().into_iter().filter(|_| event.name() == "when") {
+                self.forget(cx, command, &Cond::TRUE, |_| true);
+            }
+            if may_limit_cache(event) {
+                self.disable(cx, &Step::new(event.id, "cache", &Cond::TRUE), "cache");
+            }
+        }
+    }
+
+    /// Makes the variables unknown that the words of a command may write.
+    fn forget(
+        &mut self,
+        cx: &mut Context<'_>,
+        command: &Directive,
+        cond: &Cond,
+        applies: impl Fn(&str) -> bool,
+    ) {
+        cx.spend(command.words.iter().map(String::len).sum::<usize>() / 8);
+        let names = written(&command.words, |it| self.request.variables.contains_key(it));
+        for name in names.into_iter().filter(|it| applies(it)) {
+            self.request.set_variable(cond, name, unsupported(&format!("${name}")).into());
+        }
+    }
+
+    /// Turns a filter off, also for the requests for which the condition is unknown.
+    pub(super) fn disable(&mut self, cx: &mut Context<'_>, step: &Step, filter: &str) {
+        let step = Step { when: step.when.assuming(true), ..step.clone() };
+        self.rules.push(cx, &step, json!({ "filters": { "disable": [filter] } }));
     }
 
     /// Reports the events that were not run.
@@ -91,44 +170,109 @@ impl<'a> Flow<'_, 'a> {
         }
     }
 
-    fn evaluator<'e>(&'e self, event: &Event<'a>) -> Evaluator<'e, 'a> {
+    fn evaluator<'e>(&'e self, event: &Event<'a>, when: &'e Cond) -> Evaluator<'e, 'a> {
         Evaluator {
             objects: self.objects,
             rule: event.rule,
             request: &self.request,
+            when,
             is_response: event.name.contains("RESPONSE"),
             depth: 0,
         }
     }
 
+    /// Runs commands, and returns whether that has given the requests a final action.
     fn block(
         &mut self,
         cx: &mut Context<'_>,
         event: &mut Event<'a>,
         commands: &'a [Directive],
         cond: &Cond,
-    ) {
+    ) -> bool {
+        let mut is_final = false;
         for command in commands {
-            let step = Step::new(command.id, super::label(event.rule), &event.active.and(cond));
-            if !cx.spend(20 + step.when.measure().0) {
-                return;
+            if !cx.spend(20 + cond.measure().0) {
+                break;
             }
             match command.name() {
                 "if" | "switch" if command.block.is_some() => {
                     self.branches(cx, event, command, cond);
                 }
                 "log" => cx.not_needed(command.id, logging()),
-                _ => {
-                    let result = self.command(cx, event, command, &step);
+                "return" => {
+                    cx.converted(command.id);
+                    event.exits.add(if is_final { &Cond::FALSE } else { cond });
+                }
+                name => {
+                    let step = Step::new(
+                        command.id,
+                        super::label(event.rule),
+                        &event.exits.remaining(cx, cond),
+                    );
+                    let result = match name {
+                        "foreach" => self.repeat(cx, event, command, cond),
+                        _ => self.command(cx, event, command, &step),
+                    };
                     match result {
-                        Err(why) if may_refuse(command) => {
-                            self.refuse(cx, event, &step.and(&why.into()));
+                        Ok(is_answered) => {
+                            cx.converted(command.id);
+                            is_final |= is_answered && step.when.unknown().is_none();
                         }
-                        result => drop(cx.settle(command.id, result)),
+                        Err(why) => self.give_up(cx, event, command, &step, why),
                     }
                 }
             }
         }
+        is_final
+    }
+
+    /// Reports a command that is not converted. What it keeps from the members or the cache stays away from them.
+    fn give_up(
+        &mut self,
+        cx: &mut Context<'_>,
+        event: &Event<'a>,
+        command: &Directive,
+        step: &Step,
+        why: Note,
+    ) {
+        cx.mark_all(command, Outcome::Unconverted, Some(&why));
+        for it in
+            command.descendants().into_iter().filter(|it| it.name() != "set" || it.id != command.id)
+        {
+            self.forget(cx, it, &step.when, |_| true);
+        }
+        if may_limit_cache(command) {
+            self.disable(cx, step, "cache");
+        }
+        let answers =
+            event.name == "HTTP_REQUEST" && is_in("HTTP::respond HTTP::redirect", command.name());
+        if may_refuse(command) || answers && step.when.unknown().is_none() {
+            self.refuse(cx, event, &step.and(&why.into()));
+        }
+    }
+
+    /// Runs a `foreach` over a fixed list, or over the cookies of a response.
+    fn repeat(
+        &mut self,
+        cx: &mut Context<'_>,
+        event: &mut Event<'a>,
+        command: &'a Directive,
+        cond: &Cond,
+    ) -> Converted<bool> {
+        let [name, list] = command.args() else { return Err(code()) };
+        let list = match list.as_str() {
+            "[HTTP::cookie names]" if event.name.contains("RESPONSE") => EVERY_COOKIE.to_owned(),
+            _ => self.evaluator(event, cond).fixed(cx, list)?,
+        };
+        if command.descendants().iter().skip(1).any(|it| is_in("break continue foreach", it.name()))
+        {
+            return Err(code());
+        }
+        for (_, item) in tcl::commands(&list).concat() {
+            self.request.set_variable(&Cond::TRUE, name, tcl::inner(item).into());
+            self.block(cx, event, command.children(), cond);
+        }
+        Ok(false)
     }
 
     fn branches(
@@ -138,7 +282,17 @@ impl<'a> Flow<'_, 'a> {
         command: &'a Directive,
         cond: &Cond,
     ) {
-        let evaluator = self.evaluator(event);
+        if event.name.contains("RESPONSE") && command.name() == "if" {
+            let step =
+                Step::new(command.id, super::label(event.rule), &event.exits.remaining(cx, cond));
+            if self.guarded_edit(cx, &step, event.rule, command).is_some() {
+                return;
+            }
+        }
+        for head in command.children().iter().chain([command]) {
+            self.forget(cx, head, cond, |_| true);
+        }
+        let evaluator = self.evaluator(event, cond);
         let subject = evaluator.word(cx, command.words.last().map_or("", String::as_str));
         let operator = [("-glob", "matches_glob"), ("-regexp", "matches_regex")]
             .iter()
@@ -147,25 +301,27 @@ impl<'a> Flow<'_, 'a> {
         let test = |branch: &Directive| match branch.name() {
             "if" | "elseif" => evaluator.condition(cx, branch.arg(0)),
             _ if branch.name() == "else" || branch.has("default") => Cond::TRUE,
-            _ => compare(
-                &subject,
-                operator,
-                &branch.args().iter().map(|it| tcl::inner(it)).collect::<Vec<_>>(),
-                None,
-            )
-            .unwrap_or_else(Cond::from),
+            _ => {
+                cx.spend(subject.value.size());
+                let texts: Vec<_> = branch.args().iter().map(|it| tcl::inner(it)).collect();
+                compare(&subject, operator, &texts, None).unwrap_or_else(Cond::from)
+            }
         };
         let tests: Vec<_> = command.children().iter().map(test).collect();
-        let mut rest = cond.clone();
+        // The requests of a branch with a final action never reach the later ones.
+        let mut earlier = Vec::new();
         cx.converted(command.id);
         for (branch, test) in command.children().iter().zip(tests) {
             cx.settle(branch.id, test.unknown().cloned().map_or(Ok(()), Err));
-            self.block(cx, event, branch.children(), &rest.and(&test));
-            rest = rest.and(&test.not());
+            let own = cond.and(&excluding(cx, &test, &earlier));
+            if !self.block(cx, event, branch.children(), &own) || test == Cond::TRUE {
+                earlier.push(test);
+            }
         }
     }
 
     fn refuse(&mut self, cx: &mut Context<'_>, event: &Event<'a>, step: &Step) {
+        let step = &event.exits.restriction(cx, step);
         if event.name == "CLIENT_ACCEPTED" {
             self.admission.add(cx, step.id, &step.when, "deny");
         } else {
@@ -174,69 +330,113 @@ impl<'a> Flow<'_, 'a> {
         }
     }
 
+    /// Runs a command, and returns whether it is a final action.
     fn command(
         &mut self,
         cx: &mut Context<'_>,
-        event: &mut Event<'a>,
+        event: &Event<'a>,
         command: &'a Directive,
         step: &Step,
-    ) -> Converted {
-        let evaluator = self.evaluator(event);
+    ) -> Converted<bool> {
+        let evaluator = self.evaluator(event, &step.when);
         let texts: Vec<_> =
             command.args().iter().take(64).map(|it| evaluator.word(cx, it)).collect();
         let values: Vec<_> = texts.iter().map(|it| it.clone().exact()).collect();
-        let (is_request, side) = (
-            event.name == "HTTP_REQUEST",
-            if evaluator.is_response { Side::Response } else { Side::Request },
-        );
+        let is_request = event.name == "HTTP_REQUEST";
+        let side = if evaluator.is_response { Side::Response } else { Side::Request };
         match (command.name(), &values[..]) {
-            ("set", [name, _]) => {
-                self.request.set_variable(&step.when, name.start(), texts[1].value.clone());
-                if texts[1].is_folded {
-                    self.request.set_variable(&Cond::TRUE, &folded_key(name.start()), "1".into());
-                }
-                return texts[1].value.unknown().cloned().map_or(Ok(()), Err);
+            ("set", [name, _]) => self.set(cx, command, step, name.start(), &texts[1])?,
+            ("event", _) if command.has("disable") => {
+                let name = command.args().iter().find(|it| *it != "disable");
+                self.disabled.push((name.map_or(event.name, String::as_str), step.when.clone()));
             }
-            // A restriction after it must still apply if its condition is unknown.
-            ("return", _) | ("event", _) => {
-                event.active = event.active.and(&step.when.assuming(false).not());
-            }
-            ("reject" | "drop" | "discard" | "TCP::close", _) if side == Side::Request => {
+            ("reject" | "drop" | "discard" | "TCP::close" | "UDP::drop", _)
+                if side == Side::Request =>
+            {
                 self.refuse(cx, event, step);
+                return Ok(true);
             }
             ("HTTP::close", _) => self.rules.push(cx, step, json!({ "keep_alive": false })),
+            ("CACHE::disable", []) => self.disable(cx, step, "cache"),
+            ("COMPRESS::disable", []) => self.disable(cx, step, "compression"),
             ("pool", [name]) if side == Side::Request => self.select(cx, step, event.rule, name)?,
             ("HTTP::redirect", [target]) if is_request => {
                 self.rules.redirect(cx, step, (&self.request, 302), target, &json!({}))?;
             }
             ("HTTP::respond", [status, rest @ ..]) if is_request => {
-                self.respond(cx, step, number(status.start())?, rest)?;
+                let status = number(status.start())?;
+                let step = if (400..500).contains(&status) {
+                    &event.exits.restriction(cx, step)
+                } else {
+                    step
+                };
+                self.respond(cx, step, status, rest)?;
             }
             ("HTTP::uri" | "HTTP::path", [value]) if is_request => {
-                self.set_target(step, value, command.name() == "HTTP::uri")?;
+                self.set_target(cx, step, value, command.name() == "HTTP::uri")?;
             }
             ("HTTP::host", [value]) if is_request => {
                 self.header(cx, step, (side, "host", &Edit::Set(value.clone())))?;
             }
+            ("HTTP::header", _) if side == Side::Response && replacement(command).is_some() => {
+                self.rules.push(
+                    cx,
+                    step,
+                    json!({ "response_headers": { "replace": [replacement(command)] } }),
+                );
+            }
             ("HTTP::header", [verb, rest @ ..]) if event.name.starts_with("HTTP_") => {
-                let edit = |value: &Expr| match verb.start() {
-                    "insert" => Ok(Edit::Add(value.clone())),
-                    "replace" => Ok(Edit::Set(value.clone())),
-                    _ => Err(unsupported(&command.words.join(" "))),
-                };
-                match rest {
-                    [name] if verb.start() == "remove" => {
-                        self.header(cx, step, (side, name.start(), &Edit::Remove))?;
-                    }
-                    [_, _, ..] => rest.as_chunks().0.iter().try_for_each(|[name, value]| {
-                        self.header(cx, step, (side, name.start(), &edit(value)?))
-                    })?,
-                    _ => return Err(code()),
-                }
+                self.edit(cx, step, (side, verb.start()), rest)?;
+            }
+            ("HTTP::cookie", [flag, name, state])
+                if side == Side::Response && state.start() == "enable" =>
+            {
+                self.flag_cookie(cx, step, flag.start(), name)?;
             }
             _ => return Err(code()),
         }
-        Ok(())
+        report_first_match(cx, command);
+        // A redirect is left out where its target is empty.
+        let has_target = |it: &Expr| !it.start().is_empty();
+        Ok(is_in("HTTP::redirect HTTP::respond", command.name()) && values.iter().all(has_target))
+    }
+
+    fn set(
+        &mut self,
+        cx: &mut Context<'_>,
+        command: &Directive,
+        step: &Step,
+        name: &str,
+        text: &Text,
+    ) -> Converted {
+        self.forget(cx, command, &step.when, |it| it != name);
+        self.request.set_variable(&step.when, name, text.value.clone());
+        if text.is_folded {
+            self.request.set_variable(&Cond::TRUE, &folded_key(name), "1".into());
+        } else if step.when == Cond::TRUE {
+            self.request.variables.remove(&folded_key(name));
+        }
+        text.value.unknown().cloned().map_or(Ok(()), Err)
+    }
+
+    fn edit(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: &Step,
+        (side, verb): (Side, &str),
+        arguments: &[Expr],
+    ) -> Converted {
+        let edit = match (verb, arguments) {
+            ("remove", [name]) => {
+                return self.header(cx, step, (side, name.start(), &Edit::Remove));
+            }
+            ("insert", [_, _, ..]) => Edit::Add,
+            ("replace", [_, _, ..]) => Edit::Set,
+            _ => return Err(unsupported(&format!("HTTP::header {verb}"))),
+        };
+        arguments.as_chunks().0.iter().try_for_each(|[name, value]| {
+            self.header(cx, step, (side, name.start(), &edit(value.clone())))
+        })
     }
 
     /// Selects the pool with this name.
@@ -257,16 +457,6 @@ impl<'a> Flow<'_, 'a> {
             let pool = self.objects.find("pool", name.constant().ok_or_else(code)?, from)?;
             let pool = pools::add(cx, self.objects, pool, self.usage);
             self.selections.push((Step { name: pool.clone(), ..step.and(&cond) }, pool));
-        }
-        Ok(())
-    }
-
-    pub(super) fn set_target(&mut self, step: &Step, value: &Expr, has_query: bool) -> Converted {
-        value.unknown().or(step.when.unknown()).cloned().map_or(Ok(()), Err)?;
-        let url = Url::split(value);
-        self.request.set_path(&step.when, url.path);
-        if has_query {
-            self.request.set_query(&step.when, url.query.unwrap_or_default());
         }
         Ok(())
     }

@@ -3,16 +3,16 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use super::tcl;
+use super::{modules, short, tcl};
 use crate::context::{Context, Id};
 use crate::directive::{Comments, DEPTH_MAX, Directive, is_in};
 use crate::files::File;
 
 /// Kinds whose name is preceded by a subtype.
-const WITH_SUBTYPE: &str = "monitor profile persistence data-group";
+const WITH_SUBTYPE: &str = "monitor profile persistence data-group auth";
 /// Properties whose block lists names, each with an optional block of its own.
 const LISTS: &str = "members profiles rules vlans persist records policies cert-key-chain options conditions actions values \
-    controls requires addresses ports *-include *-includes *-exclude *-profiles";
+    controls requires addresses ports known-methods auth *-include *-includes *-exclude *-profiles";
 const FLAGS: &str = "disabled enabled vlans-enabled vlans-disabled ip-forward l2-forward internal reject stateless dhcp-relay legacy";
 const OPERATIONS: &str = "add replace-all-with modify delete";
 
@@ -45,6 +45,8 @@ struct Parser<'c, 'a, 't> {
     at: usize,
     line: usize,
     comments: Comments,
+    /// The folder that `cd` has selected.
+    folder: String,
 }
 
 pub(super) fn read(cx: &mut Context<'_>, file: &File, objects: &mut Vec<Directive>) {
@@ -55,30 +57,44 @@ pub(super) fn read(cx: &mut Context<'_>, file: &File, objects: &mut Vec<Directiv
         at: 0,
         line: 1,
         comments: Comments::default(),
+        folder: String::new(),
     };
-    let mut positions: HashMap<Vec<String>, usize> =
-        objects.iter().enumerate().map(|(i, it)| (it.words.clone(), i)).collect();
+    let key = |it: &Directive| [it.name(), it.arg(0), short(it.arg(1))].map(str::to_owned);
+    let mut positions: HashMap<_, _> =
+        objects.iter().enumerate().map(|(i, it)| (key(it), i)).collect();
     while let Some(first) = parser.next().filter(|_| parser.cx.spend(10)) {
-        let Some(object) = parser.object(&first) else { continue };
-        // `modify` changes an object that was read before.
-        match positions.get(&object.words) {
-            Some(at) => {
-                parser.cx.converted(object.id);
-                merge(
-                    parser.cx,
-                    objects[*at].block.get_or_insert_default(),
-                    object.block.unwrap_or_default(),
-                );
+        let Some((object, is_deleted)) = parser.object(&first) else { continue };
+        let cx = &mut *parser.cx;
+        match positions.get(&key(&object)).copied() {
+            _ if is_deleted => {
+                cx.converted(object.id);
+                positions.remove(&key(&object)).inspect(|at| objects[*at].words.clear());
             }
-            None => {
-                positions.insert(object.words.clone(), objects.len());
+            Some(at) if !is_in(modules::KINDS, object.name()) => {
+                cx.converted(object.id);
+                modify(cx, &mut objects[at], object);
+            }
+            _ => {
+                positions.insert(key(&object), objects.len());
                 objects.push(object);
             }
         }
     }
+    objects.retain(|it| !it.words.is_empty());
 }
 
-/// Adds properties. `add` extends a list, `delete` shortens it, and anything else replaces it.
+/// Changes an object or list entry that was read before.
+fn modify(cx: &mut Context<'_>, old: &mut Directive, new: Directive) {
+    let (list, new) = (old.block.get_or_insert_default(), new.block.unwrap_or_default());
+    let flag = |name: &str| name.replace("disabled", "enabled");
+    if cx.spend(list.len() * new.len()) {
+        let replacing = new.iter().filter(|it| !is_in("add modify delete", it.arg(0)));
+        replacing.for_each(|line| list.retain(|it| flag(it.name()) != flag(line.name())));
+    }
+    merge(cx, list, new);
+}
+
+/// Adds properties. `add`, `modify` and `delete` change the entries of a list.
 fn merge(cx: &mut Context<'_>, list: &mut Vec<Directive>, new: Vec<Directive>) {
     for line in new {
         let known = list
@@ -91,7 +107,16 @@ fn merge(cx: &mut Context<'_>, list: &mut Vec<Directive>, new: Vec<Directive>) {
             cx.converted(line.id);
         }
         match (known, line.arg(0)) {
-            (Some(known), "add" | "modify") => known.extend(line.block.unwrap_or_default()),
+            (Some(known), "add") => known.extend(line.block.unwrap_or_default()),
+            (Some(known), "modify") if cx.spend(known.len() * line.children().len()) => {
+                for entry in line.block.unwrap_or_default() {
+                    cx.converted(entry.id);
+                    match known.iter_mut().find(|it| short(it.name()) == short(entry.name())) {
+                        Some(old) => modify(cx, old, entry),
+                        None => known.push(entry),
+                    }
+                }
+            }
             (Some(known), "delete") => known.retain(|it| line.child(it.name()).is_none()),
             _ => list.push(line),
         }
@@ -174,23 +199,26 @@ impl Parser<'_, '_, '_> {
         }
     }
 
-    fn object(&mut self, first: &Token) -> Option<Directive> {
-        let mut module = first.text.trim_start_matches('/').to_owned();
-        while is_in("tmsh create modify -c", &module) {
-            module = self
-                .word_in_line()
-                .map(|it| it.text.trim_start_matches('/').to_owned())
-                .unwrap_or_default();
+    /// Reads an object, and whether the command deletes it.
+    fn object(&mut self, first: &Token) -> Option<(Directive, bool)> {
+        let (mut module, mut start) = (first.text.trim_start_matches('/').to_owned(), first.start);
+        let mut is_deleted = false;
+        while is_in("tmsh create modify delete -c", &module) {
+            is_deleted |= module == "delete";
+            let word = self.word_in_line();
+            start = word.as_ref().map_or(start, |it| it.start);
+            module = word.map(|it| it.text.trim_start_matches('/').to_owned()).unwrap_or_default();
         }
         let kind = self.word_in_line().map(|it| it.text).unwrap_or_default();
+        if module == "cd" {
+            self.folder = self.full_name(kind.trim_end_matches('/'));
+        }
         if module != "ltm" {
-            let line_end = self.text[first.start..]
-                .find(['\n', '{'])
-                .map_or(self.text.len(), |at| first.start + at);
-            let id = self.record(first, line_end);
             self.skip_command();
-            self.other_module(id, &module, &kind);
-            return None;
+            let length = self.text[first.start..self.at].find(['\n', '{']);
+            let id = self.record(first, length.map_or(self.at, |it| first.start + it));
+            self.cx.sections.push(id);
+            return Some((modules::object(self.cx, id, &self.text[start..self.at])?, is_deleted));
         }
         let subtype = is_in(WITH_SUBTYPE, &kind)
             .then(|| self.word_in_line())
@@ -198,7 +226,8 @@ impl Parser<'_, '_, '_> {
             .map(|it| it.text)
             .unwrap_or_default();
         let name = self.word_in_line().map(|it| it.text).unwrap_or_default();
-        let id = self.record(first, self.at);
+        let (id, name) = (self.record(first, self.at), self.full_name(&name));
+        self.cx.sections.push(id);
         let block = match (kind.as_str(), self.peek_in_line()) {
             ("rule", Some('{')) => self.rule(id),
             (_, Some('{')) => {
@@ -215,40 +244,40 @@ impl Parser<'_, '_, '_> {
                 list
             }
         };
-        Some(Directive { id, words: vec![kind, subtype, name], block: Some(block) })
+        Some((Directive { id, words: vec![kind, subtype, name], block: Some(block) }, is_deleted))
     }
 
-    fn other_module(&mut self, id: Id, module: &str, kind: &str) {
-        match module {
-            "gtm" => self.cx.unconverted(id, note!("Configure global load balancing by hand (docs/global-dns.md).")),
-            "security" | "asm" | "apm" | "afm" => self.cx.unconverted(id, note!("Security modules are not converted. Virtual servers that use them deny all traffic.")),
-            "net" if kind == "packet-filter" => self.cx.unconverted(id, note!("Filter packets with the node's firewall.")),
-            _ if is_in("net sys cm auth cli analytics wom pem ilx save load cd submit", module) => {
-                self.cx.not_needed(id, note!("This configures the device or its network, which the node's operating system does."));
-            }
-            _ => self.cx.invalid(id, crate::note::bad_value(module)),
-        }
+    fn full_name(&self, name: &str) -> String {
+        if name.starts_with('/') { name.to_owned() } else { crate::files::join(&self.folder, name) }
     }
 
+    /// Reads an iRule, which ends before the next object even if a brace is missing.
     fn rule(&mut self, id: Id) -> Vec<Directive> {
         let rest = &self.text[self.at..];
-        let Some(length) = tcl::braced_length(rest) else {
+        let rest = &rest[..rest.find("\nltm ").unwrap_or(rest.len())];
+        if !self.cx.spend(rest.len() / 16) {
+            return Vec::new();
+        }
+        // BIG-IP accepts unbalanced braces in comments. The wrong reading ends too early, or never.
+        let blank = |line: &str| match line.trim_start().starts_with('#') {
+            true => line.replace(['{', '}'], " "),
+            false => line.to_owned(),
+        };
+        let blanked: String = rest.split_inclusive('\n').map(blank).collect();
+        let readings = [&*blanked, rest].map(|it| Some(&it[1..tcl::braced_length(it)? - 1]));
+        let Some(text) = readings.into_iter().flatten().max_by_key(|it| it.len()) else {
             self.cx.invalid(id, note!("This block is never closed."));
             self.advance(rest.len());
-            return Vec::new();
+            return vec![Directive { id, words: vec![rest.to_owned()], block: None }];
         };
-        let commands = tcl::script(
-            self.cx,
-            &tcl::Origin {
-                file: &self.file,
-                offset: self.at + 1,
-                line: self.line,
-                counts_lines: true,
-            },
-            &rest[1..length - 1],
-            0,
-        );
-        self.advance(length);
+        let origin = tcl::Origin {
+            file: &self.file,
+            offset: self.at + 1,
+            line: self.line,
+            counts_lines: true,
+        };
+        let commands = tcl::script(self.cx, &origin, text, 0);
+        self.advance(text.len() + 2);
         commands
     }
 
@@ -268,7 +297,19 @@ impl Parser<'_, '_, '_> {
 
     fn property(&mut self, key: &Token, shape: Shape, depth: usize) -> Directive {
         let mut words = vec![key.text.clone()];
-        if shape == Shape::Properties && !is_in(FLAGS, &key.text) {
+        if key.is("{") && depth < DEPTH_MAX {
+            // An entry without a name.
+            let id = self.record(key, self.at);
+            return Directive {
+                id,
+                words,
+                block: Some(self.block(id, Shape::Properties, depth + 1)),
+            };
+        }
+        // `enabled` has a value in a `virtual-address`.
+        let next = || self.text[self.at..].split_whitespace().next().unwrap_or_default();
+        let is_flag = is_in(FLAGS, &key.text) && !is_in("yes no", next());
+        if shape == Shape::Properties && !is_flag {
             words.extend(self.word_in_line().map(|it| it.text));
             if key.text == "monitor" {
                 self.monitor_rule(&mut words);
@@ -277,6 +318,10 @@ impl Parser<'_, '_, '_> {
         let id = self.record(key, self.at);
         let has_block = self.peek_in_line() == Some('{')
             && (words.len() == 1 || is_in(OPERATIONS, &words[1]) || !is_in(LISTS, &key.text));
+        if depth >= DEPTH_MAX {
+            self.cx.invalid(id, crate::note::bad_value(&key.text));
+            self.skip_command();
+        }
         if !has_block || depth >= DEPTH_MAX {
             return Directive { id, words, block: None };
         }
@@ -292,7 +337,14 @@ impl Parser<'_, '_, '_> {
             _ if is_in(LISTS, &key.text) => Shape::List,
             _ => Shape::Properties,
         };
-        Directive { id, words, block: Some(self.block(id, inner, depth + 1)) }
+        let block = self.block(id, inner, depth + 1);
+        if inner == Shape::Words {
+            // A number alone says nothing in the report. Later words can be secrets.
+            let start: Vec<_> = block.iter().take(3).map(Directive::name).collect();
+            let text = format!("{} {{ {}", key.text, start.join(" "));
+            self.cx.records[id.0].text = crate::note::shortened(&text, 80);
+        }
+        Directive { id, words, block: Some(block) }
     }
 
     /// The rest of `monitor a and b` or `monitor min 1 of { a b }`.

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::irule::Flow;
+use super::irule::{Exits, Flow};
 use super::values::{Evaluator, Text, compare, unsupported};
 use crate::Outcome;
 use crate::context::Context;
@@ -15,52 +15,73 @@ fn words(item: &Directive) -> Vec<String> {
     item.children().iter().map(|it| it.name().to_owned()).collect()
 }
 
+fn refuses(words: &[String]) -> bool {
+    let has = |word: &str| words.iter().any(|it| it == word);
+    (has("forward") || has("shutdown")) && (has("reset") || has("connection") || words.len() == 1)
+}
+
+fn items<'a>(rule: &'a Directive, key: &str) -> &'a [Directive] {
+    rule.child(key).map_or(&[], Directive::children)
+}
+
+/// How well a rule matches: by its number of conditions, and then by the length of its values. Where values differ in
+/// length, a rule that refuses has the benefit.
+fn rank(rule: &Directive) -> (usize, Option<usize>) {
+    let conditions = items(rule, "conditions");
+    let lengths = conditions.iter().flat_map(|it| items(it, "values")).map(|it| it.name().len());
+    let is_refusal = items(rule, "actions").iter().any(|it| refuses(&words(it)));
+    (conditions.len(), if is_refusal { lengths.max() } else { lengths.min() })
+}
+
 impl<'a> Flow<'_, 'a> {
     pub(super) fn policy(&mut self, cx: &mut Context<'_>, policy: &'a Directive) {
         cx.mark_all(policy, Outcome::Converted, None);
         let strategy = policy.child("strategy");
-        if let Some(line) = strategy.filter(|it| it.arg(0).ends_with("best-match")) {
-            cx.differs(line.id, note!("Rules with more conditions go first, which is close to the best match. Check their order.").visible());
-        }
-        let mut rules: Vec<_> =
-            policy.child("rules").map_or(&[][..], Directive::children).iter().collect();
-        let count = |rule: &Directive| rule.child("conditions").map_or(0, |it| it.children().len());
+        let mut rules: Vec<_> = items(policy, "rules").iter().collect();
         rules
             .sort_by_key(|rule| rule.child("ordinal").and_then(|it| it.arg(0).parse::<u32>().ok()));
-        rules.sort_by_key(|rule| {
-            std::cmp::Reverse(
-                strategy.filter(|it| it.arg(0).ends_with("best-match")).map(|_| count(rule)),
-            )
-        });
-        let (original, mut rest) = (self.request.clone(), Cond::TRUE);
+        if let Some(line) = strategy.filter(|it| it.arg(0).ends_with("best-match")) {
+            cx.differs(line.id, note!("Rules with more conditions or longer values go first, which is close to the best match. Check their order.").visible());
+            rules.sort_by_cached_key(|rule| std::cmp::Reverse(rank(rule)));
+        }
+        let (original, mut exits) = (self.request.clone(), Exits::default());
         for rule in rules {
             let evaluator = Evaluator {
                 objects: self.objects,
                 rule: policy,
                 request: &original,
+                when: &Cond::TRUE,
                 is_response: false,
                 depth: 0,
             };
             let conditions = rule.child("conditions").map_or(&[][..], Directive::children).iter();
             let conditions = conditions.map(|it| {
-                let cond = condition(evaluator, it);
+                let cond = condition(cx, evaluator, it);
                 cx.settle(it.id, cond.clone()).unwrap_or_else(|| cond.unwrap_or_else(Cond::from))
             });
             let cond = Cond::all(conditions.collect::<Vec<_>>());
-            let step = Step::new(rule.id, rule.name(), &rest.and(&cond));
-            for action in rule.child("actions").map_or(&[][..], Directive::children) {
-                let result = self.action(
-                    cx,
-                    evaluator,
-                    &Step { id: action.id, ..step.clone() },
-                    &words(action),
-                );
-                cx.settle(action.id, result);
+            let (when, mut is_final) = (exits.remaining(cx, &cond), false);
+            for action in items(rule, "actions") {
+                let (words, mut step) = (words(action), Step::new(action.id, rule.name(), &when));
+                if refuses(&words) {
+                    step = exits.restriction(cx, &step);
+                }
+                let result = self.action(cx, evaluator, &step, &words);
+                let is_redirect = words.first().is_some_and(|it| it == "http-reply");
+                if let Some(why) = result.as_ref().err().filter(|_| {
+                    is_redirect
+                        && when.unknown().is_none()
+                        && !words.iter().any(|it| it == "response")
+                }) {
+                    self.rules.deny(cx, &step, why.clone());
+                }
+                is_final |=
+                    cx.settle(action.id, result).is_some() && (is_redirect || refuses(&words));
             }
-            if strategy.is_none_or(|it| !it.arg(0).ends_with("all-match"))
-                && cx.spend(rest.measure().0)
-            {
-                rest = rest.and(&cond.assuming(false).not());
+            // The requests of a rule with a final action never reach the later ones.
+            let is_handled = is_final && when.unknown().is_none();
+            if strategy.is_none_or(|it| !it.arg(0).ends_with("all-match")) && !is_handled {
+                exits.add(&cond);
             }
         }
     }
@@ -85,22 +106,25 @@ impl<'a> Flow<'_, 'a> {
                 let name: Expr = value("pool")?;
                 self.select(cx, step, evaluator.rule, &name)
             }
-            "forward" | "shutdown" if has("reset") || has("connection") || words.len() == 1 => {
+            _ if refuses(words) => {
                 self.rules.restrict(cx, step, json!({ "action": "close" }));
                 Ok(())
             }
-            "http-reply" => {
+            "http-reply" if side == Side::Request => {
                 let (target, status) = (
                     value("location")?,
                     after(words, "code").and_then(|it| it.parse().ok()).unwrap_or(302),
                 );
                 self.rules.redirect(cx, step, (&self.request, status), &target, &json!({}))
             }
-            "http-uri" => self.set_target(
-                step,
-                &value(if has("path") { "path" } else { "value" })?,
-                !has("path"),
-            ),
+            "http-uri" => {
+                let target = value(if has("path") { "path" } else { "value" })?;
+                self.set_target(cx, step, &target, !has("path"))
+            }
+            kind @ ("cache" | "compress") if has("disable") => {
+                self.disable(cx, step, if kind == "cache" { kind } else { "compression" });
+                Ok(())
+            }
             "http-host" => {
                 let edit = Edit::Set(value("value")?);
                 self.header(cx, step, (Side::Request, "host", &edit))
@@ -129,7 +153,11 @@ impl<'a> Flow<'_, 'a> {
     }
 }
 
-fn condition(evaluator: Evaluator<'_, '_>, item: &Directive) -> Converted<Cond> {
+fn condition(
+    cx: &mut Context<'_>,
+    evaluator: Evaluator<'_, '_>,
+    item: &Directive,
+) -> Converted<Cond> {
     let (words, request) = (words(item), evaluator.request);
     let has = |word: &str| words.iter().any(|it| it == word);
     let name = after(&words, "name").unwrap_or_default().to_owned();
@@ -159,12 +187,15 @@ fn condition(evaluator: Evaluator<'_, '_>, item: &Directive) -> Converted<Cond> 
         .iter()
         .find(|it| is_in("starts-with ends-with contains equals matches", it))
         .map_or("equals", String::as_str);
-    let list = match after(&words, "datagroup") {
-        Some(name) => evaluator.objects.find("data-group", name, evaluator.rule)?.child("records"),
-        None => item.child("values"),
-    };
-    let texts: Vec<_> =
-        list.map_or(&[][..], Directive::children).iter().map(Directive::name).collect();
+    let mut texts: Vec<_> =
+        items(item, "values").iter().map(|it| it.name().replace("\\*", "*")).collect();
+    if let Some(name) = after(&words, "datagroup") {
+        let group = evaluator.objects.find("data-group", name, evaluator.rule)?;
+        texts = super::records(group)?.into_iter().map(|it| it.0).collect();
+        cx.mark_all(group, Outcome::Converted, None);
+    }
+    texts.iter_mut().filter(|_| !has("case-sensitive")).for_each(|it| it.make_ascii_lowercase());
+    let texts: Vec<_> = texts.iter().map(String::as_str).collect();
     let cond = match has("exists") {
         true => value.matches(crate::policy::Pattern::Present),
         false => {

@@ -18,6 +18,9 @@ pub(super) struct Usage {
     pub(super) fields: Value,
     /// The port of members that accept any port.
     pub(super) port: Option<u16>,
+    /// Whether all members get that port.
+    pub(super) keeps_port: bool,
+    pub(super) is_udp: bool,
 }
 
 /// Whether a member of the pool accepts any port.
@@ -37,12 +40,22 @@ pub(super) fn add<'a>(
     cx.converted(pool.id);
     let mut spec = json!({ "slow_start_s": 10 });
     for line in properties(pool) {
-        let result = setting(cx, objects, (pool, line), &mut spec);
+        let result = setting(cx, line, &mut spec);
         if !cx.is_settled(line.id) || result.is_err() {
             cx.settle(line.id, result);
         }
     }
     let lines = pool.child("members").map_or(&[][..], Directive::children);
+    // A monitor that every member has replaces the pool's.
+    let own =
+        |it: &'a Directive| it.child("monitor").filter(|it| !is_in("default none", it.arg(0)));
+    let shared = lines
+        .first()
+        .and_then(own)
+        .filter(|first| lines.iter().all(|it| own(it).is_some_and(|it| it.words == first.words)));
+    if let Some(line) = shared.or(pool.child("monitor")) {
+        spec["monitors"] = monitors::add_all(cx, objects, (pool, usage), line);
+    }
     let uses_ratios = pool
         .child("load-balancing-mode")
         .is_some_and(|it| it.arg(0).contains("ratio") || it.arg(0).starts_with("weighted"));
@@ -57,7 +70,7 @@ pub(super) fn add<'a>(
         cx.differs(pool.id, note!("The weights are scaled to the range 1 to 256."));
     }
     for (line, weight) in lines.iter().zip(weights) {
-        let member = member(cx, objects, (pool, line), usage);
+        let member = member(cx, objects, (pool, line), usage, shared.is_some());
         let Some((mut member, name)) = cx.settle(line.id, member) else { continue };
         merge(
             &mut member.spec,
@@ -73,15 +86,10 @@ pub(super) fn add<'a>(
     cx.add_described("pools", label(pool), pool.id, &description, spec)
 }
 
-fn setting<'a>(
-    cx: &mut Context<'_>,
-    objects: &Objects<'a>,
-    (pool, line): (&'a Directive, &'a Directive),
-    spec: &mut Value,
-) -> Converted {
+fn setting(cx: &mut Context<'_>, line: &Directive, spec: &mut Value) -> Converted {
     let value = line.arg(0);
     match line.name() {
-        "members" | "description" => {}
+        "members" | "description" | "monitor" => {}
         "load-balancing-mode" => {
             let algorithm = match value {
                 "round-robin" | "ratio-member" | "ratio-node" => return Ok(()),
@@ -99,7 +107,6 @@ fn setting<'a>(
                 );
             }
         }
-        "monitor" => spec["monitors"] = monitors::add_all(cx, objects, pool, line),
         "min-active-members" => {
             spec["priority_min_members"] = json!(Some(number::<u32>(value)?).filter(|it| *it > 0));
         }
@@ -135,6 +142,7 @@ fn member<'a>(
     objects: &Objects<'a>,
     (pool, line): (&'a Directive, &'a Directive),
     usage: &Usage,
+    shares_monitor: bool,
 ) -> Converted<(Member, Option<&'a str>)> {
     cx.spend(50);
     let (node_name, port) = split_destination(line.name())?;
@@ -152,11 +160,8 @@ fn member<'a>(
             note!("Route domains are left out. Make sure that the node routes to this address."),
         );
     }
-    let mut member = Member::new(
-        cx,
-        &host,
-        json!(Some(port).filter(|it| *it > 0).or(usage.port).unwrap_or(80)),
-    )?;
+    let port = Some(port).filter(|it| *it > 0 && !usage.keeps_port).or(usage.port).unwrap_or(80);
+    let mut member = Member::new(cx, &host, json!(port))?;
     for setting in &lines {
         match (setting.name(), setting.arg(0)) {
             ("session", "user-disabled") if member.spec["admin_state"].is_null() => {
@@ -168,7 +173,7 @@ fn member<'a>(
                     json!(value.parse::<u32>().ok().filter(|it| *it > 0));
             }
             ("priority-group", value) => member.spec["priority"] = json!(value.parse::<u32>().ok()),
-            ("monitor", value) if !is_in("default none", value) => {
+            ("monitor", value) if !is_in("default none", value) && !shares_monitor => {
                 cx.unconverted(
                     setting.id,
                     note!("Monitors apply to a whole pool, so only the pool's are used."),

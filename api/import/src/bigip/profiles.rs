@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::virtuals::security_module;
 use super::{Objects, inherited};
 use crate::Outcome;
-use crate::address::{merge, push};
+use crate::address::merge;
 use crate::context::{Context, Id};
 use crate::directive::{Directive, is_in};
 use crate::files::file_name;
-use crate::note::{Converted, no_equivalent, tuning, undefined};
-use crate::policy::{Edit, Field, Side};
-use crate::tls;
+use crate::note::{Converted, Note, no_equivalent, tuning, undefined};
+use crate::policy::regex::{Regex, from_glob};
+use crate::policy::{Cond, Edit, Expr, Field, Pattern, Side};
 
 /// The kinds of profiles, and the names of built-in ones. A profile that is not in the files is guessed from its name.
 const KINDS: [(&str, &str); 14] = [
@@ -32,6 +33,12 @@ const KINDS: [(&str, &str); 14] = [
     ("analytics", "analytics request-log stats tcp-analytics"),
 ];
 
+const OTHER_BUILT_IN: &str =
+    "ftp ntlm ipother dns sip rtsp radiusLB diameter sctp smtps tftp xml html rewrite";
+const CLIENT_SSL_BUILT_IN: &str =
+    "clientssl clientssl-insecure-compatible clientssl-secure clientssl-quic *-default-clientssl";
+const KNOWN_METHODS: &str = "CONNECT DELETE GET HEAD LOCK OPTIONS POST PROPFIND PUT TRACE UNLOCK";
+
 /// What the profiles of a virtual server amount to.
 #[derive(Default)]
 pub(super) struct Settings {
@@ -41,14 +48,23 @@ pub(super) struct Settings {
     pub(super) is_fast: bool,
     pub(super) idle_ms: Option<u64>,
     pub(super) edits: Vec<(Id, Side, String, Edit)>,
-    /// The lines that name a module which restricts access.
-    pub(super) restrictions: Vec<Id>,
+    /// The restrictions that are not converted.
+    pub(super) restrictions: Vec<(Id, Note)>,
+    /// The requests that are refused, and those that bypass the cache.
+    pub(super) refused: Vec<(Id, Cond)>,
+    pub(super) uncached: Vec<(Id, Cond)>,
+    /// The line, server name and settings of each client SSL profile. The default one is first.
+    pub(super) handshakes: Vec<(Id, Option<String>, Value)>,
 }
 
-type Lines<'a> = BTreeMap<&'a str, &'a Directive>;
+pub(super) type Lines<'a> = BTreeMap<&'a str, &'a Directive>;
 
 /// Removes a property, which now counts as converted. `None` if it is unset or off.
-fn take<'a>(cx: &mut Context<'_>, lines: &mut Lines<'a>, name: &str) -> Option<&'a Directive> {
+pub(super) fn take<'a>(
+    cx: &mut Context<'_>,
+    lines: &mut Lines<'a>,
+    name: &str,
+) -> Option<&'a Directive> {
     let line = lines.remove(name).inspect(|it| cx.mark_all(it, Outcome::Converted, None));
     line.filter(|it| !is_in("none disabled", it.arg(0)))
 }
@@ -64,12 +80,13 @@ impl Settings {
     ) -> Converted {
         let (lineage, root) = objects.lineage("profile", line.name(), owner);
         let guessed = KINDS.iter().find(|it| is_in(it.1, file_name(root))).map(|it| it.0);
-        let kind = lineage
-            .first()
-            .map(|it| it.arg(0))
-            .or(guessed)
-            .ok_or_else(|| undefined(line.name()))?;
+        let other = is_in(OTHER_BUILT_IN, root).then_some(root);
+        let kind = lineage.first().map(|it| it.arg(0)).or(guessed).or(other);
         let mut lines = inherited(cx, &lineage);
+        if objects.find("profile", root, owner).is_err() && !is_in(CLIENT_SSL_BUILT_IN, root) {
+            self.missing_root(cx, line, root, kind, &lines);
+        }
+        let kind = kind.ok_or_else(|| undefined(line.name()))?;
         cx.mark_all(line, Outcome::Converted, None);
         match kind {
             "tcp" | "udp" | "fastl4" => {
@@ -78,32 +95,20 @@ impl Settings {
                     .map(|it| it.arg(0).parse().unwrap_or(86_400));
                 self.idle_ms = self.idle_ms.max(seconds.map(|it: u64| it.clamp(1, 86_400) * 1_000));
             }
-            "http" | "fasthttp" => self.http(cx, &mut lines),
+            "http" | "fasthttp" => {
+                self.http(cx, &mut lines);
+                self.enforcement(cx, &lineage);
+            }
             "http2" => self.server["http"]["http2"] = json!(true),
-            "client-ssl" => self.client_ssl(cx, line.id, &mut lines),
-            "server-ssl" => self.server_ssl(cx, line.id, &mut lines),
+            "client-ssl" => self.client_ssl(cx, objects, line.id, &mut lines),
+            "server-ssl" => self.server_ssl(cx, objects, line.id, &mut lines),
             "http-compression" => {
-                let types = take(cx, &mut lines, "content-type-include")
-                    .map(Directive::children)
-                    .unwrap_or_default();
-                let types: Vec<_> = types
-                    .iter()
-                    .map(Directive::name)
-                    .filter(|it| !it.contains('('))
-                    .map(|it| if it.ends_with('/') { format!("{it}*") } else { it.to_owned() })
-                    .collect();
-                self.server["http"]["filters"]["compression"] = json!({ "algorithms": ["gzip", "deflate"], "content_types": (!types.is_empty()).then_some(types) });
-                crate::defaults::describe_compression(cx);
+                self.compression(cx, &mut lines);
             }
-            "web-acceleration" => {
-                let ttl_s = take(cx, &mut lines, "cache-max-age")
-                    .and_then(|it| it.arg(0).parse::<u32>().ok())
-                    .unwrap_or(3_600);
-                self.server["http"]["filters"]["cache"] =
-                    json!({ "default_ttl": [{ "statuses": ["200"], "ttl_s": ttl_s }] });
-                crate::defaults::describe_cache(cx, line.id);
+            "web-acceleration" => self.cache(cx, line.id, &mut lines),
+            "security" | "access" | "web-security" => {
+                self.restrictions.push((line.id, security_module()));
             }
-            "security" | "access" | "web-security" => self.restrictions.push(line.id),
             "one-connect" | "websocket" | "analytics" | "request-log" | "statistics"
             | "httprouter" => {}
             other => {
@@ -123,6 +128,39 @@ impl Settings {
             }
         }
         Ok(())
+    }
+
+    /// Reports a profile, or the one that it inherits from, that is not in the files.
+    fn missing_root(
+        &mut self,
+        cx: &mut Context<'_>,
+        line: &Directive,
+        root: &str,
+        kind: Option<&str>,
+        lines: &Lines<'_>,
+    ) {
+        let may_be_tls = line.child("context").is_some_and(|it| it.arg(0) == "clientside")
+            && !["tcp", "udp", "classification"].iter().any(|it| root.contains(it));
+        let is_known = KINDS.iter().any(|it| is_in(it.1, file_name(root)));
+        if kind.map_or(may_be_tls, |it| it == "client-ssl") && !lines.contains_key("peer-cert-mode")
+        {
+            self.restrictions.push((line.id, note!("`{}` is not defined in these files, and may require client certificates. Import the file that defines it too.", root)));
+        } else if !is_known && kind.is_some_and(|it| is_in("http tcp *-ssl web-acceleration", it)) {
+            cx.unconverted(line.id, undefined(root));
+        }
+    }
+
+    fn compression(&mut self, cx: &mut Context<'_>, lines: &mut Lines<'_>) {
+        let types =
+            take(cx, lines, "content-type-include").map(Directive::children).unwrap_or_default();
+        let types: Vec<_> = types
+            .iter()
+            .map(Directive::name)
+            .filter(|it| !it.contains('('))
+            .map(|it| if it.ends_with('/') { format!("{it}*") } else { it.to_owned() })
+            .collect();
+        self.server["http"]["filters"]["compression"] = json!({ "algorithms": ["gzip", "deflate"], "content_types": (!types.is_empty()).then_some(types) });
+        crate::defaults::describe_compression(cx);
     }
 
     fn http(&mut self, cx: &mut Context<'_>, lines: &mut Lines<'_>) {
@@ -177,109 +215,48 @@ impl Settings {
                 Edit::Set(text.as_str().into()),
             ));
         }
-        if let Some(limits) = take(cx, lines, "enforcement") {
-            let value = |name| limits.child(name).and_then(|it| it.arg(0).parse::<u64>().ok());
-            let fields = json!({ "header_max_count": value("max-header-count").map(|it| it.clamp(8, 1_024)), "header_max_bytes": value("max-header-size").map(|it| it.clamp(16_384, 1 << 20)) });
-            merge(&mut self.server["http"], fields);
+        lines.remove("enforcement");
+    }
+
+    /// Applies a `web-acceleration` profile.
+    fn cache(&mut self, cx: &mut Context<'_>, id: Id, lines: &mut Lines<'_>) {
+        let ttl_s = take(cx, lines, "cache-max-age")
+            .and_then(|it| it.arg(0).parse::<u32>().ok())
+            .unwrap_or(3_600);
+        self.server["http"]["filters"]["cache"] =
+            json!({ "default_ttl": [{ "statuses": ["200"], "ttl_s": ttl_s }] });
+        crate::defaults::describe_cache(cx, id);
+        let target = Expr::concat([Field::Path.into(), Field::QuerySuffix.into()]);
+        for (key, is_included) in [("cache-uri-include", true), ("cache-uri-exclude", false)] {
+            let Some(line) = take(cx, lines, key) else { continue };
+            let matches = line.children().iter().map(|it| {
+                let text = it.name().replace("\\*", "*");
+                let regex = Regex::from_pcre(&text, !is_included)
+                    .or_else(|_| Regex::from_pcre(&from_glob(&text), false));
+                regex.map_or_else(Cond::from, |it| target.matches_regex(&it.pattern))
+            });
+            self.uncached.push((line.id, Cond::any(matches).negated_if(is_included)));
         }
     }
 
-    fn client_ssl(&mut self, cx: &mut Context<'_>, id: Id, lines: &mut Lines<'_>) {
-        let own = Directive {
-            id,
-            words: Vec::new(),
-            block: Some(
-                ["cert", "key", "chain"]
-                    .iter()
-                    .filter_map(|it| take(cx, lines, it).cloned())
-                    .collect(),
-            ),
-        };
-        let pairs = take(cx, lines, "cert-key-chain")
-            .map_or(std::slice::from_ref(&own), Directive::children);
-        let is_default = take(cx, lines, "sni-default").is_some_and(|it| it.arg(0) == "true");
-        for pair in pairs.iter().filter(|it| it.child("usage").is_none_or(|it| it.arg(0) != "CA")) {
-            let name = json!(certificate(cx, pair));
-            let list = &mut self.server["certificates"];
-            if list.as_array().is_none_or(|it| !it.contains(&name)) {
-                push(list, name);
-                list.as_array_mut()
-                    .filter(|_| is_default)
-                    .into_iter()
-                    .for_each(|it| it.rotate_right(1));
-            }
+    /// Applies the `enforcement` blocks of an HTTP profile, whose properties are inherited one by one.
+    fn enforcement(&mut self, cx: &mut Context<'_>, lineage: &[&Directive]) {
+        let blocks: Vec<_> = lineage.iter().flat_map(|it| it.all("enforcement")).collect();
+        blocks.iter().for_each(|it| cx.mark_all(it, Outcome::Converted, None));
+        let line = |name| blocks.iter().find_map(|it| it.child(name));
+        let value = |name| line(name).and_then(|it| it.arg(0).parse::<u64>().ok());
+        let fields = json!({ "header_max_count": value("max-header-count").map(|it| it.clamp(8, 1_024)), "header_max_bytes": value("max-header-size").map(|it| it.clamp(16_384, 1 << 20)) });
+        merge(&mut self.server["http"], fields);
+        if let Some(action) = line("unknown-method").filter(|it| it.arg(0) == "reject") {
+            let known: Vec<_> = match line("known-methods") {
+                Some(list) => list.children().iter().map(Directive::name).collect(),
+                None => KNOWN_METHODS.split(' ').collect(),
+            };
+            let known = known.into_iter().map(|it| Pattern::Exact(it.to_owned())).collect();
+            self.refused
+                .push((action.id, Cond::matches(&Field::Method.into(), known, false).not()));
         }
-        let mut settings = versions_and_ciphers(cx, lines);
-        let ca = take(cx, lines, "ca-file");
-        if let Some(line) = take(cx, lines, "peer-cert-mode").filter(|it| it.arg(0) != "ignore") {
-            let mode = if line.arg(0) == "require" { "required" } else { "optional_unverified" };
-            let ca = ca.map(|it| cx.file_reference(file_name(it.arg(0))));
-            settings["client_auth"] = json!({ "mode": mode, "ca_pem": ca, "crl_pem": take(cx, lines, "crl-file").map(|it| cx.file_reference(file_name(it.arg(0)))) });
-        }
-        merge(&mut self.server["tls"], tls::tidy(settings));
     }
-
-    fn server_ssl(&mut self, cx: &mut Context<'_>, id: Id, lines: &mut Lines<'_>) {
-        let mut settings = json!({ "server_name": take(cx, lines, "server-name").or(take(cx, lines, "authenticate-name")).map(|it| it.arg(0)) });
-        merge(&mut settings, tls::tidy(versions_and_ciphers(cx, lines)));
-        let ca = take(cx, lines, "ca-file");
-        if take(cx, lines, "peer-cert-mode").is_some_and(|it| it.arg(0) == "require") {
-            settings["ca_pem"] = json!(ca.map(|it| cx.file_reference(file_name(it.arg(0)))));
-            settings["verify_name"] =
-                json!((settings["server_name"].is_null() && ca.is_some()).then_some(false));
-        } else {
-            settings["verify"] = json!(false);
-        }
-        let pair = Directive {
-            id,
-            words: Vec::new(),
-            block: Some(
-                ["cert", "key"].iter().filter_map(|it| take(cx, lines, it).cloned()).collect(),
-            ),
-        };
-        if pair.child("cert").is_some() {
-            settings["client_certificate"] = json!(certificate(cx, &pair));
-        }
-        self.pool["tls"] = settings;
-    }
-}
-
-/// Adds the certificate of a block with `cert` and `key`. Their values are names of files, or PEM text from AS3.
-fn certificate(cx: &mut Context<'_>, pair: &Directive) -> String {
-    let value = |name, default| pair.child(name).map_or(default, |it| it.arg(0));
-    let (chain, key) = (value("cert", "default.crt"), value("key", "default.key"));
-    if chain.contains("-----BEGIN") {
-        let spec = json!({ "chain_pem": format!("{}\n{}", chain.trim(), value("chain", "")), "private_key_pem": key });
-        return cx.add_described("certificates", pair.name(), pair.id, "", spec);
-    }
-    if let Some(line) = pair.child("chain").filter(|it| !is_in("none", it.arg(0))) {
-        cx.differs(line.id, note!("Append this chain to the certificate's file."));
-    }
-    tls::certificate(cx, pair.id, file_name(chain), Some(file_name(key)))
-}
-
-fn versions_and_ciphers(cx: &mut Context<'_>, lines: &mut Lines<'_>) -> Value {
-    let mut settings = json!({});
-    if let Some(line) = take(cx, lines, "ciphers") {
-        tls::ciphers(cx, line.id, line.arg(0), false, &mut settings);
-    }
-    if let Some(line) = take(cx, lines, "options") {
-        let has = |name| line.child(name).is_some();
-        let min = if has("no-tlsv1.2") {
-            3
-        } else if has("no-tlsv1") && has("no-tlsv1.1") {
-            2
-        } else {
-            0
-        };
-        tls::versions(
-            cx,
-            line.id,
-            (min, if has("no-tlsv1.3") && min < 3 { 2 } else { 3 }),
-            &mut settings,
-        );
-    }
-    settings
 }
 
 /// The persistence of the profile that `line` names.
@@ -332,6 +309,12 @@ pub(super) fn persistence<'a>(
             json!({ "type": "source", "idle_timeout_s": timeout_s, "ipv4_prefix_bits": mask.map(|it| it.prefix_length()).filter(|it| *it < 32) })
         }
         other => {
+            let rule = take(cx, &mut lines, "rule")
+                .and_then(|it| objects.find("rule", it.arg(0), owner).ok());
+            if let Some(persistence) = rule.and_then(|it| super::responses::session_cookie(cx, it))
+            {
+                return Ok(persistence);
+            }
             return Err(
                 if lineage.is_empty() && !is_in("hash universal dest-addr sip-info", other) {
                     undefined(line.name())
@@ -341,6 +324,11 @@ pub(super) fn persistence<'a>(
             );
         }
     };
+    report_persistence(cx, lines);
+    Ok(persistence)
+}
+
+fn report_persistence(cx: &mut Context<'_>, lines: Lines<'_>) {
     for (name, line) in lines {
         match name.starts_with("match-across") && line.arg(0) == "enabled" {
             true => cx.differs(
@@ -348,8 +336,11 @@ pub(super) fn persistence<'a>(
                 note!("Virtual servers share persistence only if they use the same pool.")
                     .visible(),
             ),
+            false if is_in("httponly secure", name) && line.arg(0) == "disabled" => {
+                let why = note!("The cookie is always HttpOnly, and Secure over HTTPS.");
+                cx.differs(line.id, why.visible().affects("response-header:set-cookie"));
+            }
             false => cx.mark_all(line, Outcome::Converted, None),
         }
     }
-    Ok(persistence)
 }

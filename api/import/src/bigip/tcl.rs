@@ -1,6 +1,6 @@
 //! Reads the Tcl of iRules into directives.
 //!
-//! A word keeps its braces or quotes. The bodies of `when`, `if` and `switch` become blocks: an `if` has one child per
+//! A word keeps its braces or quotes. The bodies of `when`, `foreach`, `if` and `switch` become blocks: an `if` has one child per
 //! branch, whose argument is its condition, and a `switch` has one per case, whose arguments are its patterns.
 
 use std::rc::Rc;
@@ -143,7 +143,7 @@ impl Reader<'_, '_> {
         let last = words[words.len() - 1];
         match texts[0] {
             _ if self.depth >= DEPTH_MAX || words.len() < 3 => self.directive(at, &texts, None),
-            "when" => self.directive(at, &texts[..texts.len() - 1], Some(last)),
+            "when" | "foreach" => self.directive(at, &texts[..texts.len() - 1], Some(last)),
             "if" => {
                 let (mut branches, mut rest) =
                     (Vec::new(), words.iter().filter(|it| it.1 != "then"));
@@ -162,26 +162,33 @@ impl Reader<'_, '_> {
                     block: Some(branches),
                 }
             }
-            "switch" => {
-                let mut switch = self.directive(at, &texts[..texts.len() - 1], None);
-                let (mut cases, mut patterns) = (Vec::new(), vec!["case"]);
-                let list: Vec<_> = commands(inner(last.1)).concat();
-                for [pattern, body] in list.as_chunks().0 {
-                    patterns.push(pattern.1);
-                    if body.1 != "-" {
-                        let offset = last.0 + usize::from(inner(last.1).len() < last.1.len());
-                        cases.push(self.directive(
-                            offset + pattern.0,
-                            &patterns,
-                            Some((offset + body.0, body.1)),
-                        ));
-                        patterns.truncate(1);
-                    }
-                }
-                switch.block = Some(cases);
-                switch
-            }
+            "switch" => self.switch(words),
             _ => self.directive(at, &texts, None),
         }
+    }
+
+    /// The cases are either one word in braces, or all the words after the subject.
+    fn switch(&mut self, words: &[(usize, &str)]) -> Directive {
+        let options = words[1..].iter().take_while(|it| it.1.starts_with('-')).count();
+        let (head, rest) = words.split_at((options + 2).min(words.len() - 1));
+        let mut switch =
+            self.directive(words[0].0, &head.iter().map(|it| it.1).collect::<Vec<_>>(), None);
+        let list = match *rest {
+            [(at, body)] => {
+                let offset = at + usize::from(inner(body).len() < body.len());
+                commands(inner(body)).concat().iter().map(|it| (offset + it.0, it.1)).collect()
+            }
+            _ => rest.to_vec(),
+        };
+        let (mut cases, mut patterns) = (Vec::new(), vec!["case"]);
+        for [pattern, body] in list.as_chunks().0 {
+            patterns.push(pattern.1);
+            if body.1 != "-" {
+                cases.push(self.directive(pattern.0, &patterns, Some(*body)));
+                patterns.truncate(1);
+            }
+        }
+        switch.block = Some(cases);
+        switch
     }
 }

@@ -1,13 +1,19 @@
 //! The values and conditions of iRules.
 
+use super::cases::{given, is_disjoint, pruned};
 use super::names::without_route_domain;
-use super::{Objects, tcl};
+use super::{Objects, target, tcl};
 use crate::context::Context;
 use crate::directive::{DEPTH_MAX, Directive, is_in, word};
 use crate::networks::Networks;
 use crate::note::{Converted, Note, bad_value};
-use crate::policy::regex::{Regex, from_glob};
+use crate::policy::regex::{Regex, escape, from_glob};
 use crate::policy::{Cond, Expr, Field, Pattern, Request};
+
+/// Longer commands in brackets are not evaluated.
+const COMMAND_MAX_BYTES: usize = 32 * 1024;
+/// The records of the built-in data group `private_net`.
+const PRIVATE_NETWORKS: [&str; 3] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"];
 
 /// A value, and whether it was converted to lowercase. Comparisons ignore case instead.
 #[derive(Clone, Default)]
@@ -21,6 +27,8 @@ pub(super) struct Evaluator<'e, 'a> {
     pub(super) objects: &'e Objects<'a>,
     pub(super) rule: &'a Directive,
     pub(super) request: &'e Request,
+    /// Holds for all requests that are evaluated.
+    pub(super) when: &'e Cond,
     pub(super) is_response: bool,
     pub(super) depth: usize,
 }
@@ -55,6 +63,29 @@ pub(super) fn pattern(operator: &str, text: &str) -> Converted<Pattern> {
     })
 }
 
+/// Whether a value is an address in one of the networks.
+fn in_networks(value: &Expr, texts: &[&str], name: Option<&str>) -> Converted<Cond> {
+    let networks = texts.iter().map(|it| without_route_domain(&it.replace(" mask ", "/")).0);
+    let networks = Networks::parse(networks)?;
+    Ok(if value.is(&Field::Client) {
+        Cond::source(networks, name)
+    } else {
+        Cond::address_in(value, &networks)
+    })
+}
+
+/// The network of the IPv4 addresses that match a pattern such as `10.1.*`.
+fn network(pattern: &Pattern) -> Option<String> {
+    match pattern {
+        Pattern::Exact(address) => Some(address.clone()),
+        Pattern::Prefix(start) if start.ends_with('.') => {
+            let count = start.matches('.').count();
+            Some(format!("{start}{}0/{}", "0.".repeat(3usize.checked_sub(count)?), 8 * count))
+        }
+        _ => None,
+    }
+}
+
 /// Compares a value with fixed texts. The client's address is compared with networks.
 pub(super) fn compare(
     subject: &Text,
@@ -62,14 +93,39 @@ pub(super) fn compare(
     texts: &[&str],
     name: Option<&str>,
 ) -> Converted<Cond> {
-    if subject.value.is(&Field::Client) && is_in("eq equals == ne != matches", operator) {
-        return Ok(Cond::source(
-            Networks::parse(texts.iter().map(|it| without_route_domain(it).0))?,
-            name,
-        ));
+    let Text { value, is_folded } = subject;
+    if value.is(&Field::Client) && is_in("eq equals == ne != matches", operator) {
+        return in_networks(value, texts, name);
     }
-    let patterns = texts.iter().map(|it| pattern(operator, it)).collect::<Converted<_>>()?;
-    Ok(Cond::matches(&subject.value, patterns, subject.is_folded))
+    // A value in lowercase never matches a capital letter.
+    let can_match = |it: &&&str| {
+        !is_folded || operator == "matches_regex" || !it.contains(|c: char| c.is_ascii_uppercase())
+    };
+    let patterns = texts.iter().filter(can_match).map(|it| pattern(operator, it));
+    let patterns = patterns
+        .collect::<Converted<Vec<_>>>()
+        .map_err(|why| value.unknown().cloned().unwrap_or(why))?;
+    let networks = patterns.iter().map(network).collect::<Option<Vec<_>>>();
+    if let Some(networks) =
+        networks.filter(|_| value.is(&Field::Client)).and_then(|it| Networks::parse(it).ok())
+    {
+        return Ok(Cond::source(networks, name));
+    }
+    let is_prefix =
+        patterns.iter().all(|it| matches!(it, Pattern::Prefix(it) if !it.contains('?')));
+    let is_exact = patterns.iter().all(|it| matches!(it, Pattern::Exact(it) if !it.contains('?')));
+    Ok(match target::split(value) {
+        Some((path, _)) if is_prefix => pruned(&Cond::matches(&path, patterns, *is_folded)),
+        Some((path, query)) if is_exact && !(path.is(&Field::Path) && query.is(&Field::Query)) => {
+            let on_path = pruned(&Cond::matches(&path, patterns, *is_folded));
+            on_path.and(&given(&query, &on_path).is_set().not())
+        }
+        _ => pruned(&Cond::matches(value, patterns, *is_folded)),
+    })
+}
+
+fn flag(cond: &Cond) -> Expr {
+    Expr::when("flag", cond, "1".into(), "0".into())
 }
 
 impl From<Expr> for Text {
@@ -133,14 +189,14 @@ impl Evaluator<'_, '_> {
                 .request
                 .variables
                 .get(name)
-                .cloned()
-                .unwrap_or_else(|| unsupported(&format!("${name}")).into());
+                .map_or_else(|| unsupported(&format!("${name}")).into(), |it| given(it, self.when));
+            cx.spend(value.size());
             return (
                 Text { value, is_folded: self.request.variables.contains_key(&folded_key(name)) },
                 1 + length,
             );
         }
-        let Some(length) = tcl::braced_length(text) else {
+        let Some(length) = tcl::braced_length(text).filter(|it| *it < COMMAND_MAX_BYTES) else {
             return (Expr::from(bad_value(text)).into(), text.len());
         };
         let words: Vec<_> = tcl::commands(&text[1..length - 1])
@@ -157,7 +213,7 @@ impl Evaluator<'_, '_> {
         (value.unwrap_or_else(|why| Expr::from(why).into()), length)
     }
 
-    fn fixed(self, cx: &mut Context<'_>, word: &str) -> Converted<String> {
+    pub(super) fn fixed(self, cx: &mut Context<'_>, word: &str) -> Converted<String> {
         let value = self.word(cx, word).value;
         value
             .constant()
@@ -167,33 +223,18 @@ impl Evaluator<'_, '_> {
 
     fn command(self, cx: &mut Context<'_>, words: &[String]) -> Converted<Text> {
         let (request, last) = (self.request, words.last().map_or("", String::as_str));
-        let flag = |cond: Cond| Expr::when("flag", &cond, "1".into(), "0".into());
+        let current = |value| given(value, self.when);
+        cx.spend(request.path.size() + request.query.size());
         let value = match (word(words, 0), word(words, 1), words.len()) {
             ("IP::client_addr" | "IP::remote_addr", _, 1) => Field::Client.into(),
             ("TCP::local_port", ..) => request.port.clone(),
-            ("string", "tolower", 3) => return Ok(Text { is_folded: true, ..self.word(cx, last) }),
-            ("string", "match", 4 | 5) => {
-                let subject = Text { is_folded: words.len() == 5, ..self.word(cx, last) };
-                flag(compare(
-                    &subject,
-                    "matches_glob",
-                    &[&self.fixed(cx, &words[words.len() - 2])?],
-                    None,
-                )?)
-            }
-            ("string", "map", 4) => {
-                let pair: Vec<_> = tcl::commands(tcl::inner(&words[2]))
-                    .concat()
-                    .into_iter()
-                    .map(|it| tcl::inner(it.1))
-                    .collect();
-                let [from, to] = pair[..] else { return Err(unsupported("string map")) };
-                let subject = self.word(cx, last).exact();
-                let (path, query) = crate::policy::without_query(&subject, from);
-                Expr::concat([
-                    path.substitute(&crate::policy::regex::escape(from), |_| to.into()),
-                    query,
-                ])
+            ("string", ..) => return self.string(cx, words),
+            ("getfield", _, 4)
+                if tcl::inner(&words[2]) == "%"
+                    && last == "1"
+                    && self.word(cx, &words[1]).value.is(&Field::Client) =>
+            {
+                Field::Client.into()
             }
             ("getfield", _, 4)
                 if self.fixed(cx, &words[2])? == ":"
@@ -202,97 +243,140 @@ impl Evaluator<'_, '_> {
             {
                 Field::Host.into()
             }
-            ("IP::addr", _, 4) => {
-                let [left, right] = [&words[1], &words[3]].map(|it| it.as_str());
-                let (address, length) =
-                    left.rsplit_once("]/").map_or((left.to_owned(), String::new()), |it| {
-                        (format!("{}]", it.0), format!("/{}", it.1))
-                    });
-                flag(compare(
-                    &self.word(cx, &address),
-                    "equals",
-                    &[&(self.fixed(cx, right)? + &length)],
-                    None,
-                )?)
+            ("IP::addr", _, 4) => flag(&self.address(cx, &words[1], last)?),
+            ("class", "match", 5..) | ("class", "lookup", 4) | ("matchclass", _, 4) => {
+                return self.class_match(cx, words);
             }
-            ("class", "match", 5..) | ("matchclass", _, 4) => return self.class_match(cx, words),
             (name, ..) if self.is_response => {
                 return Err(note!(
                     "Rules cannot test or copy `{}` in a response. Use a Lua script (docs/scripts.md).",
                     name
                 ));
             }
-            ("HTTP::uri", _, 1) => request.target(),
-            ("HTTP::path", _, 1) => request.path.clone(),
-            ("HTTP::query", _, 1) => request.query.clone(),
+            ("HTTP::uri", _, 1) => {
+                let mut now = Request::new(false, &serde_json::Value::Null);
+                (now.path, now.query) = (current(&request.path), current(&request.query));
+                now.target()
+            }
+            ("HTTP::path", _, 1) => current(&request.path),
+            ("HTTP::query", _, 1) => current(&request.query),
+            // No rule follows a response.
+            ("HTTP::has_responded", _, 1) => "0".into(),
             ("HTTP::host", _, 1) => request.header("host"),
             ("HTTP::method", _, 1) => Field::Method.into(),
             ("HTTP::header", "exists", 3) => {
-                flag(request.header(&self.fixed(cx, last)?).matches(Pattern::Present))
+                flag(&request.header(&self.fixed(cx, last)?).matches(Pattern::Present))
             }
             ("HTTP::header", _, 2) | ("HTTP::header", "value", 3) => {
                 request.header(&self.fixed(cx, last)?)
             }
             ("HTTP::cookie", "exists", 3) => {
-                flag(Expr::from(Field::Cookie(self.fixed(cx, last)?)).matches(Pattern::Present))
+                flag(&Expr::from(Field::Cookie(self.fixed(cx, last)?)).matches(Pattern::Present))
             }
             ("HTTP::cookie", _, 2) | ("HTTP::cookie", "value", 3) => {
                 Field::Cookie(self.fixed(cx, last)?).into()
             }
             ("URI::query", "[HTTP::uri]", 3) => Field::Parameter(self.fixed(cx, last)?).into(),
-            (name, ..) => return Err(unsupported(name)),
+            _ => return Err(unsupported(&words.join(" "))),
         };
         Ok(value.into())
     }
 
-    /// `class match VALUE OPERATOR GROUP`. With `-value`, the result is the data of the longest matching record.
+    fn string(self, cx: &mut Context<'_>, words: &[String]) -> Converted<Text> {
+        let last = word(words, words.len() - 1);
+        let value = match (word(words, 1), word(words, 2), words.len()) {
+            ("tolower", _, 3) => return Ok(Text { is_folded: true, ..self.word(cx, last) }),
+            ("match", glob, 4) => flag(&compare(
+                &self.word(cx, last),
+                "matches_glob",
+                &[&self.fixed(cx, glob)?],
+                None,
+            )?),
+            ("match", "-nocase", 5) => {
+                let subject = Text { is_folded: true, ..self.word(cx, last) };
+                let glob = self.fixed(cx, &words[3])?.to_ascii_lowercase();
+                flag(&compare(&subject, "matches_glob", &[&glob], None)?)
+            }
+            ("range", value, 5) if last == "end" => {
+                let skipped: u8 = crate::units::number(&self.fixed(cx, &words[3])?)?;
+                let pattern = format!("^.{{{skipped}}}(.*)$");
+                target::map_path(&self.word(cx, value).exact(), |it| it.capture(&pattern, 1))
+            }
+            ("map", pairs, 4) => {
+                let pairs = tcl::commands(tcl::inner(pairs)).concat();
+                let [from, to] = pairs[..] else { return Err(unsupported("string map")) };
+                let (from, to, subject) =
+                    (tcl::inner(from.1), tcl::inner(to.1), self.word(cx, last).exact());
+                if target::split(&subject).is_some()
+                    && (from.contains(['?', '=']) || to.contains('?'))
+                {
+                    return Err(unsupported("string map"));
+                }
+                target::map_path(&subject, |it| {
+                    match is_disjoint(
+                        self.when,
+                        &it.matches(Pattern::Prefix(from.to_owned())).not(),
+                    ) {
+                        true => Expr::concat([to.into(), it.after(from)]),
+                        false => it.substitute(&escape(from), |_| to.into()),
+                    }
+                })
+            }
+            (name, ..) => return Err(unsupported(&format!("string {name}"))),
+        };
+        Ok(value.into())
+    }
+
+    /// `IP::addr LEFT equals RIGHT`. Either side can be the network, and either can have the mask.
+    fn address(self, cx: &mut Context<'_>, left: &str, right: &str) -> Converted<Cond> {
+        let is_swapped = self.fixed(cx, left).is_ok();
+        let (address, network) = if is_swapped { (right, left) } else { (left, right) };
+        let (address, mask) =
+            address.split_at(address.rfind("]/").map_or(address.len(), |it| it + 1));
+        in_networks(&self.word(cx, address).value, &[&(self.fixed(cx, network)? + mask)], None)
+    }
+
+    /// `class match VALUE OPERATOR GROUP`. With `-value` or `lookup`, the result is the data of the longest match.
     fn class_match(self, cx: &mut Context<'_>, words: &[String]) -> Converted<Text> {
-        let [subject, operator, name] = words.last_chunk().ok_or_else(|| bad_value("class"))?;
-        let group = self.objects.find(
-            "data-group",
-            tcl::inner(name).trim_start_matches("$::"),
-            self.rule,
-        )?;
-        if group.arg(0) == "external" {
-            return Err(note!(
-                "The records of an external data group are in a file. Make it an internal one, and export again."
-            ));
-        }
-        let (subject, mut records) = (
-            self.word(cx, subject),
-            group.child("records").map_or(&[][..], Directive::children).iter().collect::<Vec<_>>(),
-        );
+        let [first, second, name] = words.last_chunk().ok_or_else(|| bad_value("class"))?;
+        let is_lookup = words[1] == "lookup";
+        let (subject, operator) = if is_lookup { (second, "equals") } else { (first, &**second) };
+        let name = tcl::inner(name).trim_start_matches("$::");
+        let name = &self.fixed(cx, name)?;
+        let subject = self.word(cx, subject);
+        let group = match self.objects.find("data-group", name, self.rule) {
+            Err(_) if super::short(name) == "private_net" => {
+                return Ok(flag(&in_networks(&subject.value, &PRIVATE_NETWORKS, None)?).into());
+            }
+            group => group?,
+        };
+        let mut records = super::records(group)?;
         cx.spend(records.len() * (10 + subject.value.size()));
         cx.mark_all(group, crate::Outcome::Converted, None);
-        if !words.iter().any(|it| it == "-value") {
-            let cond = compare(
-                &subject,
-                operator,
-                &records.iter().map(|it| it.name()).collect::<Vec<_>>(),
-                Some(super::label(group)),
-            )?;
-            return Ok(Expr::when("flag", &cond, "1".into(), "0".into()).into());
-        }
-        records.sort_by_key(|it| std::cmp::Reverse(it.name().len()));
-        let arm = |record: &&Directive| {
-            Ok((
-                compare(&subject, operator, &[record.name()], None)?,
-                record.child("data").map_or("", |it| it.arg(0)).into(),
-            ))
+        let has_addresses = group.child("type").is_some_and(|it| it.arg(0) == "ip");
+        let test = |keys: &[&str], name| match has_addresses {
+            true => in_networks(&subject.value, keys, name),
+            false => compare(&subject, operator, keys, name),
         };
-        Ok(Expr::choice(
-            super::label(group),
-            records.iter().map(arm).collect::<Converted<_>>()?,
-            Expr::default(),
-        )
-        .into())
+        if !is_lookup && !words.iter().any(|it| it == "-value") {
+            let keys: Vec<_> = records.iter().map(|it| &*it.0).collect();
+            return Ok(flag(&test(&keys, Some(super::label(group)))?).into());
+        }
+        let length = |key: &str| match has_addresses {
+            true => crate::networks::network(key).map_or(0, |it| it.prefix_length().into()),
+            false => key.len(),
+        };
+        records.sort_by_key(|it| std::cmp::Reverse(length(&it.0)));
+        let arms = records.iter().map(|(key, data)| Ok((test(&[key], None)?, (*data).into())));
+        Ok(Expr::choice(super::label(group), arms.collect::<Converted<_>>()?, Expr::default())
+            .into())
     }
 
     /// The condition of an `if`.
     pub(super) fn condition(self, cx: &mut Context<'_>, text: &str) -> Cond {
         let (mut tokens, mut rest) = (Vec::new(), tcl::inner(text).trim_start());
         while !rest.is_empty() {
-            let symbol = ["&&", "||", "==", "!=", "!", "(", ")", "\\\n"]
+            let symbol = ["&&", "||", "==", "!=", ">=", "<=", "!", "(", ")", "\\\n"]
                 .into_iter()
                 .find(|it| rest.starts_with(it));
             let (token, tail) =
@@ -300,7 +384,7 @@ impl Evaluator<'_, '_> {
             tokens.extend((token != "\\\n").then_some(token));
             rest = tail.trim_start();
         }
-        cx.spend(tokens.len().saturating_pow(2));
+        cx.spend(tokens.len().min(2_000).pow(2));
         if tokens.len() > 2_000 { bad_value(text).into() } else { self.expression(cx, &tokens, 0) }
     }
 

@@ -1,26 +1,32 @@
-//! Virtual servers, and the traffic groups that hold their addresses.
+//! Virtual servers.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use serde_json::{Value, json};
 
+use super::cases::is_disjoint;
 use super::irule::Flow;
-use super::names::{split_destination, without_route_domain};
+use super::listeners::{Groups, Listener};
+use super::names::without_route_domain;
 use super::pools::{self, Usage};
 use super::profiles::{self, Settings};
+use super::responses::session_cookie;
 use super::{Objects, description, label, properties};
 use crate::Outcome;
-use crate::address::merge;
+use crate::address::{merge, push};
 use crate::context::{Context, Id};
 use crate::directive::{Directive, is_in};
 use crate::files::file_name;
-use crate::networks::Networks;
 use crate::note::{Converted, Note, no_equivalent, suggests_restriction, tuning};
 use crate::policy::{Cond, Expr, Field, Request, Rules, Step};
 use crate::stream::Admission;
 
-/// The addresses of each traffic group, and the first virtual server that has one.
-type Groups<'a> = BTreeMap<&'a str, (Id, Vec<String>)>;
+const RESTRICTIONS: &str =
+    "fw-enforced-policy per-flow-request-access-policy ip-intelligence-policy waf-policy auth";
+const READ_ELSEWHERE: &str = "destination source source-address-list traffic-matching-criteria mask ip-protocol description \
+    disabled enabled profiles rules policies translate-* vlans-* source-address-translation snat* serverssl-use-sni";
+const TUNING: &str = "auto-lasthop cmp-enabled gtm-score syn-cookie-status source-port mirror address-status \
+    security-log-profiles nat64 service-down-* rate-limit-*";
 
 pub(super) fn security_module() -> Note {
     note!(
@@ -29,76 +35,98 @@ pub(super) fn security_module() -> Note {
 }
 
 pub(super) fn convert(cx: &mut Context<'_>, objects: &Objects<'_>) {
-    let mut groups = Groups::new();
+    let (mut groups, mut listeners) = (Groups::default(), Vec::new());
     for object in objects.of_kind("virtual") {
-        if let Err(why) = virtual_server(cx, objects, object, &mut groups) {
-            cx.unconverted(object.id, why);
-            let part = note!("It belongs to a virtual server that is not converted.");
-            properties(object)
-                .for_each(|line| cx.mark_all(line, Outcome::Unconverted, Some(&part)));
+        match Listener::new(cx, objects, object) {
+            Ok(listener) => listeners.push(listener),
+            Err(why) => leave_out(cx, object, why),
         }
     }
-    let chunks = groups.iter().flat_map(|(name, (id, addresses))| {
-        addresses.chunks(64).map(move |chunk| (name, id, chunk))
-    });
-    for (number, (name, id, addresses)) in (1..).zip(chunks) {
-        let addresses: Vec<_> = addresses.iter().map(|it| json!({ "address": it })).collect();
-        cx.add_described(
-            "traffic_groups",
-            name,
-            *id,
-            "",
-            json!({ "enabled": false, "addresses": addresses, "virtual_router_id": number }),
-        );
+    let mut by_address: HashMap<_, Vec<_>> = HashMap::new();
+    for listener in &listeners {
+        listener.addresses.iter().for_each(|it| by_address.entry(it).or_default().push(listener));
     }
-    if !groups.is_empty() {
-        cx.defaults.push(note!("The traffic groups are disabled, so that they do not take the BIG-IP's addresses. Give each a free VRID, and enable it at the cutover."));
+    let firewalls: Vec<_> = objects.of_kind("firewall").map(|it| it.id).collect();
+    for listener in &listeners {
+        let beside = listener.addresses.iter().flat_map(|it| &by_address[it]).copied();
+        let beside: Vec<_> = beside.filter(|it| cx.spend(5) && it.is_beside(listener)).collect();
+        let rivals = beside.iter().copied().filter(|it| it.ports == listener.ports);
+        let winner =
+            rivals.reduce(|best, it| if it.beats(best) { it } else { best }).unwrap_or(listener);
+        let object = listener.object;
+        let result = if listener.rejects() {
+            // The port is closed, or the virtual server that shares it denies these clients.
+            cx.mark_all(object, Outcome::Converted, None);
+            Ok(())
+        } else if std::ptr::eq(winner, listener) {
+            virtual_server(cx, objects, (listener, &beside), &firewalls)
+                .map(|snat| groups.add(listener, snat))
+        } else {
+            let why = note!(
+                "`{}` has the same address and port, and Ballast allows only one virtual server there. Merge them, or use another port.",
+                label(winner.object)
+            );
+            if listener.sources.1 != winner.sources.1 && listener.is_enabled() {
+                cx.denied(object.id, why.clone());
+            }
+            Err(why)
+        };
+        result.unwrap_or_else(|why| leave_out(cx, object, why));
+    }
+    groups.finish(cx);
+    if objects.all.iter().any(|it| is_in("rule policy", it.name())) && cx.resources.has_http() {
+        cx.defaults.extend([
+            note!("Rules compare host names without their port and case, and a redirect to another scheme leaves out the port.").visible(),
+            note!("If a request repeats a header, a condition matches any of its values. BIG-IP tests the last one.").visible(),
+        ]);
     }
 }
 
-/// The address and port, and the `virtual-address` object if there is one.
-fn destination<'a>(
-    objects: &Objects<'a>,
-    object: &Directive,
-) -> Converted<(String, u16, Option<&'a Directive>)> {
-    let line = object.child("destination").ok_or_else(|| crate::note::undefined("destination"))?;
-    let (name, port) = split_destination(line.arg(0))?;
-    let named = objects.find("virtual-address", name, object).ok();
-    let address = without_route_domain(
-        named.and_then(|it| it.child("address")).map_or(file_name(name), |it| it.arg(0)),
-    )
-    .0;
-    let is_host = object
-        .child("mask")
-        .is_none_or(|it| it.arg(0) == "255.255.255.255" || it.arg(0).ends_with(":ffff"));
-    let forwards = ["ip-forward", "l2-forward", "internal", "dhcp-relay"]
-        .iter()
-        .any(|it| object.child(it).is_some());
-    if forwards || !is_host || is_in("any any6 0.0.0.0 ::", &address) {
-        return Err(note!(
-            "It handles traffic for whole networks, as a router or transparent proxy does. Ballast serves only its own addresses, so use Linux routing or a firewall."
-        ));
-    }
-    Ok((crate::address::listen_address(&address)?, port, named))
+fn leave_out(cx: &mut Context<'_>, object: &Directive, why: Note) {
+    cx.unconverted(object.id, why);
+    let part = note!("It belongs to a virtual server that is not converted.");
+    properties(object).for_each(|line| cx.mark_all(line, Outcome::Unconverted, Some(&part)));
 }
 
+/// Refuses the clients that BIG-IP gives to no virtual server, or to another one on the same port.
+fn admission(cx: &mut Context<'_>, listener: &Listener<'_>, beside: &[&Listener<'_>]) -> Admission {
+    let clients = |it: &Listener<'_>| {
+        it.sources.1.clone().map_or_else(Cond::from, |it| Cond::source(it, None))
+    };
+    let mut admission = Admission::default();
+    admission.add(cx, listener.sources.0, &clients(listener).not(), "drop");
+    for other in
+        beside.iter().filter(|it| !std::ptr::eq(**it, listener) && it.is_narrower(listener))
+    {
+        let overlaps =
+            |own: &(u16, u16)| other.ports.iter().any(|it| it.0 <= own.1 && own.0 <= it.1);
+        if other.ports == listener.ports
+            || listener.has_own_ports() && listener.ports.iter().any(overlaps) && other.rejects()
+        {
+            admission.add(cx, other.sources.0, &clients(other), "deny");
+        }
+    }
+    admission
+}
+
+/// Adds a virtual server, and returns its SNAT addresses.
 fn virtual_server<'a>(
     cx: &mut Context<'_>,
     objects: &Objects<'a>,
-    object: &'a Directive,
-    groups: &mut Groups<'a>,
-) -> Converted {
-    let (address, port, named) = destination(objects, object)?;
-    let transport = object.child("ip-protocol").map_or("tcp", |it| it.arg(0));
+    (listener, beside): (&Listener<'a>, &[&Listener<'a>]),
+    firewalls: &[Id],
+) -> Converted<Vec<String>> {
+    let Listener { object, transport, .. } = *listener;
     if !is_in("tcp udp any", transport) {
         return Err(no_equivalent(&format!("ip-protocol {transport}")));
     }
-    let mut settings =
-        Settings { server: json!({ "addresses": [address] }), ..Settings::default() };
+    let mut settings = Settings { server: listener.fields(beside), ..Settings::default() };
+    settings.restrictions.extend(firewalls.iter().map(|id| (*id, security_module())));
     for line in object.child("profiles").map_or(&[][..], Directive::children) {
         let result = settings.add(cx, objects, object, line);
         cx.settle(line.id, result);
     }
+    settings.finish_tls(cx);
     let is_tls = !settings.server["certificates"].is_null();
     let protocol = match (transport, settings.is_http, is_tls) {
         ("udp", ..) => "udp",
@@ -108,27 +136,25 @@ fn virtual_server<'a>(
         _ => "tcp",
     };
     let mut spec = settings.server.take();
-    merge(
-        &mut spec,
-        if port == 0 { json!({ "port_ranges": ["1-65535"] }) } else { json!({ "ports": [port] }) },
-    );
     spec["protocol"] = json!(protocol);
-    let mut usage = Usage { fields: settings.pool.take(), port: Some(port).filter(|it| *it > 0) };
-    let snat = forwarding(
-        cx,
-        objects,
-        object,
-        (&mut spec, &mut usage.fields),
-        settings.is_fast || port == 0,
-    );
-    let request = Request::new(is_tls, &spec);
+    spec["enabled"] = json!((!listener.is_enabled()).then_some(false));
+    let keeps_port = object.child("translate-port").is_some_and(|it| it.arg(0) == "disabled");
+    spec["translate_port"] = json!((keeps_port && !settings.is_http).then_some(false));
+    let mut usage = Usage {
+        fields: settings.pool.take(),
+        port: listener.ports.first().filter(|it| it.0 == it.1).map(|it| it.0),
+        keeps_port: keeps_port && settings.is_http,
+        is_udp: transport == "udp",
+    };
+    let snat = forwarding(cx, objects, object, (&mut spec, &mut usage.fields), settings.is_fast);
     let mut flow = Flow {
         objects,
         usage: &usage,
         rules: Rules::default(),
-        admission: Admission::default(),
-        request,
+        admission: admission(cx, listener, beside),
+        request: Request::new(is_tls, &spec),
         selections: Vec::new(),
+        disabled: Vec::new(),
     };
     for line in properties(object) {
         let result = setting(cx, &mut flow, (object, line), &mut spec, &mut settings.restrictions);
@@ -138,28 +164,46 @@ fn virtual_server<'a>(
     }
     timeouts(&settings, &mut spec);
     run(cx, &mut flow, object, &settings, &mut spec)?;
-    let group = named
-        .and_then(|it| it.child("traffic-group"))
-        .map_or("traffic-group-1", |it| file_name(it.arg(0)));
-    let list = &mut groups.entry(group).or_insert((object.id, Vec::new())).1;
-    cx.spend(list.len());
-    list.extend(
-        [address].into_iter().chain(snat).filter(|it| !list.contains(it)).collect::<Vec<_>>(),
-    );
-    named.inspect(|it| cx.mark_all(it, Outcome::Converted, None));
+    listener.named.inspect(|it| cx.mark_all(it, Outcome::Converted, None));
     finish(cx, flow, object, spec);
-    Ok(())
+    Ok(snat)
+}
+
+/// Turns connection rules into the regions of a kernel mode. Only the last rule can be without a list.
+fn filter_packets(cx: &mut Context<'_>, object: &Directive, spec: &mut Value) {
+    let Value::Array(rules) = spec["connection_rules"].take() else { return };
+    for rule in &rules {
+        let (key, suffix) = if rule["action"] == "allow" {
+            ("allow_regions", "allowed")
+        } else {
+            ("deny_regions", "denied")
+        };
+        let region = match (rule.get("regions"), rule.get("sources")) {
+            (Some(regions), _) => regions[0].clone(),
+            (_, None) if rules.iter().any(|it| it["action"] == "allow") => continue,
+            (_, sources) => {
+                let cidrs = sources.cloned().unwrap_or_else(|| json!(["0.0.0.0/0", "::/0"]));
+                let name = format!("{}-{suffix}", label(object));
+                json!(cx.add_described("regions", &name, object.id, "", json!({ "cidrs": cidrs })))
+            }
+        };
+        push(&mut spec["packets"][key], region);
+    }
 }
 
 fn finish(cx: &mut Context<'_>, flow: Flow<'_, '_>, object: &Directive, mut spec: Value) {
     let Flow { rules, admission, .. } = flow;
     admission.write(cx, object.id, label(object), &mut spec);
-    if !spec["mode"].is_null() && !spec["connection_rules"].is_null() && spec["ports"].is_array() {
+    if !spec["mode"].is_null() && (spec["port_ranges"].is_array() || spec["mode"] == "dr") {
+        filter_packets(cx, object, &mut spec);
+    } else if !spec["mode"].is_null() && !spec["connection_rules"].is_null() {
         // Only the proxy mode has connection rules.
         (spec["mode"], spec["packets"]) = (Value::Null, Value::Null);
         cx.differs(object.id, note!("Members see the node's address, not the client's. Use X-Forwarded-For or the PROXY protocol."));
     }
-    spec["policies"] = json!(rules.finish(cx, label(object), object.id).map(|it| [it]));
+    if spec["http"].is_object() {
+        spec["policies"] = json!(rules.finish(cx, label(object), object.id).map(|it| [it]));
+    }
     cx.converted(object.id);
     let description = description(cx, object);
     cx.add_described("virtual_servers", label(object), object.id, &description, spec);
@@ -224,7 +268,7 @@ fn forwarding(
     let is_direct = object.child("translate-address").is_some_and(|it| it.arg(0) == "disabled");
     let is_plain =
         is_in("tcp udp", spec["protocol"].as_str().unwrap_or_default()) && pool["tls"].is_null();
-    if is_plain && (is_direct || is_fast && kind != "automap" || spec["ports"].is_null()) {
+    if is_plain && (is_direct || is_fast && kind != "automap" || spec["port_ranges"].is_array()) {
         spec["mode"] = json!(if is_direct { "dr" } else { "nat" });
         spec["packets"] = json!(
             (!addresses.is_empty() && !is_direct).then(|| json!({ "source_addresses": addresses }))
@@ -246,7 +290,7 @@ fn setting<'a>(
     flow: &mut Flow<'_, 'a>,
     (object, line): (&'a Directive, &'a Directive),
     spec: &mut Value,
-    restrictions: &mut Vec<Id>,
+    restrictions: &mut Vec<(Id, Note)>,
 ) -> Converted {
     let value = line.arg(0);
     match line.name() {
@@ -254,7 +298,10 @@ fn setting<'a>(
         "pool" => {
             let pool = flow.objects.find("pool", value, object)?;
             spec["pool"] = json!(pools::add(cx, flow.objects, pool, flow.usage));
-            if spec["ports"].is_null() && pools::has_any_port(pool) {
+            if (spec["port_ranges"].is_array() || spec["ports"][1].is_u64())
+                && !is_in("http https", spec["protocol"].as_str().unwrap_or_default())
+                && pools::has_any_port(pool)
+            {
                 spec["translate_port"] = json!(false);
             }
         }
@@ -264,27 +311,23 @@ fn setting<'a>(
                 spec["persistence"] = json!(cx.settle(profile.id, persistence));
             }
         }
-        "source" if is_in("0.0.0.0*/0 ::*/0", value) => {}
-        "source" => {
-            let allowed = Networks::parse([without_route_domain(value).0])
-                .map_or_else(Cond::from, |it| Cond::source(it, None));
-            flow.admission.add(cx, line.id, &allowed.not(), "drop");
-        }
         "destination" if value.contains('%') => cx.differs(
             line.id,
             note!("Route domains are left out. Make sure that the node routes to this address."),
         ),
-        "disabled" => spec["enabled"] = json!(false),
-        "reject" => flow.admission.add(cx, line.id, &Cond::TRUE, "deny"),
         "connection-limit" => {
             spec["connection_limit"] = json!(value.parse::<u32>().ok().filter(|it| *it > 0));
         }
-        "translate-port"
-            if value == "disabled"
-                && spec["http"].is_null()
-                && !is_in("http https", spec["protocol"].as_str().unwrap_or_default()) =>
+        "rate-limit"
+            if object.child("rate-limit-mode").is_some_and(|it| it.arg(0).contains("source")) =>
         {
-            spec["translate_port"] = json!(false);
+            spec["source_limits"] = json!(
+                value
+                    .parse::<u32>()
+                    .ok()
+                    .filter(|it| *it > 0)
+                    .map(|it| json!({ "connection_rate_per_s": it }))
+            );
         }
         "vlans" => {
             let why = note!(
@@ -296,24 +339,12 @@ fn setting<'a>(
             line.id,
             note!("Only TCP is forwarded. Add another virtual server for UDP.").visible(),
         ),
-        name if is_in(
-            "fw-enforced-policy per-flow-request-access-policy ip-intelligence-policy waf-policy",
-            name,
-        ) =>
-        {
-            restrictions.push(line.id);
+        name if is_in(RESTRICTIONS, name) => {
+            cx.mark_all(line, Outcome::Converted, None);
+            restrictions.push((line.id, security_module()));
         }
-        name if is_in(
-            "destination mask ip-protocol description enabled profiles rules policies translate-* vlans-* source-address-translation snat* serverssl-use-sni",
-            name,
-        ) => {}
-        name if is_in(
-            "auto-lasthop cmp-enabled gtm-score syn-cookie-status source-port mirror address-status security-log-profiles nat64 service-down-* rate-limit-*",
-            name,
-        ) =>
-        {
-            cx.mark_all(line, Outcome::NotNeeded, Some(&tuning()));
-        }
+        name if is_in(READ_ELSEWHERE, name) => {}
+        name if is_in(TUNING, name) => cx.mark_all(line, Outcome::NotNeeded, Some(&tuning())),
         _ if is_in("0 disabled", value) => {}
         name => return Err(no_equivalent(name)),
     }
@@ -328,8 +359,7 @@ fn run<'a>(
     settings: &Settings,
     spec: &mut Value,
 ) -> Converted {
-    let mut denials: Vec<_> =
-        settings.restrictions.iter().map(|id| (*id, security_module())).collect();
+    let mut denials = settings.restrictions.clone();
     let mut find = |cx: &mut Context<'_>, key, kind| -> Vec<&'a Directive> {
         let lines = object
             .child(key)
@@ -347,9 +377,15 @@ fn run<'a>(
         });
         found.collect()
     };
-    let (rules, policies) = (find(cx, "rules", "rule"), find(cx, "policies", "policy"));
+    let (mut rules, policies) = (find(cx, "rules", "rule"), find(cx, "policies", "policy"));
+    rules.retain(|rule| {
+        let persistence = settings.is_http.then(|| session_cookie(cx, rule)).flatten();
+        persistence.map(|it| spec["persistence"] = it).is_none()
+    });
     flow.events(cx, &rules, "RULE_INIT");
+    flow.assume_other_clients(cx, &rules);
     flow.events(cx, &rules, "CLIENT_ACCEPTED");
+    flow.assume_other_events(cx, &rules);
     for (id, why) in denials {
         match settings.is_http {
             true => flow.rules.deny(cx, &Step::new(id, "security", &Cond::TRUE), why),
@@ -364,6 +400,9 @@ fn run<'a>(
                 true => spec["pool"] = json!(pool),
                 false => cx.unconverted(step.id, note!("TCP connections can be routed only by TLS server name, ALPN or their first bytes, and only without TLS termination. Use separate ports.")),
             }
+        }
+        for (id, _) in &settings.refused {
+            cx.differs(*id, note!("Clients that send no server name are accepted.").visible());
         }
         policies.iter().for_each(|it| {
             cx.mark_all(it, Outcome::Unconverted, Some(&note!("Policies need an HTTP profile.")));
@@ -391,6 +430,13 @@ fn http_rules<'a>(
     (rules, policies): (&[&'a Directive], &[&'a Directive]),
 ) {
     let step = |id, name| Step::new(id, name, &Cond::TRUE);
+    for (id, cond) in &settings.refused {
+        flow.rules.restrict(cx, &step(*id, "profile").and(cond), json!({ "action": "close" }));
+    }
+    for (id, cond) in &settings.uncached {
+        cond.unknown().inspect(|why| cx.unconverted(*id, (*why).clone()));
+        flow.disable(cx, &step(*id, "cache").and(cond), "cache");
+    }
     for line in object
         .child("rules")
         .map_or(&[][..], Directive::children)
@@ -414,13 +460,15 @@ fn http_rules<'a>(
     policies.iter().for_each(|policy| flow.policy(cx, policy));
     flow.events(cx, rules, "HTTP_REQUEST");
     flow.events(cx, rules, "HTTP_RESPONSE HTTP_RESPONSE_RELEASE");
-    let result = flow.rules.rewrite(cx, &step(object.id, "rewrite"), &flow.request);
+    let result = flow.rewrite(cx, &step(object.id, "rewrite"));
     cx.settle(object.id, result);
     // The last selection counts. Those that exclude each other keep their order.
     let mut selections = std::mem::take(&mut flow.selections);
-    let is_exclusive = selections.len() < 64
+    let is_exclusive = selections.len() < 256
         && selections.iter().enumerate().all(|(i, it)| {
-            selections[..i].iter().all(|other| it.0.when.and(&other.0.when) == Cond::FALSE)
+            selections[..i]
+                .iter()
+                .all(|other| cx.spend(10) && is_disjoint(&it.0.when, &other.0.when))
         });
     if !is_exclusive {
         selections.reverse();

@@ -2,14 +2,18 @@
 
 mod access;
 mod cache;
+mod client;
 mod content;
+mod fallback;
 mod files;
 mod headers;
+mod index;
 mod keywords;
 mod lexer;
 mod listen;
 mod location;
 mod parse;
+mod pcre;
 mod script;
 mod settings;
 mod ssl;

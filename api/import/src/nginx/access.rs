@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::keywords::RESTRICTIONS;
 use super::location::Pass;
-use super::{Scope, content, script};
+use super::{Scope, client, content, script};
 use crate::context::Context;
 use crate::directive::{Directive, is_in};
 use crate::files::{file_name, stem};
@@ -12,6 +12,14 @@ use crate::networks::Networks;
 use crate::note::{Converted, Note, bad_value, undefined};
 use crate::policy::{Cond, Expr, Field, Rules, Step, Url};
 use crate::units::number;
+
+const METHODS: [&str; 2] = ["auth_basic", "auth_request"];
+/// Words in the names of included files that have other purposes than access control.
+const HARMLESS_FILES: &str = "acme brotli cache* certbot cors *cgi* compression default error* expires gzip head header* hsts \
+    http letsencrypt log logging logs mime params php proxy quic resolver ssl tls uwsgi websocket*";
+/// The headers of a subrequest that Ballast sets itself, or that the service does not decide by.
+const SUBREQUEST_HEADERS: &str = "host content-length content-type connection upgrade x-original-* x-forwarded-* \
+    x-real-ip x-scheme x-auth-request-* x-request-id proxy early-data accept-encoding";
 
 /// Whether a block may refuse requests.
 pub(super) fn restricts(block: &Directive) -> bool {
@@ -28,8 +36,16 @@ pub(super) fn unconvertible<'a>(
     scope: &Scope<'a>,
 ) -> Vec<(&'a Directive, Note)> {
     let mut found = Vec::new();
-    for line in scope.everywhere("include") {
-        found.extend(crate::note::suggests_restriction(line.arg(0)).map(|why| (line, why)));
+    for (depth, level) in scope.0.iter().enumerate() {
+        for line in level.by_name.get("include").into_iter().flatten() {
+            let why = crate::note::suggests_restriction(line.arg(0));
+            let why = why.or_else(|| {
+                (depth > 0 && !is_harmless(line.arg(0))).then(|| {
+                    note!("`{}` is missing, and it may contain access rules.", line.arg(0))
+                })
+            });
+            found.extend(why.map(|why| (*line, why)));
+        }
     }
     let names =
         scope.0.iter().flat_map(|level| level.by_name.keys()).filter(|it| is_in(RESTRICTIONS, it));
@@ -41,6 +57,73 @@ pub(super) fn unconvertible<'a>(
         found.extend(scope.enabled(cx, name).map(|line| (line, why)));
     }
     found
+}
+
+fn is_harmless(path: &str) -> bool {
+    let is_pattern = crate::files::is_pattern(path);
+    let name =
+        file_name(if is_pattern { crate::files::parent(path) } else { path }).to_ascii_lowercase();
+    name.split(|c: char| !c.is_ascii_alphabetic()).any(|it| is_in(HARMLESS_FILES, it))
+}
+
+/// Whether the access phase of `earlier` has every check that `pass` has.
+pub(super) fn is_covered(pass: &Pass<'_, '_>, earlier: &Pass<'_, '_>) -> bool {
+    let groups: [&[&str]; 7] = [
+        &["allow", "deny"],
+        &["auth_basic"],
+        &["auth_basic_user_file"],
+        &["auth_request"],
+        &["limit_req"],
+        &["limit_except"],
+        &["satisfy"],
+    ];
+    let ids = |it: &Pass<'_, '_>, names: &[&str]| {
+        it.scope.list(names).iter().map(|it| it.id).collect::<Vec<_>>()
+    };
+    let is_limited =
+        earlier.scope.peek("limit_except").is_some() || earlier.scope.peek("satisfy").is_some();
+    let is_same = |names: &&[&str]| {
+        ids(pass, names) == ids(earlier, names)
+            || !is_limited && pass.scope.list(names).iter().all(|it| it.arg(0) == "off")
+    };
+    let is_unknown = |it: &&Directive| {
+        is_in(RESTRICTIONS, it.name()) || it.name() == "include" && !is_harmless(it.arg(0))
+    };
+    let is_known = |it: &&Directive| {
+        !is_unknown(it) || earlier.scope.everywhere(it.name()).any(|own| own.id == it.id)
+    };
+    pass.location.map(|it| it.id) == earlier.location.map(|it| it.id)
+        || groups.iter().all(is_same)
+            && pass.scope.0.iter().skip(2).flat_map(|it| &it.lines).all(is_known)
+}
+
+pub(super) fn asks_for_password(pass: &Pass<'_, '_>) -> bool {
+    credentials(pass, "auth_basic").is_some()
+}
+
+/// What an authentication method checks against.
+fn credentials<'a>(pass: &Pass<'_, 'a>, method: &str) -> Option<&'a str> {
+    let line = pass.scope.peek(method).filter(|it| it.arg(0) != "off")?;
+    let users = pass.scope.peek("auth_basic_user_file").filter(|_| method == "auth_basic");
+    Some(users.unwrap_or(line).arg(0))
+}
+
+/// Records the checks that requests have passed, before they go on to another location.
+pub(super) fn remember(pass: &mut Pass<'_, '_>) {
+    for name in METHODS.into_iter().chain(["limit_req"]) {
+        if let Some(value) = credentials(pass, name) {
+            pass.request.set_variable(&Cond::TRUE, &format!("#passed-{name}"), value.into());
+        }
+    }
+}
+
+pub(super) fn copy_memory(from: &Pass<'_, '_>, to: &mut Pass<'_, '_>) {
+    let passed = from.request.variables.iter().filter(|it| it.0.starts_with("#passed-"));
+    to.request.variables.extend(passed.map(|(name, value)| (name.clone(), value.clone())));
+}
+
+fn passed<'r>(pass: &'r Pass<'_, '_>, name: &str) -> Option<&'r str> {
+    pass.request.variables.get(&format!("#passed-{name}"))?.constant()
 }
 
 /// The clients that `allow` and `deny` refuse, and those that they explicitly admit.
@@ -81,33 +164,28 @@ pub(super) fn address_lists(cx: &mut Context<'_>, lines: &[&Directive]) -> (Cond
 /// Adds the rules of the preaccess and access phases. Returns whether any request can pass them.
 pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> bool {
     rate_limits(cx, rules, pass);
-    let mut usual = pass.clone();
-    if let Some(block) = pass.location.and_then(|it| it.child("limit_except")) {
-        cx.converted(block.id);
-        let method = Expr::from(Field::Method);
-        let excepted = Cond::any(
-            block
-                .args()
-                .iter()
-                .map(String::as_str)
-                .chain(block.has("GET").then_some("HEAD"))
-                .map(|it| method.equals(it)),
-        );
-        let mut limited = pass.only(&excepted.not());
-        limited.scope = limited.scope.enter(cx, block);
-        check(cx, rules, &limited);
-        usual = pass.only(&excepted);
-    }
-    check(cx, rules, &usual) || usual.step.when != pass.step.when
+    let Some(block) = pass.location.and_then(|it| it.child("limit_except")) else {
+        return check(cx, rules, pass);
+    };
+    cx.converted(block.id);
+    let mut limited = pass.only(&limited_methods(block));
+    limited.scope = limited.scope.enter(cx, block);
+    let passes = [limited, pass.only(&limited_methods(block).not())];
+    passes.map(|it| it.step.when != Cond::FALSE && check(cx, rules, &it)).contains(&true)
+}
+
+/// The requests that a `limit_except` block applies to.
+pub(super) fn limited_methods(block: &Directive) -> Cond {
+    let method = Expr::from(Field::Method);
+    let names = block.args().iter().map(String::as_str).chain(block.has("GET").then_some("HEAD"));
+    Cond::any(names.map(|it| method.equals(it))).not()
 }
 
 fn check(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> bool {
     let lines = pass.scope.list(&["allow", "deny"]);
     let (denied, allowed) = address_lists(cx, &lines);
-    let methods: Vec<_> = ["auth_basic", "auth_request"]
-        .into_iter()
-        .filter_map(|it| pass.scope.enabled(cx, it))
-        .collect();
+    let denied = client::test(&pass.request, &denied);
+    let methods: Vec<_> = METHODS.into_iter().filter_map(|it| pass.scope.enabled(cx, it)).collect();
     let is_any =
         pass.scope.take(cx, "satisfy").is_some_and(|it| it.arg(0) == "any") && !methods.is_empty();
     if let Some(last) = lines.last().filter(|_| !is_any) {
@@ -117,15 +195,34 @@ fn check(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> bool {
             return false;
         }
     }
-    let needs_credentials = if is_any { Cond::source(allowed, None).not() } else { Cond::TRUE };
+    let needs_credentials = if is_any {
+        client::test(&pass.request, &Cond::source(allowed, None)).not()
+    } else {
+        Cond::TRUE
+    };
     for line in &methods {
-        let step = pass.step.part(line.id, "auth", &needs_credentials);
-        let filters = if line.name() == "auth_basic" {
+        let is_on = pass.expand(cx, line.arg(0)).equals("off").not();
+        let is_on = if line.name() == "auth_basic" { is_on } else { Cond::TRUE };
+        let step = pass.step.part(line.id, "auth", &needs_credentials.and(&is_on));
+        let filters = if passed(pass, line.name())
+            .is_some_and(|it| Some(it) != credentials(pass, line.name()))
+        {
+            Err(note!(
+                "These requests pass two locations with different `{}`. Ballast can check only one.",
+                line.name()
+            ))
+        } else if line.name() == "auth_basic" {
             basic_auth(cx, pass, line)
         } else {
-            forward_auth(cx, pass, line)
+            forward_auth(
+                cx,
+                rules,
+                &Pass { step: step.clone(), lookup: None, ..pass.clone() },
+                line,
+            )
         };
         match filters {
+            Ok(Value::Null) => {}
             Ok(filters) => rules.restrict(cx, &step, json!({ "filters": filters })),
             Err(why) => rules.deny(cx, &step, why),
         }
@@ -149,6 +246,11 @@ fn basic_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Co
         .take(cx, "auth_basic_user_file")
         .ok_or_else(|| undefined("auth_basic_user_file"))?;
     let (path, realm) = (pass.expand(cx, users.arg(0)), pass.expand(cx, line.arg(0)));
+    let realms = realm.cases(64).into_iter().flatten().map(|it| it.1);
+    let realm = realms
+        .rev()
+        .find(|it| it.constant().is_some_and(|it| it != "off"))
+        .unwrap_or("Restricted".into());
     let (path, realm) = (
         path.constant().ok_or_else(|| bad_value(users.arg(0)))?,
         realm.constant().ok_or_else(|| bad_value(line.arg(0)))?,
@@ -166,8 +268,35 @@ fn basic_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Co
     )
 }
 
-fn forward_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Converted<Value> {
-    let service = pass.redirected(cx, line.arg(0)).ok_or_else(|| undefined(line.arg(0)))?;
+/// Null if the subrequest's location decides by itself.
+fn forward_auth(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    line: &Directive,
+) -> Converted<Value> {
+    let mut service = Pass { redirect_count: 0, ..pass.clone() }
+        .redirected(cx, line.arg(0))
+        .ok_or_else(|| undefined(line.arg(0)))?;
+    for (cond, status) in script::refusals(cx, &mut service) {
+        script::respond(cx, rules, &pass.only(&cond), json!({ "status": status }), true);
+    }
+    if service.scope.own("return").next().is_some() {
+        service.scope.take(cx, "internal");
+        return Ok(Value::Null);
+    }
+    let is_needed = |it: &&Directive| {
+        let name = it.arg(0).to_ascii_lowercase();
+        !is_in(SUBREQUEST_HEADERS, &name)
+            && !it.arg(1).is_empty()
+            && !it.arg(1).eq_ignore_ascii_case(&format!("$http_{}", name.replace('-', "_")))
+    };
+    if let Some(header) = service.scope.list(&["proxy_set_header"]).into_iter().find(is_needed) {
+        return Err(note!(
+            "The service would get the client's `{}` header, because forward authentication cannot set one. Put its value in the query of the filter's `path`.",
+            header.arg(0)
+        ));
+    }
     let (pool, target) = content::subrequest(cx, &service)?;
     let mut filter = json!({ "pool": pool, "path": target });
     let host = service
@@ -195,6 +324,12 @@ fn forward_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> 
     }
     if let Some(page) = pass.scope.list(&["error_page"]).into_iter().find(|it| it.has("401")) {
         let url = sign_in_url(cx, pass, page);
+        let why = note!(
+            "Browsers get a 302 redirect, in which the original URL is absolute and percent-encoded. Other clients get 401."
+        );
+        if url.is_ok() {
+            cx.differs(page.id, why.visible().affects("status:401"));
+        }
         filter["sign_in_url"] =
             json!(cx.settle(page.id, url.map_err(|why| why.affects("status:401"))));
     }
@@ -236,11 +371,20 @@ fn sign_in_url(cx: &mut Context<'_>, pass: &Pass<'_, '_>, page: &Directive) -> C
     } else {
         value
     };
-    Ok(value.constant().ok_or_else(|| bad_value(target))?.replace('\0', "${url}"))
+    let why = || {
+        note!(
+            "The sign-in URL must be fixed. Set the filter's `sign_in_url`, or use an endpoint that redirects by itself (docs/authentication.md)."
+        )
+    };
+    Ok(value.constant().ok_or_else(why)?.replace('\0', "${url}"))
 }
 
 fn rate_limits(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) {
     if pass.scope.enabled(cx, "limit_req_dry_run").is_some() {
+        return;
+    }
+    if passed(pass, "limit_req").is_some() {
+        // nginx limits a request only once.
         return;
     }
     for line in pass.scope.list(&["limit_req"]) {
@@ -321,7 +465,7 @@ pub(super) fn connection_limits(cx: &mut Context<'_>, pass: &Pass<'_, '_>, spec:
             .map(|it| single_value(&pass.expand(cx, it.arg(0))));
         let limit = key.and_then(|key| Ok((key, number::<u64>(line.arg(1))?)));
         let Some((key, limit)) = cx.settle(line.id, limit) else { continue };
-        let slot = match key.is(&Field::Client) {
+        let slot = match client::is_address(&key) {
             true => &mut spec["source_limits"]["connection_max_count"],
             false if key.constant().is_some() => &mut spec["connection_limit"],
             false => {

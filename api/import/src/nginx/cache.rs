@@ -3,10 +3,11 @@
 use serde_json::{Value, json};
 
 use super::location::Pass;
-use super::variables::{is_true, references};
+use super::variables::is_true;
 use crate::address::push;
 use crate::context::Context;
-use crate::policy::{Cond, Rules};
+
+use crate::policy::{Cond, Expr, Field, Part, Rules};
 use crate::units::duration_ms;
 
 /// How long an expired response is used where nginx sets no limit, in seconds.
@@ -59,8 +60,13 @@ pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
     if let Some(line) = scope.peek(&name("ignore_headers")) {
         cx.unconverted(line.id, note!("The cache always obeys Cache-Control and Set-Cookie. Change these headers in the application."));
     }
-    if let Some(line) = scope.take(cx, &name("cache_key")) {
-        key(line.arg(0), &mut filter);
+    if let Some(line) = scope.take(cx, &name("cache_key"))
+        && key(&pass.expand(cx, line.arg(0)), &mut filter).is_none()
+    {
+        let why = note!(
+            "A cache key can contain only the URL, headers and cookies. Responses are not cached, so that no client gets those of another."
+        );
+        return cx.unconverted(line.id, why.visible().affects("cache"));
     }
     let status_header =
         scope.list(&["add_header"]).into_iter().find(|it| it.arg(1) == "$upstream_cache_status");
@@ -69,6 +75,17 @@ pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
         let why = note!("The header is sent with every status, as with `always`.").visible();
         cx.differs(line.id, why.affects(format!("response-header:{}", line.arg(0))));
     }
+    let is_cached = bypass(cx, pass, module).not();
+    rules.push(
+        cx,
+        &pass.step.part(line.id, "cache", &is_cached),
+        json!({ "filters": { "cache": filter } }),
+    );
+}
+
+/// The requests that are not cached.
+fn bypass(cx: &mut Context<'_>, pass: &Pass<'_, '_>, module: &str) -> Cond {
+    let (scope, name) = (&pass.scope, |suffix: &str| format!("{module}_{suffix}"));
     let mut bypass = Vec::new();
     for line in [scope.list(&[&name("cache_bypass")]), scope.list(&[&name("no_cache")])].concat() {
         let cond = Cond::any(
@@ -78,22 +95,53 @@ pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
         // Not caching is the safe choice.
         bypass.push(cond.assuming(true));
     }
-    rules.push(
-        cx,
-        &pass.step.part(line.id, "cache", &Cond::any(bypass).not()),
-        json!({ "filters": { "cache": filter } }),
-    );
+    Cond::any(bypass)
 }
 
-/// Adds the cookies and headers of a key. Ballast's key always contains the whole URL.
-fn key(text: &str, filter: &mut Value) {
-    for name in references(text).into_iter().filter_map(|it| it.1) {
-        match name.split_once('_') {
-            Some(("cookie", cookie)) => push(&mut filter["key"]["cookies"], json!(cookie)),
-            Some(("http", header)) if header != "host" => {
-                push(&mut filter["key"]["headers"], json!(header.replace('_', "-")));
+/// Adds the cookies and headers that a value depends on; `None` if it depends on more. The key always has the URL.
+fn key(value: &Expr, filter: &mut Value) -> Option<()> {
+    for part in value.parts() {
+        let (list, name) = match part {
+            Part::Field(Field::Cookie(name)) => ("cookies", name),
+            Part::Field(Field::Header(name)) if name != "host" => ("headers", name),
+            Part::Literal(_)
+            | Part::Field(
+                Field::Header(_)
+                | Field::Host
+                | Field::Method
+                | Field::Parameter(_)
+                | Field::Path
+                | Field::Port
+                | Field::Query
+                | Field::QuerySuffix,
+            ) => continue,
+            Part::Capture { of, .. } => {
+                key(of, filter)?;
+                continue;
             }
-            _ => {}
+            Part::Choice { arms, otherwise, .. } => {
+                arms.iter().try_for_each(|(when, then)| {
+                    key_of_condition(when, filter).and(key(then, filter))
+                })?;
+                key(otherwise, filter)?;
+                continue;
+            }
+            _ => return None,
+        };
+        if filter["key"][list].as_array().is_none_or(|it| !it.contains(&json!(name))) {
+            push(&mut filter["key"][list], json!(name));
         }
+    }
+    Some(())
+}
+
+fn key_of_condition(cond: &Cond, filter: &mut Value) -> Option<()> {
+    match cond {
+        Cond::All(list) | Cond::Any(list) => {
+            list.iter().try_for_each(|it| key_of_condition(it, filter))
+        }
+        Cond::Not(inner) => key_of_condition(inner, filter),
+        Cond::Match { subject, .. } => key(subject, filter),
+        _ => None,
     }
 }

@@ -4,15 +4,17 @@ use serde_json::{Value, json};
 
 use super::location::{Pass, Selector, selector};
 use super::upstream::{self, Target};
-use super::{access, cache, files, headers, keywords, script};
+use super::{access, cache, fallback, files, headers, keywords, script};
 use crate::address::{merge, push};
 use crate::context::Context;
 use crate::directive::{Directive, is_in};
 use crate::note::{Converted, bad_value, no_equivalent, status_page};
-use crate::policy::{Cond, Expr, Rules, Url};
+use crate::policy::{Cond, Expr, Pattern, Rules, Url};
 
 /// The variable that is set once `rewrite … break` has changed the path. `proxy_pass` then ignores its own path.
 pub(super) const IS_REWRITTEN: &str = "#rewritten";
+/// The variable that is set once `rewrite ^ $request_uri` has made the query a part of `$uri`.
+pub(super) const HAS_QUERY: &str = "#query";
 const HANDLERS: [&str; 4] = ["proxy_pass", "fastcgi_pass", "uwsgi_pass", "grpc_pass"];
 
 /// The directive that passes requests on. Nested locations do not inherit it, but `if` blocks do.
@@ -27,7 +29,13 @@ pub(super) fn handler<'a>(pass: &Pass<'_, 'a>) -> Option<&'a Directive> {
 }
 
 pub(super) fn serve(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) {
-    if pass.step.when == Cond::FALSE || !cx.spend(500) || !access::apply(cx, rules, pass) {
+    if pass.step.when == Cond::FALSE || !cx.spend(500) {
+        return;
+    }
+    if let Some(lookup) = &pass.lookup {
+        return lookup.finish(cx, rules, pass);
+    }
+    if !access::apply(cx, rules, pass) {
         return;
     }
     let lines = pass.location.map_or(&[][..], Directive::children);
@@ -47,8 +55,22 @@ pub(super) fn serve(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
     } else if let Some(line) = handler(pass) {
         if let Some(line) = pass.scope.own("try_files").next() {
             cx.differs(line.id, note!("Ballast does not look for the file before it passes the request on. The member must respond with 404 itself.").affects("files"));
+            if line.arg(0) == "$uri" && handler(pass).is_some_and(|it| it.name() == "fastcgi_pass")
+            {
+                // No such file exists, but Ballast would run the script at the start of the path.
+                let mut nested =
+                    pass.only(&pass.request.path.matches(Pattern::Contains(".php/".to_owned())));
+                nested.step.name.push_str("-missing");
+                if line.words.last().is_some_and(|it| it.starts_with('='))
+                    || pass
+                        .location
+                        .is_some_and(|it| it.words.last().is_some_and(|it| it.ends_with("php$")))
+                {
+                    script::respond(cx, rules, &nested, json!({ "status": 404 }), false);
+                }
+            }
         }
-        forward(cx, rules, pass, line, &json!({}), None);
+        forward(cx, rules, pass, line, &json!({}));
     } else if let Some(line) = lines.iter().find(|it| it.name().ends_with("_cache_purge")) {
         cx.unconverted(
             line.id,
@@ -59,26 +81,23 @@ pub(super) fn serve(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
         );
         script::respond(cx, rules, pass, json!({ "status": 404 }), false);
     } else {
-        files::serve(cx, rules, pass);
+        fallback::serve(cx, rules, pass);
     }
 }
 
-/// Adds the rules that pass requests to an upstream. They get the fields in `body`. A FastCGI upstream runs
-/// `front_controller` for paths that are not scripts.
+/// Adds the rules that pass requests to an upstream. They get the fields in `body`.
 pub(super) fn forward(
     cx: &mut Context<'_>,
     rules: &mut Rules,
     pass: &Pass<'_, '_>,
     line: &Directive,
     body: &Value,
-    front_controller: Option<&str>,
 ) {
     let target = pass.expand(cx, line.arg(0));
     for (cond, target) in target.cases(1_000).unwrap_or_else(|| vec![(Cond::TRUE, target.clone())])
     {
         let mut pass = pass.only(&cond.assuming(false));
-        let result =
-            to_upstream(cx, rules, &mut pass, (line, &target), body.clone(), front_controller);
+        let result = to_upstream(cx, rules, &mut pass, (line, &target), body.clone());
         if cx.settle(line.id, result.map_err(|why| why.affects("status:502"))).is_none() {
             script::respond(cx, rules, &pass, json!({ "status": 502 }), false);
             for other in pass
@@ -106,23 +125,25 @@ fn to_upstream(
     pass: &mut Pass<'_, '_>,
     (line, target): (&Directive, &Expr),
     mut body: Value,
-    front_controller: Option<&str>,
 ) -> Converted {
     let module = line.name().trim_end_matches("_pass");
     let (target, uri) = Target::read(module, target)?;
     let mut protocol = json!({});
     if module == "fastcgi" || module == "uwsgi" {
-        protocol[module] = parameters(cx, pass, module, front_controller);
+        protocol[module] = parameters(cx, pass, module);
+        if let Some(lookup) = &pass.lookup {
+            pass.request.path = lookup.path.clone();
+        }
     } else {
         pass.request.set_variable(&Cond::TRUE, "proxy_host", target.authority.as_str().into());
         pass.request.set_header(&Cond::TRUE, "host", target.authority.as_str().into());
     }
     let (pool, persistence) =
         upstream::pool(cx, pass.config, &pass.scope, (line, &target), protocol)?;
-    let mapping = url_mapping(cx, pass, &target, &uri);
+    let mapping = url_mapping(cx, rules, pass, &target, &uri);
     replace_path(pass, line, &uri);
     headers::request(cx, rules, pass, module, &mut body);
-    headers::response(cx, rules, pass, module);
+    headers::response(cx, rules, pass, pass.lookup.as_ref().map(|it| &it.origin), module);
     cache::apply(cx, rules, pass, module);
     rules.rewrite(cx, &pass.step, &pass.request)?;
     let mut timeout = |name| pass.scope.timeout_ms(cx, &format!("{module}_{name}_timeout"));
@@ -158,15 +179,12 @@ fn to_upstream(
 /// The pool and the target of a subrequest to this location.
 pub(super) fn subrequest(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Converted<(String, String)> {
     let mut pass = pass.clone();
-    for line in pass.location.into_iter().flat_map(Directive::children) {
+    for line in
+        pass.location.into_iter().flat_map(Directive::children).filter(|it| it.name() != "if")
+    {
         cx.converted(line.id);
         if line.name() == "set" {
-            let value = pass.expand(cx, line.arg(1));
-            pass.request.set_variable(
-                &Cond::TRUE,
-                &line.arg(0).trim_start_matches('$').to_ascii_lowercase(),
-                value,
-            );
+            script::assign(cx, &mut pass, line, &Cond::TRUE).ok();
         }
     }
     let line = handler(&pass)
@@ -191,18 +209,26 @@ pub(super) fn own_path<'a>(pass: &Pass<'_, 'a>) -> Option<&'a str> {
     }
 }
 
+pub(super) fn is_exact(pass: &Pass<'_, '_>) -> bool {
+    pass.location.is_some_and(|it| it.arg(0).starts_with('='))
+}
+
 /// The path in `proxy_pass` replaces the location's own, or the whole target if the directive has variables.
 fn replace_path(pass: &mut Pass<'_, '_>, line: &Directive, uri: &Expr) {
     let (url, request) = (Url::split(uri), &pass.request);
     if uri.parts().is_empty() {
     } else if line.arg(0).contains('$') {
-        (pass.request.path, pass.request.query) = (url.path, url.query.unwrap_or_default());
+        let is_in_path = request.variables.contains_key(HAS_QUERY) && line.arg(0).ends_with("$uri");
+        let query = url.query.or(is_in_path.then(|| request.query.clone()));
+        (pass.request.path, pass.request.query) = (url.path, query.unwrap_or_default());
     } else if let Some(own) = own_path(pass).filter(|it| {
         !request.variables.contains_key(IS_REWRITTEN) && url.path.constant() != Some(it)
     }) {
-        let is_exact = pass.location.is_some_and(|it| it.arg(0).starts_with('='));
-        pass.request.path =
-            if is_exact { url.path } else { Expr::concat([url.path, request.path.after(own)]) };
+        pass.request.path = if is_exact(pass) {
+            url.path
+        } else {
+            Expr::concat([url.path, request.path.after(own)])
+        };
         if let Some(query) = url.query {
             pass.request.query = query;
         }
@@ -212,25 +238,12 @@ fn replace_path(pass: &mut Pass<'_, '_>, line: &Directive, uri: &Expr) {
 /// `proxy_redirect`, `proxy_cookie_path` and `proxy_cookie_domain`.
 fn url_mapping(
     cx: &mut Context<'_>,
+    rules: &mut Rules,
     pass: &Pass<'_, '_>,
     target: &Target,
     uri: &Expr,
 ) -> Option<Value> {
-    let mut mapping = json!({});
-    let lines = pass.scope.list(&["proxy_redirect"]);
-    if target.module == "proxy"
-        && (lines.is_empty() || lines.iter().any(|it| it.arg(0) == "default"))
-    {
-        let (member, public) =
-            uri.constant().filter(|it| !it.is_empty()).zip(own_path(pass)).unwrap_or(("/", "/"));
-        let scheme = if target.is_tls { "https" } else { "http" };
-        if !target.is_socket() && !target.authority.contains('_') {
-            push(
-                &mut mapping["urls"],
-                json!({ "member": format!("{scheme}://{}{member}", target.authority), "public": public }),
-            );
-        }
-    }
+    let mut mapping = default_mapping(pass, target, uri);
     for (keyword, key) in [
         ("proxy_redirect", "urls"),
         ("proxy_cookie_path", "cookie_paths"),
@@ -238,20 +251,26 @@ fn url_mapping(
     ] {
         for line in pass.scope.list(&[keyword]).into_iter().filter(|_| target.module == "proxy") {
             let [member, public] = [0, 1].map(|at| pass.expand(cx, line.arg(at)));
-            let url = Url::split(&public);
-            let public = if url.scheme.is_some() && url.authority.constant().is_none() {
-                url.path
-            } else {
-                public
-            };
-            let public = if public.field().is_some() && key == "cookie_domains" {
-                Expr::default()
-            } else {
-                public
-            };
+            let public = without_own_host(public, key);
             match (member.constant(), public.constant()) {
                 (Some("off" | "default"), _) => {}
-                (Some("http://"), Some("https://")) => mapping["automatic"] = json!(true),
+                (Some("http://"), Some("https://")) => {
+                    replace(cx, rules, pass, line, ("Location", "^http://", "https://"));
+                }
+                (Some(member), Some(public))
+                    if key == "cookie_paths"
+                        && public.strip_prefix(member).is_some_and(|it| it.starts_with(';')) =>
+                {
+                    let pattern =
+                        format!("^(.*; *(?i:path)={}.*)$", crate::policy::regex::escape(member));
+                    replace(
+                        cx,
+                        rules,
+                        pass,
+                        line,
+                        ("Set-Cookie", &pattern, &format!("$1{}", &public[member.len()..])),
+                    );
+                }
                 (Some(member), Some(public))
                     if !member.starts_with('~') && !public.contains(';') =>
                 {
@@ -277,21 +296,67 @@ fn url_mapping(
             cx.converted(line.id);
         }
     }
+    cookie_flags(cx, rules, pass);
     (mapping != json!({})).then(|| {
-        mapping["automatic"] = json!(mapping["automatic"].is_null().then_some(false));
+        mapping["automatic"] = json!(false);
         mapping
     })
 }
 
-/// The `fastcgi` or `uwsgi` settings of a pool.
-fn parameters(
+/// A mapping keeps the request's host if its public side has none.
+fn without_own_host(public: Expr, key: &str) -> Expr {
+    let url = Url::split(&public);
+    if url.scheme.is_some() && url.authority.constant().is_none() {
+        url.path
+    } else if public.field().is_some() && key == "cookie_domains" {
+        Expr::default()
+    } else {
+        public
+    }
+}
+
+/// `proxy_redirect default`.
+fn default_mapping(pass: &Pass<'_, '_>, target: &Target, uri: &Expr) -> Value {
+    let mut mapping = json!({});
+    let lines = pass.scope.list(&["proxy_redirect"]);
+    if target.module == "proxy"
+        && (lines.is_empty() || lines.iter().any(|it| it.arg(0) == "default"))
+    {
+        let (member, public) = uri
+            .constant()
+            .and_then(|it| it.split('?').next())
+            .filter(|it| !it.is_empty())
+            .zip(own_path(pass))
+            .unwrap_or(("/", "/"));
+        let scheme = if target.is_tls { "https" } else { "http" };
+        if !target.is_socket() && !target.authority.contains('_') {
+            push(
+                &mut mapping["urls"],
+                json!({ "member": format!("{scheme}://{}{member}", target.authority), "public": public }),
+            );
+        }
+    }
+    mapping
+}
+
+/// Adds a rule that replaces a pattern in a response header.
+fn replace(
     cx: &mut Context<'_>,
+    rules: &mut Rules,
     pass: &Pass<'_, '_>,
-    module: &str,
-    front_controller: Option<&str>,
-) -> Value {
+    line: &Directive,
+    (name, pattern, to): (&str, &str, &str),
+) {
+    let edit = json!({ "name": name, "pattern": pattern, "to": to });
+    let step = pass.step.part(line.id, name, &Cond::TRUE);
+    rules.push(cx, &step, json!({ "response_headers": { "replace": [edit] } }));
+}
+
+/// The `fastcgi` or `uwsgi` settings of a pool.
+fn parameters(cx: &mut Context<'_>, pass: &mut Pass<'_, '_>, module: &str) -> Value {
     const STANDARD: &str = "QUERY_STRING REQUEST_* CONTENT_* SCRIPT_NAME DOCUMENT_* SERVER_* GATEWAY_INTERFACE REMOTE_* HTTPS REDIRECT_STATUS PATH_INFO PATH_TRANSLATED HTTP_PROXY HTTP_HOST";
     let mut settings = json!({});
+    let mut by_alias = None;
     let mut script =
         if module == "fastcgi" { pass.expand(cx, "$document_root$uri") } else { Expr::default() };
     for line in pass.scope.list(&[&format!("{module}_param")]) {
@@ -300,6 +365,7 @@ fn parameters(
         let result = match (line.arg(0), value.constant()) {
             ("SCRIPT_FILENAME", _) => {
                 script = value;
+                by_alias = files::alias_prefix(pass).filter(|_| line.arg(1) == "$request_filename");
                 Ok(())
             }
             (name, _)
@@ -319,37 +385,72 @@ fn parameters(
         };
         cx.settle(line.id, result);
     }
+    if let Some((prefix, (root, path))) =
+        by_alias.and_then(|it| Some((it, files::locate(cx, pass)?)))
+    {
+        settings["script_prefix"] =
+            json!(Some(prefix.trim_end_matches('/')).filter(|it| !it.is_empty()));
+        script = Expr::concat([root.as_str().into(), path.clone()]);
+        pass.request.path = path;
+    }
     if module == "fastcgi" {
-        pass.scope.take(cx, "fastcgi_split_path_info");
-        settings["index"] = json!(
-            pass.scope
-                .take(cx, "fastcgi_index")
-                .map(|it| it.arg(0))
-                .filter(|it| *it != "index.php")
-        );
-        let is_script_location =
-            pass.location.is_some_and(|it| it.words.last().is_some_and(|it| it.contains("php")));
-        let path = pass
-            .request
-            .path
-            .constant()
-            .or(front_controller)
-            .filter(|it| script.start().ends_with(it));
-        let (root, only) = match (script.constant(), path) {
-            (Some(file), Some(path)) => (&file[..file.len() - path.len()], None),
-            (Some(file), None) => {
-                (crate::files::parent(file), Some(format!("/{}", crate::files::file_name(file))))
-            }
-            _ => (script.start(), None),
-        };
-        if only.is_some() || !is_script_location {
-            settings["script_extensions"] = json!([]);
-        }
-        settings["root"] = json!(
-            Some(root.trim_end_matches('/'))
-                .filter(|it| it.starts_with('/') && (is_script_location || only.is_some()))
-        );
-        settings["front_controller"] = json!(only.as_deref().or(front_controller));
+        scripts(cx, pass, &script, &mut settings);
     }
     settings
+}
+
+/// Which scripts a FastCGI pool runs. `script` is the value of `SCRIPT_FILENAME`.
+fn scripts(cx: &mut Context<'_>, pass: &Pass<'_, '_>, script: &Expr, settings: &mut Value) {
+    pass.scope.take(cx, "fastcgi_split_path_info");
+    let index = pass.scope.take(cx, "fastcgi_index").map(|it| it.arg(0));
+    settings["index"] = json!(index.filter(|it| *it != "index.php"));
+    let is_script_location =
+        pass.location.is_some_and(|it| it.words.last().is_some_and(|it| it.contains("php")));
+    let path = pass.request.path.constant().filter(|it| script.start().ends_with(it));
+    let (root, only) = match (script.constant(), path) {
+        (Some(file), Some(path)) => (&file[..file.len() - path.len()], None),
+        (Some(file), None) => {
+            (crate::files::parent(file), Some(format!("/{}", crate::files::file_name(file))))
+        }
+        _ => {
+            (script.start().strip_suffix(pass.request.path.start()).unwrap_or(script.start()), None)
+        }
+    };
+    let front_controller =
+        only.as_deref().or(pass.lookup.as_ref().and(pass.request.path.constant()));
+    // A fallback runs its own script, and not one that the client names.
+    let runs_index = pass.lookup.as_ref().is_some_and(|it| it.index.script.is_some());
+    if only.is_some() || !runs_index && (front_controller.is_some() || !is_script_location) {
+        settings["script_extensions"] = json!([]);
+    }
+    let has_root = is_script_location || front_controller.is_some() || runs_index;
+    settings["root"] =
+        json!(Some(root.trim_end_matches('/')).filter(|it| it.starts_with('/') && has_root));
+    settings["front_controller"] = json!(front_controller);
+}
+
+/// `proxy_cookie_flags` for all cookies.
+fn cookie_flags(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) {
+    for line in pass.scope.list(&["proxy_cookie_flags"]).into_iter().filter(|it| it.arg(0) != "off")
+    {
+        let flags = line.args_from(1);
+        let is_simple = is_in("~ ~.* ~.", line.arg(0))
+            && flags.iter().all(|it| {
+                is_in("secure httponly samesite=*", &it.to_ascii_lowercase()) && !it.contains('$')
+            });
+        let result = is_simple
+            .then_some(())
+            .ok_or_else(|| no_equivalent(line.name()).affects("response-header:set-cookie"));
+        if cx.settle(line.id, result).is_some() {
+            let why = note!("The attributes are appended, even if the cookie has them already.");
+            cx.differs(line.id, why.affects("response-header:set-cookie"));
+            replace(
+                cx,
+                rules,
+                pass,
+                line,
+                ("Set-Cookie", "^(.*)$", &format!("$1; {}", flags.join("; "))),
+            );
+        }
+    }
 }

@@ -2,32 +2,29 @@
 
 use serde_json::{Value, json};
 
-use super::location::Pass;
-use super::{access, content, headers, script};
+use super::content;
+use super::location::{Pass, Selector, selector};
 use crate::address::push;
 use crate::context::Context;
 use crate::directive::Directive;
-use crate::files::{file_name, join, parent};
-use crate::note::{Converted, bad_value};
-use crate::policy::{Cond, Expr, Field, Part, Rules, Url};
+use crate::files::{join, parent};
+use crate::note::Converted;
+use crate::policy::{Expr, Field, Part};
 
 /// Where relative roots start.
 const PREFIX: &str = "/usr/share/nginx";
 
 /// The root directory, and the path below it. `None` if neither `root` nor `alias` is set.
-fn locate(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Option<(String, Expr)> {
+pub(super) fn locate(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Option<(String, Expr)> {
     let line = pass.scope.list(&["root", "alias"]).pop()?;
     let (mut value, mut path) = (pass.expand(cx, line.arg(0)), pass.request.path.clone());
     if line.name() == "alias" {
-        let prefix = content::own_path(pass)
-            .filter(|_| pass.location.is_some_and(|it| !it.arg(0).starts_with('=')));
-        if let Some(prefix) = prefix {
-            let prefix = prefix.trim_end_matches('/');
-            let rest = path.after(&format!("{prefix}/"));
-            path = if content::own_path(pass) == Some(prefix) {
+        if let Some(own) = alias_prefix(pass) {
+            let prefix = own.trim_end_matches('/');
+            path = if own == prefix {
                 path.after(prefix)
             } else {
-                Expr::concat(["/".into(), rest])
+                Expr::concat(["/".into(), path.after(own)])
             };
         } else {
             let directory = parent(value.start()).to_owned();
@@ -47,197 +44,50 @@ fn locate(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Option<(String, Expr)> {
     Some((root.replace("//", "/").trim_end_matches('/').to_owned(), path))
 }
 
-fn allow_directory(cx: &mut Context<'_>, root: &str) {
+pub(super) fn allow_directory(cx: &mut Context<'_>, root: &str) {
     let fixed = root.split_once("${").map_or(root, |(start, _)| parent(start));
     cx.node.directories.insert(fixed.to_owned());
 }
 
-/// The paths to try, and what to do if none exists.
-fn attempts<'a>(
-    cx: &mut Context<'_>,
-    pass: &Pass<'_, 'a>,
-) -> (Vec<String>, Option<(&'a Directive, &'a str)>) {
-    let last = |line: &'a Directive| (line, line.words.last().map_or("", String::as_str));
-    let Some(line) = pass.scope.own("try_files").next() else {
-        let rewrite = pass.if_missing.and_then(|it| it.child("rewrite")).map(|it| (it, it.arg(1)));
-        let page = pass
-            .scope
-            .list(&["error_page"])
-            .into_iter()
-            .find(|it| it.has("404") && it.args().iter().any(|it| it.starts_with('=')));
-        return (Vec::new(), rewrite.or(page.map(last)));
-    };
-    let mut paths = Vec::new();
+/// The prefix that the `alias` in effect replaces. Nested locations inherit both.
+pub(super) fn alias_prefix<'a>(pass: &Pass<'_, 'a>) -> Option<&'a str> {
+    let line = pass.scope.list(&["root", "alias"]).pop().filter(|it| it.name() == "alias")?;
+    let mut outer = pass.chain.iter().rev();
+    match selector(outer.find(|it| it.child("alias").is_some_and(|it| it.id == line.id))?) {
+        Selector::Prefix { path, .. } => Some(path),
+        _ => None,
+    }
+}
+
+/// The paths that `try_files` tries.
+pub(super) fn try_paths(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Vec<String> {
+    let Some(line) = pass.scope.own("try_files").next() else { return vec!["${path}".to_owned()] };
+    let (mut paths, mut marked) = (Vec::new(), pass.clone());
+    marked.request.path = "${path}".into();
     for text in line.args().split_last().map_or(&[][..], |it| it.1) {
-        let value = pass.expand(cx, text);
         let piece = |part: &Part| match part {
             Part::Literal(text) => Some(text.clone()),
             _ => (pass.request.path.parts() == [part.clone()]).then(|| "${path}".to_owned()),
         };
-        let path = value
-            .parts()
-            .iter()
-            .map(piece)
-            .collect::<Option<String>>()
-            .ok_or_else(|| bad_value(text).affects("files"));
-        paths.extend(cx.settle(line.id, path).map(|it| {
+        let path: Option<String> = marked.expand(cx, text).parts().iter().map(piece).collect();
+        let why = || {
+            note!("`{}` is not tried, because the only variable that `try_paths` can contain is the path.", text).affects("files")
+        };
+        paths.extend(cx.settle(line.id, path.ok_or_else(why)).map(|it| {
             it.replace("/${path}", "${path}")
                 .replace("${path}/", if it.ends_with('/') { "${path}" } else { "${path}/" })
         }));
     }
     paths.dedup();
-    cx.converted(line.id);
-    (paths, Some(last(line)))
+    paths
 }
 
-pub(super) fn serve(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) {
-    let (paths, fallback) = attempts(cx, pass);
-    let target = fallback.map_or("=404".into(), |(_, text)| pass.expand(cx, text));
-    for (cond, target) in target.cases(16).unwrap_or_else(|| vec![(Cond::TRUE, target.clone())]) {
-        with_fallback(
-            cx,
-            rules,
-            &pass.only(&cond),
-            paths.clone(),
-            (fallback.map(|it| it.0), &target),
-        );
-    }
-}
-
-fn with_fallback(
-    cx: &mut Context<'_>,
-    rules: &mut Rules,
-    pass: &Pass<'_, '_>,
-    mut paths: Vec<String>,
-    (line, target): (Option<&Directive>, &Expr),
-) {
-    let url = Url::split(target);
-    let fixed = Some(url.path.start()).filter(|it| it.starts_with(['/', '@']));
-    let mut next = fixed
-        .and_then(|path| pass.redirected(cx, path.split_inclusive(".php").next().unwrap_or(path)));
-    // `try_files /nonexistent @name` is the usual way to jump to a location.
-    let is_jump =
-        !paths.is_empty() && paths.iter().all(|it| !it.contains("${path}") && !it.contains(".htm"));
-    if let Some(mut next) = next.take_if(|_| is_jump) {
-        super::settings::apply(cx, rules, &mut next);
-        return script::run(cx, rules, next);
-    }
-    let Some((root, path)) = locate(cx, pass) else {
-        return match next {
-            Some(next) if content::handler(&next).is_some() => script::run(cx, rules, next),
-            _ => script::respond(cx, rules, pass, json!({ "status": 404 }), false),
-        };
-    };
-    allow_directory(cx, &root);
-    let mut filter = settings(cx, pass, &root);
-    let mut pass = pass.clone();
-    pass.request.path = path;
-    let index_script = filter["index"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-        .find(|it| it.ends_with(".php"));
-    let by_index = index_script.and_then(|it| pass.redirected(cx, &format!("/{it}")));
-    let passing =
-        next.iter().chain(&by_index).find_map(|it| Some((it.clone(), content::handler(it)?)));
-    let passing =
-        passing.or(pass.if_missing.and_then(|it| Some((pass.clone(), it.child("proxy_pass")?))));
-    let is_passed_on = next.as_ref().is_some_and(|it| content::handler(it).is_some());
-    match (line, &next, url.path.constant()) {
-        (Some(line), Some(_), _) if is_passed_on => cx.converted(line.id),
-        (Some(line), Some(next), Some(name)) if name.starts_with('@') => {
-            let other = locate(cx, next).filter(|_| {
-                next.scope.lines().iter().all(|it| it.name() != "rewrite" && it.name() != "return")
-            });
-            let other = other.ok_or_else(|| {
-                note!("The fallback must be a file or an upstream. Missing files get 404.")
-                    .affects("files")
-            });
-            if let Some((other, _)) = cx.settle(line.id, other) {
-                allow_directory(cx, &other);
-                filter["fallback_roots"] = json!([other]);
-            }
-        }
-        (Some(line), Some(_), Some(page)) => {
-            cx.converted(line.id);
-            paths.extend(paths.is_empty().then(|| "${path}".to_owned()));
-            paths.push(
-                page.strip_prefix(
-                    content::own_path(&pass)
-                        .filter(|_| pass.scope.peek("alias").is_some())
-                        .unwrap_or("")
-                        .trim_end_matches('/'),
-                )
-                .unwrap_or(page)
-                .to_owned(),
-            );
-        }
-        (Some(line), ..) if target.constant() != Some("=404") => {
-            cx.differs(
-                line.id,
-                note!("The fallback must be a file or an upstream. Missing files get 404.")
-                    .visible()
-                    .affects("files"),
-            );
-        }
-        _ => {}
-    }
-    filter["try_paths"] = json!((!paths.is_empty() && paths != ["${path}"]).then_some(paths));
-    if let Some((mut next, handler)) = passing {
-        filter["fallback"] = json!("pool");
-        let has_own_access = next.location.is_some_and(|it| {
-            access::restricts(it) && !pass.location.is_some_and(|own| std::ptr::eq(own, it))
-        });
-        if has_own_access {
-            access::apply(cx, rules, &next);
-        }
-        for line in
-            next.scope.lines().iter().filter(|it| {
-                is_passed_on && crate::directive::is_in("rewrite return if", it.name())
-            })
-        {
-            cx.unconverted(
-                line.id,
-                note!("Requests that get here because a file is missing skip this directive.")
-                    .affects("files"),
-            );
-        }
-        let front_controller =
-            next.request.path.constant().filter(|_| is_passed_on).map(str::to_owned);
-        (next.request, next.step) = (pass.request.clone(), pass.step.clone());
-        if let Some(query) = url.query.filter(|it| is_passed_on && it.unknown().is_none()) {
-            next.request.query = query;
-        }
-        return content::forward(
-            cx,
-            rules,
-            &next,
-            handler,
-            &json!({ "filters": { "static_files": filter } }),
-            front_controller.as_deref(),
-        );
-    }
-    if let Some(index) = filter["index"].as_array_mut() {
-        index.retain(|it| it.as_str().is_some_and(|it| !it.ends_with(".php")));
-    }
-    headers::response(cx, rules, &pass, "static");
-    let result = rules.rewrite(cx, &pass.step, &pass.request);
-    cx.settle(pass.step.id, result);
-    rules.push(cx, &pass.step, json!({ "filters": { "static_files": filter }, "action": "stop" }));
-}
-
-fn settings(cx: &mut Context<'_>, pass: &Pass<'_, '_>, root: &str) -> Value {
+/// The `static_files` filter, without the paths and index files to try.
+pub(super) fn settings(cx: &mut Context<'_>, pass: &Pass<'_, '_>, root: &str) -> Value {
     let scope = &pass.scope;
-    let lines = scope.list(&["index"]);
-    let index: Vec<_> = lines
-        .iter()
-        .inspect(|it| cx.converted(it.id))
-        .flat_map(|it| it.args())
-        .map(|it| file_name(it))
-        .collect();
+    allow_directory(cx, root);
     let mut filter = json!({
-        "root": root, "index": (!index.is_empty() && index != ["index.html"]).then_some(index),
+        "root": root,
         "directory_listing": scope.enabled(cx, "autoindex").map(|_| true),
         "precompressed": scope.enabled(cx, "gzip_static").or(scope.enabled(cx, "brotli_static")).map(|_| true),
         "default_content_type": scope.take(cx, "default_type").map(|it| it.arg(0)).filter(|it| *it != "application/octet-stream"),
@@ -293,7 +143,8 @@ pub(super) fn error_pages(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
         // Static files and forward authentication handle these.
         let is_sign_in = statuses == [401]
             && pass.server.block.descendants().iter().any(|it| it.name() == "auth_request");
-        if changes_status && statuses == [404] && !intercepts || is_sign_in {
+        let is_jump = changes_status && statuses == [418];
+        if changes_status && statuses == [404] && !intercepts || is_sign_in || is_jump {
             continue;
         }
         let effects = |why: crate::note::Note| {

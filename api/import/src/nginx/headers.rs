@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::fallback::file_requests;
 use super::location::Pass;
 use crate::context::Context;
 use crate::directive::{Directive, after, is_in};
@@ -106,6 +107,9 @@ fn expires(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Option<u64> {
     let seconds = match line.arg(0) {
         "max" => Ok(315_360_000),
         text if text == "epoch" || text.starts_with('-') => Ok(0),
+        text if text.contains('$') || text.starts_with('@') || text == "modified" => Err(note!(
+            "Only a fixed time is converted. Write a rule with `expires_s` and `content_types` for each case (docs/rewriting.md)."
+        )),
         text if line.args().len() == 1 => {
             duration_ms(text.trim_start_matches('+'), 1_000).map(|ms| (ms / 1_000).min(315_360_000))
         }
@@ -129,6 +133,13 @@ pub(super) fn for_status(
         .iter()
         .filter(|it| it.statuses.is_empty() || it.statuses.contains(&status))
     {
+        if repeats_cookie(change, &body) {
+            rules.push(
+                cx,
+                &pass.step.part(change.line.id, "headers", &Cond::TRUE),
+                std::mem::replace(&mut body, json!({})),
+            );
+        }
         add(cx, rules, pass, change, &mut body);
     }
     if let Some(seconds) = expires(cx, pass).filter(|_| USUAL_STATUSES.contains(&status)) {
@@ -137,8 +148,78 @@ pub(super) fn for_status(
     body
 }
 
-/// Adds the rules that change responses of members and files. `module` is the prefix of `proxy_hide_header`.
-pub(super) fn response(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>, module: &str) {
+/// Cookies cannot share a line, so each needs a rule.
+fn repeats_cookie(change: &Change<'_>, body: &Value) -> bool {
+    change.name.eq_ignore_ascii_case("set-cookie")
+        && !body["response_headers"]["add"][change.name].is_null()
+}
+
+/// Adds the rules that change responses of members and files. `module` is the prefix of `proxy_hide_header`. If `pass`
+/// is a fallback, `origin` is the location that sends the files that exist.
+pub(super) fn response<'a>(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, 'a>,
+    origin: Option<&Pass<'_, 'a>>,
+    module: &str,
+) {
+    let lines = |it: &Pass<'_, 'a>| {
+        let more = it.scope.everywhere("more_set_headers");
+        it.scope
+            .list(&["add_header"])
+            .into_iter()
+            .chain(it.scope.peek("expires"))
+            .chain(more)
+            .collect::<Vec<_>>()
+    };
+    let (theirs, own) = (changes(cx, pass), lines(pass));
+    let is_other = |it: &&Pass<'_, 'a>| {
+        !lines(it).iter().map(|it| &it.words).eq(own.iter().map(|it| &it.words))
+    };
+    let Some(origin) = origin.filter(is_other) else {
+        origin.iter().flat_map(|it| lines(it)).for_each(|it| cx.converted(it.id));
+        let expires_s = expires(cx, pass);
+        return edit(cx, rules, pass, module, theirs, expires_s);
+    };
+    let (for_files, (is_asset, has_extension)) = (lines(origin), file_requests(origin));
+    let is_in_list =
+        |list: &[&Directive], line: &Directive| list.iter().any(|it| it.words == line.words);
+    for line in
+        for_files.iter().chain(&own).filter(|it| is_in_list(&own, it) != is_in_list(&for_files, it))
+    {
+        let why = note!("Rules run before the file is looked up. So the path's extension decides whether a response gets the headers of the file's location or those of the fallback.").visible();
+        let names = if line.name() == "expires" {
+            vec!["expires", "cache-control"]
+        } else {
+            vec![line.arg(0)]
+        };
+        cx.differs(
+            line.id,
+            names.iter().fold(why, |why, it| why.affects(format!("response-header:{it}"))),
+        );
+    }
+    // Other paths may get a private response, which must not become cacheable.
+    let mut protective = changes(cx, origin);
+    protective.retain(|it| {
+        !is_in("*cache-control expires pragma", &it.name.to_ascii_lowercase())
+            && theirs.iter().all(|other| !other.name.eq_ignore_ascii_case(it.name))
+    });
+    let (assets, rest) = (pass.only(&is_asset), pass.only(&is_asset.not()));
+    let (list, expires_s) = (changes(cx, origin), expires(cx, origin));
+    edit(cx, rules, &assets, module, list, expires_s);
+    let expires_s = expires(cx, pass);
+    edit(cx, rules, &rest, module, theirs, expires_s);
+    edit(cx, rules, &rest.only(&has_extension), "static", protective, None);
+}
+
+fn edit<'a>(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, 'a>,
+    module: &str,
+    changes: Vec<Change<'a>>,
+    expires_s: Option<u64>,
+) {
     let step = pass.step.part(pass.step.id, "headers", &Cond::TRUE);
     let mut groups: Vec<(Vec<u16>, Value)> =
         vec![(Vec::new(), json!({})), (USUAL_STATUSES.to_vec(), json!({}))];
@@ -149,15 +230,18 @@ pub(super) fn response(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, 
         name: line.arg(0),
         edit: Edit::Remove,
     });
-    for change in hidden.chain(changes(cx, pass)) {
-        let at = groups.iter().position(|it| it.0 == change.statuses).unwrap_or(groups.len());
+    for change in hidden.chain(changes) {
+        let at = groups
+            .iter()
+            .position(|it| it.0 == change.statuses && !repeats_cookie(&change, &it.1))
+            .unwrap_or(groups.len());
         groups.extend((at == groups.len()).then(|| (change.statuses.clone(), json!({}))));
         add(cx, rules, pass, &change, &mut groups[at].1);
     }
     for line in pass.scope.list(&[&format!("{module}_pass_header")]) {
         cx.converted(line.id);
     }
-    if let Some(seconds) = expires(cx, pass) {
+    if let Some(seconds) = expires_s {
         groups[1].1["response_headers"]["expires_s"] = json!(seconds);
     }
     for (statuses, mut body) in groups.into_iter().filter(|it| !it.1["response_headers"].is_null())

@@ -18,7 +18,7 @@ const HANDLED: &str = "http stream server location upstream if limit_except incl
     ssl_client_certificate ssl_crl ssl_trusted_certificate ssl_stapling ssl_reject_handshake ssl_preread preread_timeout \
     proxy_pass fastcgi_pass uwsgi_pass grpc_pass proxy_set_header grpc_set_header *_hide_header *_pass_header *_read_timeout \
     *_send_timeout *_connect_timeout *_next_upstream *_next_upstream_tries *_next_upstream_timeout *_intercept_errors \
-    proxy_timeout proxy_responses proxy_protocol proxy_redirect proxy_cookie_path proxy_cookie_domain proxy_bind \
+    proxy_timeout proxy_responses proxy_protocol proxy_redirect proxy_cookie_path proxy_cookie_flags proxy_cookie_domain proxy_bind \
     proxy_http_version proxy_pass_request_headers proxy_ssl proxy_ssl_verify proxy_ssl_name proxy_ssl_server_name \
     proxy_ssl_trusted_certificate proxy_ssl_certificate proxy_ssl_certificate_key proxy_ssl_protocols *_buffering *_cache \
     *_cache_path *_cache_key *_cache_valid *_cache_bypass *_no_cache *_cache_min_uses *_cache_use_stale *_cache_methods \
@@ -58,7 +58,10 @@ pub(super) fn classify(cx: &mut Context<'_>, directive: &Directive) {
     } else if is_status_page(directive) {
         cx.not_needed(id, status_page());
     } else if is_in(HANDLED, name) || is_in(RESTRICTIONS, name) {
-        directive.children().iter().for_each(|it| classify(cx, it));
+        // Subrequests have no body.
+        let is_internal = directive.child("internal").is_some();
+        let is_open = |it: &&Directive| !is_internal || it.name() != "proxy_pass_request_body";
+        directive.children().iter().filter(is_open).for_each(|it| classify(cx, it));
     } else if is_ballast_default(directive) {
         cx.converted(id);
     } else {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::location::{self, Pass};
 use super::variables::{host_patterns, precedence, set_captures};
-use super::{Config, Scope, settings, ssl};
+use super::{Config, Scope, client, settings, ssl};
 use crate::address::{listen_address, port, split_port};
 use crate::context::{Context, Id, has_marker};
 use crate::directive::Directive;
@@ -163,9 +163,18 @@ fn virtual_server<'a>(
     for (server, cond) in selection(cx, &servers, default) {
         cx.converted(server.block.id);
         let mut request = Request::new(is_tls, &spec);
+        if !socket.flags.contains("proxy_protocol")
+            && server.block.descendants().iter().any(|it| it.name() == "set_real_ip_from")
+            || spec["http"]["trusted_proxies"].is_array()
+        {
+            let trusted = spec["http"]["trusted_proxies"].as_array().into_iter().flatten();
+            let trusted: Vec<_> = trusted.filter_map(Value::as_str).collect();
+            request.variables.insert(client::TRUSTED.to_owned(), trusted.join(" ").as_str().into());
+            client::identify(cx, &server.scope, &mut request);
+        }
         request.set_variable(&Cond::TRUE, "server_name", server.first_name.into());
-        for pattern in &server.names {
-            if let Pattern::Regex(pcre) = pattern
+        for name in server.scope.own("server_name").flat_map(Directive::args) {
+            if let Some(pcre) = name.strip_prefix('~')
                 && let Ok(regex) = Regex::from_pcre(pcre, false)
             {
                 set_captures(&mut request, &Cond::TRUE, &Field::Host.into(), &regex);

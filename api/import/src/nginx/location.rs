@@ -4,16 +4,19 @@
 //! longest prefix. Every location ends in a rule with a final action, so a later one gets only what earlier ones leave.
 
 use std::cmp::Reverse;
+use std::rc::Rc;
 
 use serde_json::{Value, json};
 
+use super::fallback::Lookup;
 use super::listen::Server;
+use super::pcre::Pcre;
 use super::variables::set_captures;
-use super::{Config, Scope, access, script, settings};
+use super::{Config, Scope, access, client, script, settings};
 use crate::context::Context;
 use crate::directive::Directive;
 use crate::note::Converted;
-use crate::policy::regex::Regex;
+
 use crate::policy::{Cond, Expr, Pattern, Request, Rules, Step};
 
 /// Internal redirects that are followed. Each multiplies the rules.
@@ -33,13 +36,19 @@ pub(super) struct Pass<'p, 'a> {
     /// The block of `if (!-e $request_filename)`, which works like the last argument of `try_files`.
     pub(super) if_missing: Option<&'a Directive>,
     pub(super) redirect_count: usize,
+    /// The location with those around it, outermost first.
+    pub(super) chain: Vec<&'a Directive>,
+    /// The search for a file, if these requests are on the way to its fallback.
+    pub(super) lookup: Option<Rc<Lookup<'p, 'a>>>,
+    /// The limit of the locations before an internal redirect.
+    pub(super) body_max_bytes: Option<u64>,
 }
 
 /// How a location matches.
 pub(super) enum Selector<'a> {
     Exact(&'a str),
     Prefix { path: &'a str, skips_regexes: bool },
-    Regex(Converted<Regex>),
+    Regex(Converted<Pcre>),
     Named,
 }
 
@@ -50,7 +59,7 @@ pub(super) fn selector(location: &Directive) -> Selector<'_> {
     let path = if location.args().len() > 1 { last } else { &first[modifier.len()..] };
     match modifier {
         "=" => Selector::Exact(path),
-        "~" | "~*" => Selector::Regex(Regex::from_pcre(path, modifier == "~*")),
+        "~" | "~*" => Selector::Regex(Pcre::new(path, modifier == "~*")),
         _ if path.starts_with('@') => Selector::Named,
         _ => Selector::Prefix { path, skips_regexes: modifier == "^~" },
     }
@@ -63,6 +72,8 @@ struct Candidate<'a> {
     cond: Cond,
     /// Whether this is the redirect that adds a slash for a proxied location.
     adds_slash: bool,
+    /// Whether no outer block has regular expressions left to try.
+    is_final: bool,
 }
 
 /// Adds the rules of a server.
@@ -95,7 +106,16 @@ impl<'p, 'a> Pass<'p, 'a> {
             settings: json!({}),
             if_missing: None,
             redirect_count: 0,
+            chain: Vec::new(),
+            lookup: None,
+            body_max_bytes: None,
         }
+    }
+
+    /// Whether a fallback has led back to the location that looked for the file.
+    fn is_at_origin(&self) -> bool {
+        let id = |it: &Self| it.location.map(|it| it.id);
+        self.lookup.as_ref().is_some_and(|it| id(&it.origin) == id(self))
     }
 
     /// The same pass for fewer requests.
@@ -107,11 +127,15 @@ impl<'p, 'a> Pass<'p, 'a> {
     fn enter(&self, cx: &mut Context<'_>, chain: &[&'a Directive]) -> Self {
         let mut pass = Self { scope: self.server.scope.clone(), ..self.clone() };
         cx.spend(self.request.size() + self.step.when.measure().0);
+        (pass.location, pass.chain) = (None, chain.to_vec());
         for location in chain {
             cx.converted(location.id);
             pass.scope = pass.scope.enter(cx, location);
+            if location.children().iter().any(|it| it.name().contains("real_ip")) {
+                client::identify(cx, &pass.scope, &mut pass.request);
+            }
             if let Selector::Regex(Ok(regex)) = selector(location) {
-                set_captures(&mut pass.request, &Cond::TRUE, &self.request.path, &regex);
+                set_captures(&mut pass.request, &Cond::TRUE, &self.request.path, &regex.regex);
             }
             pass.location = Some(location);
             pass.step.id = location.id;
@@ -144,8 +168,39 @@ impl<'p, 'a> Pass<'p, 'a> {
         Some(pass.enter(cx, &found.map(|it| it.chain).unwrap_or_default()))
     }
 
+    /// The relevant locations of these requests in order, each with its condition as `simplify` gives it.
+    pub(super) fn locations(
+        &self,
+        cx: &mut Context<'_>,
+        is_relevant: &dyn Fn(&Directive) -> bool,
+        simplify: &dyn Fn(&Cond) -> Cond,
+    ) -> Vec<(Cond, Self)> {
+        let mut list = Vec::new();
+        for it in candidates(cx, self.server.block, &self.request.path)
+            .into_iter()
+            .filter(|it| !it.adds_slash && it.chain.last().is_some_and(|it| is_relevant(it)))
+        {
+            let cond = simplify(&it.cond);
+            if self.step.and(&cond).when != Cond::FALSE && cx.spend(500) {
+                list.push((cond.clone(), self.enter(cx, &it.chain)));
+            }
+            if cond == Cond::TRUE {
+                return list;
+            }
+        }
+        list.push((Cond::TRUE, self.enter(cx, &[])));
+        list
+    }
+
     /// Adds the rules of all locations that these requests can end up in.
     pub(super) fn dispatch(&self, cx: &mut Context<'_>, rules: &mut Rules) {
+        if let Some(path) = self.lookup.as_ref().map(|it| it.script_path(cx, &self.request.path))
+            && path != self.request.path
+        {
+            let mut pass = self.clone();
+            pass.request.path = path;
+            return pass.dispatch(cx, rules);
+        }
         if self.redirect_count > REDIRECT_MAX_COUNT {
             cx.unconverted(
                 self.step.id,
@@ -157,8 +212,8 @@ impl<'p, 'a> Pass<'p, 'a> {
                 json!({ "action": { "respond": { "status": 500 } } }),
             );
         }
-        let rest = Candidate { chain: Vec::new(), cond: Cond::TRUE, adds_slash: false };
-        for Candidate { chain, cond, adds_slash } in
+        let rest = Candidate::top();
+        for Candidate { chain, cond, adds_slash, .. } in
             candidates(cx, self.server.block, &self.request.path).into_iter().chain([rest])
         {
             if self.step.and(&cond).when == Cond::FALSE || !cx.spend(100) {
@@ -180,8 +235,7 @@ impl<'p, 'a> Pass<'p, 'a> {
                     pass.request.query_suffix(),
                 ]);
                 script::redirect(cx, rules, &pass, 301, &target);
-            } else if chain.is_empty() {
-                pass.location = None;
+            } else if chain.is_empty() || pass.is_at_origin() {
                 super::content::serve(cx, rules, &pass);
             } else if pass.redirect_count == 0 && pass.scope.take(cx, "internal").is_some() {
                 script::respond(cx, rules, &pass, json!({ "status": 404 }), true);
@@ -197,7 +251,7 @@ impl<'p, 'a> Pass<'p, 'a> {
 }
 
 fn candidates<'a>(cx: &mut Context<'_>, server: &'a Directive, path: &Expr) -> Vec<Candidate<'a>> {
-    let top = Candidate { chain: Vec::new(), cond: Cond::TRUE, adds_slash: false };
+    let top = Candidate::top();
     let mut list = Vec::new();
     decisive(cx, server, path, &top, &mut list);
     by_prefix(cx, server, path, &top, &mut list);
@@ -205,11 +259,17 @@ fn candidates<'a>(cx: &mut Context<'_>, server: &'a Directive, path: &Expr) -> V
 }
 
 impl<'a> Candidate<'a> {
+    fn top() -> Self {
+        Self { chain: Vec::new(), cond: Cond::TRUE, adds_slash: false, is_final: true }
+    }
+
     fn nested(&self, location: &'a Directive, cond: &Cond) -> Self {
         Self {
             chain: [&self.chain[..], &[location]].concat(),
             cond: self.cond.and(cond),
             adds_slash: false,
+            is_final: self.is_final
+                && !matches!(selector(location), Selector::Prefix { skips_regexes: false, .. }),
         }
     }
 }
@@ -265,6 +325,10 @@ fn decisive<'a>(
     for (location, selector) in &selectors {
         if let Selector::Exact(exact) = selector {
             list.push(outer.nested(location, &path.equals(exact)));
+            if adds_slash(block, location, exact) {
+                let own = outer.nested(location, &path.equals(&exact[..exact.len() - 1]));
+                list.push(Candidate { adds_slash: true, ..own });
+            }
         }
     }
     let prefixes = prefixes(block);
@@ -274,6 +338,7 @@ fn decisive<'a>(
             ..outer.nested(location, &path.equals(&prefix[..prefix.len() - 1]))
         });
     }
+    let mut tries_regexes = Cond::TRUE;
     for (at, (location, prefix, skips_regexes)) in prefixes.iter().enumerate() {
         if *skips_regexes || location.child("location").is_some() {
             let longer = prefixes[..at].iter().filter(|it| it.1.starts_with(prefix) && !it.2);
@@ -281,21 +346,20 @@ fn decisive<'a>(
             let own = outer
                 .nested(location, &prefix_cond(block, location, prefix, path).and(&longer.not()));
             decisive(cx, location, path, &own, list);
-            if *skips_regexes {
+            if *skips_regexes && outer.is_final {
                 by_prefix(cx, location, path, &own, list);
                 list.push(own);
+            } else if *skips_regexes {
+                tries_regexes = tries_regexes.and(&own.cond.not());
             }
         }
     }
     for (location, selector) in selectors {
         if let Selector::Regex(regex) = selector {
-            let own = outer.nested(
-                location,
-                &regex.map_or_else(
-                    |why| unknown_regex(location, path, why),
-                    |it| path.matches_regex(&it.pattern),
-                ),
-            );
+            let cond =
+                regex.map_or_else(|why| unknown_regex(location, path, why), |it| it.test(path));
+            let own =
+                Candidate { is_final: true, ..outer.nested(location, &cond.and(&tries_regexes)) };
             decisive(cx, location, path, &own, list);
             by_prefix(cx, location, path, &own, list);
             list.push(own);
@@ -319,7 +383,7 @@ fn by_prefix<'a>(
     outer: &Candidate<'a>,
     list: &mut Vec<Candidate<'a>>,
 ) {
-    for (location, prefix, _) in prefixes(block).into_iter().filter(|it| !it.2) {
+    for (location, prefix, _) in prefixes(block).into_iter().filter(|it| !it.2 || !outer.is_final) {
         let own = outer.nested(location, &prefix_cond(block, location, prefix, path));
         if own.cond != Cond::FALSE && cx.spend(50) {
             by_prefix(cx, location, path, &own, list);

@@ -3,15 +3,16 @@
 use serde_json::{Value, json};
 
 use super::location::Pass;
-use super::variables::{is_true, set_captures};
-use super::{content, headers, settings};
+use super::pcre::Pcre;
+use super::variables::{as_compared, is_true, set_captures};
+use super::{access, client, content, fallback, headers, settings};
 use crate::Outcome;
 use crate::context::Context;
 use crate::directive::{Directive, is_in, word};
 use crate::networks::Networks;
 use crate::note::{Converted, bad_value};
-use crate::policy::regex::Regex;
-use crate::policy::{Cond, Expr, Field, Rules, Step, Url};
+
+use crate::policy::{Cond, Expr, Part, Rules, Step, Url};
 
 const SCRIPT: &str = "set if rewrite return break";
 /// The statuses with which `return` refuses a request.
@@ -29,8 +30,15 @@ struct Script<'r, 'p, 'a> {
 }
 
 /// Runs the directives of a server or location, and goes on to the next phase.
-pub(super) fn run(cx: &mut Context<'_>, rules: &mut Rules, pass: Pass<'_, '_>) {
+pub(super) fn run(cx: &mut Context<'_>, rules: &mut Rules, mut pass: Pass<'_, '_>) {
     let lines = pass.scope.lines().to_vec();
+    let limit = pass.scope.own("limit_except").next();
+    if let Some(block) = limit.filter(|_| lines.iter().any(|it| is_in(SCRIPT, it.name()))) {
+        // The block does not inherit these directives.
+        let limited = access::limited_methods(block);
+        content::serve(cx, rules, &pass.only(&limited));
+        pass = pass.only(&limited.not());
+    }
     let mut script =
         Script { rules, pass, branches: Vec::new(), rewritten: Cond::FALSE, is_done: false };
     script.block(cx, &lines, &Cond::TRUE, None);
@@ -39,7 +47,19 @@ pub(super) fn run(cx: &mut Context<'_>, rules: &mut Rules, pass: Pass<'_, '_>) {
     }
     let mut pass = script.pass.clone();
     if script.rewritten != Cond::FALSE && pass.location.is_some() {
-        search_again(cx, script.rules, pass.only(&script.rewritten));
+        let mut moved = pass.only(&script.rewritten);
+        for (new, old) in [
+            (&mut moved.request.path, &mut pass.request.path),
+            (&mut moved.request.query, &mut pass.request.query),
+        ] {
+            if let [Part::Choice { arms, otherwise, .. }] = old.clone().parts()
+                && let [(when, then)] = &arms[..]
+                && *when == script.rewritten
+            {
+                (*new, *old) = (then.clone(), otherwise.clone());
+            }
+        }
+        search_again(cx, script.rules, moved);
     }
     pass.redirect_count += usize::from(script.rewritten != Cond::FALSE && pass.location.is_none());
     if !script.covers(&script.rewritten) || pass.location.is_none() {
@@ -93,7 +113,7 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
                 pass.scope = pass.scope.enter(cx, block);
             }
             let result = match line.name() {
-                "set" => self.set(cx, line, cond),
+                "set" => assign(cx, &mut self.pass, line, cond),
                 "if" if within.is_none() => self.branch(cx, line),
                 "rewrite" => self.rewrite(cx, line, cond, pass),
                 "return" => {
@@ -114,19 +134,6 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
         }
     }
 
-    fn set(&mut self, cx: &mut Context<'_>, line: &Directive, cond: &Cond) -> Converted {
-        let (name, value) = (
-            line.arg(0).trim_start_matches('$').to_ascii_lowercase(),
-            self.pass.expand(cx, line.arg(1)),
-        );
-        let unknown = value.unknown().or(cond.unknown()).cloned();
-        match name.as_str() {
-            "args" if unknown.is_none() => self.pass.request.set_query(cond, value),
-            _ => self.pass.request.set_variable(cond, &name, value),
-        }
-        unknown.map_or(Ok(()), Err)
-    }
-
     fn branch(&mut self, cx: &mut Context<'_>, line: &'a Directive) -> Converted {
         let words = &condition_words(line);
         let is_refusal =
@@ -142,47 +149,20 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
             cx.mark_all(line, Outcome::Unconverted, Some(&why.affects("files")));
             return Ok(());
         } else {
-            self.condition(cx, words)
+            condition(cx, &mut self.pass, words)
         };
         if let Some(why) = cond.unknown().filter(|_| !is_refusal) {
             cx.mark_all(line, Outcome::Unconverted, Some(why));
         }
-        if line.children().iter().any(|it| !is_in(SCRIPT, it.name()) && it.name() != "access_log") {
+        if line.children().iter().any(|it| !is_in(SCRIPT, it.name()) && it.name() != "access_log")
+            && line.child("return").is_none()
+        {
             self.branches.push((cond.assuming(false), line));
         }
         if cond != Cond::FALSE {
             self.block(cx, &line.children().iter().collect::<Vec<_>>(), &cond, Some(line));
         }
         cond.unknown().filter(|_| !is_refusal).cloned().map_or(Ok(()), Err)
-    }
-
-    fn condition(&mut self, cx: &mut Context<'_>, words: &[String]) -> Cond {
-        let (subject, operator) = (self.pass.expand(cx, word(words, 0)), word(words, 1));
-        let cond = match operator.trim_start_matches('!') {
-            "" => is_true(&subject),
-            "=" => match self.pass.expand(cx, word(words, 2)).constant() {
-                Some(text) if subject.is(&Field::Client) => {
-                    Networks::parse([text]).map_or_else(Cond::from, |it| Cond::source(it, None))
-                }
-                Some(text) => subject.equals(text),
-                None => {
-                    note!("Rules cannot compare two variables. Use a Lua script (docs/scripts.md).")
-                        .into()
-                }
-            },
-            "~" | "~*" => match Regex::from_pcre(word(words, 2), operator.ends_with('*')) {
-                Ok(regex) => {
-                    let cond = subject.matches_regex(&regex.pattern);
-                    if !regex.groups.is_empty() {
-                        set_captures(&mut self.pass.request, &Cond::TRUE, &subject, &regex);
-                    }
-                    cond
-                }
-                Err(why) => why.into(),
-            },
-            other => bad_value(other).into(),
-        };
-        cond.negated_if(operator.starts_with('!'))
     }
 
     /// `pass` has the requests that match `cond`.
@@ -193,8 +173,17 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
         cond: &Cond,
         mut pass: Pass<'p, 'a>,
     ) -> Converted {
-        let (regex, path) = (Regex::from_pcre(line.arg(0), false)?, pass.request.path.clone());
-        let cond = cond.assuming(false).and(&path.matches_regex(&regex.pattern));
+        let pcre = Pcre::new(line.arg(0), false).inspect_err(|why| {
+            // It may keep scripts from running.
+            if content::handler(&pass).is_some_and(|it| it.name() == "fastcgi_pass") {
+                self.rules.deny(cx, &pass.step, why.clone());
+            }
+        })?;
+        let path = pass.request.path.clone();
+        // A redirect under an unknown condition may be a restriction.
+        let is_redirect = is_in("redirect permanent", line.arg(2)) || line.arg(1).contains("://");
+        let cond = if is_redirect { cond.clone() } else { cond.assuming(false) };
+        let (cond, regex) = (cond.and(&pcre.test(&path)), pcre.regex);
         pass.step = self.pass.step.part(line.id, "rewrite", &cond);
         if pass.step.when == Cond::FALSE {
             return Ok(());
@@ -202,26 +191,16 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
         set_captures(&mut pass.request, &Cond::TRUE, &path, &regex);
         let (text, keeps_query) =
             line.arg(1).strip_suffix('?').map_or((line.arg(1), true), |it| (it, false));
-        let mut target = pass.expand(cx, text);
-        if let Some(why) = target.unknown().or(cond.unknown()) {
+        let target = pass.expand(cx, text);
+        if let Some(why) = target.unknown().or(cond.unknown().filter(|_| !is_redirect)) {
             return Err(why.clone());
         }
         let url = Url::split(&target);
         let old_query = if keeps_query { pass.request.query.clone() } else { Expr::default() };
         if url.scheme.is_some() || is_in("redirect permanent", line.arg(2)) {
-            if keeps_query && url.query.is_none() {
-                target = Expr::concat([target, pass.request.query_suffix()]);
-            } else if keeps_query {
-                let joined = Expr::concat([target.clone(), "&".into(), old_query.clone()]);
-                target = Expr::when("target", &old_query.is_set(), joined, target);
-            }
-            redirect(
-                cx,
-                self.rules,
-                &pass,
-                if line.arg(2) == "permanent" { 301 } else { 302 },
-                &target,
-            );
+            let target = if keeps_query { with_query(target, &pass) } else { target };
+            let status = if line.arg(2) == "permanent" { 301 } else { 302 };
+            redirect(cx, self.rules, &pass, status, &target);
             self.is_done = self.covers(&cond);
             return Ok(());
         }
@@ -236,6 +215,9 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
             None => old_query,
         };
         if line.arg(2).is_empty() {
+            if text == "$request_uri" {
+                self.pass.request.set_variable(&cond, content::HAS_QUERY, "1".into());
+            }
             self.pass.request.set_path(&cond, url.path);
             self.pass.request.set_query(&cond, query);
             self.rewritten = self.rewritten.or(&cond);
@@ -253,6 +235,15 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
         self.is_done = self.covers(&cond);
         Ok(())
     }
+}
+
+/// The target of a redirect, followed by the request's query.
+fn with_query(target: Expr, pass: &Pass<'_, '_>) -> Expr {
+    if Url::split(&target).query.is_none() {
+        return Expr::concat([target, pass.request.query_suffix()]);
+    }
+    let joined = Expr::concat([target.clone(), "&".into(), pass.request.query.clone()]);
+    Expr::when("target", &pass.request.query.is_set(), joined, target)
 }
 
 /// The words between the parentheses of an `if`.
@@ -280,9 +271,16 @@ fn give(
     let (status, text) =
         line.arg(0).parse::<u16>().map_or((302, line.arg(0)), |status| (status, line.arg(1)));
     let value = pass.expand(cx, text);
-    if [301, 302, 303, 307, 308].contains(&status) {
+    let is_jump =
+        |it: &&Directive| it.has(line.arg(0)) && it.has("=") && it.arg(2).starts_with('@');
+    let page = pass.scope.list(&["error_page"]).into_iter().find(is_jump);
+    if let Some(page) = page.filter(|_| status == 418 && text.is_empty()) {
+        cx.converted(page.id);
+        fallback::jump(cx, rules, pass.clone(), page.id, &page.arg(2).into());
+    } else if [301, 302, 303, 307, 308].contains(&status) {
         redirect(cx, rules, pass, status, &value);
     } else if status == 444 {
+        pass.lookup.iter().for_each(|it| drop(it.split(cx, rules, pass)));
         rules.restrict(cx, &pass.step, json!({ "action": "close" }));
     } else {
         let body = value.constant().filter(|it| !it.is_empty() && status != 204);
@@ -310,6 +308,7 @@ pub(super) fn respond(
     mut respond: Value,
     restricts: bool,
 ) {
+    pass.lookup.iter().for_each(|it| drop(it.split(cx, rules, pass)));
     let status = respond["status"].as_u64().unwrap_or(0) as u16;
     let mut body = headers::for_status(cx, rules, pass, status);
     // nginx would send this header next to its own.
@@ -333,6 +332,7 @@ pub(super) fn redirect(
     status: u16,
     target: &Expr,
 ) {
+    pass.lookup.iter().for_each(|it| drop(it.split(cx, rules, pass)));
     let body = headers::for_status(cx, rules, pass, status);
     if let Err(why) = rules.redirect(cx, &pass.step, (&pass.request, status), target, &body) {
         cx.unconverted(pass.step.id, why.affects(format!("status:{status}")));
@@ -340,4 +340,89 @@ pub(super) fn redirect(
         let step = Step { when: pass.step.when.assuming(false), ..pass.step.clone() };
         rules.push(cx, &step, json!({ "action": { "respond": { "status": 503 } } }));
     }
+}
+
+/// `set`.
+pub(super) fn assign(
+    cx: &mut Context<'_>,
+    pass: &mut Pass<'_, '_>,
+    line: &Directive,
+    cond: &Cond,
+) -> Converted {
+    let (name, value) =
+        (line.arg(0).trim_start_matches('$').to_ascii_lowercase(), pass.expand(cx, line.arg(1)));
+    let unknown = value.unknown().or(cond.unknown()).cloned();
+    match name.as_str() {
+        "args" if unknown.is_none() => pass.request.set_query(cond, value),
+        _ => pass.request.set_variable(cond, &name, value),
+    }
+    // Ballast sets PATH_INFO itself.
+    unknown.filter(|_| line.arg(1) != "$fastcgi_path_info").map_or(Ok(()), Err)
+}
+
+fn condition(cx: &mut Context<'_>, pass: &mut Pass<'_, '_>, words: &[String]) -> Cond {
+    let (subject, operator) = (pass.expand(cx, word(words, 0)), word(words, 1));
+    let compared = as_compared(subject.clone());
+    let cond = match operator.trim_start_matches('!') {
+        "" => is_true(&compared),
+        "=" => match pass.expand(cx, word(words, 2)).constant() {
+            Some(text) if client::is_address(&subject) => Networks::parse([text])
+                .map_or_else(Cond::from, |it| client::test(&pass.request, &Cond::source(it, None))),
+            Some(text) => compared.equals(text),
+            None => {
+                note!("Rules cannot compare two variables. Use a Lua script (docs/scripts.md).")
+                    .into()
+            }
+        },
+        "~" | "~*" => match Pcre::new(word(words, 2), operator.ends_with('*')) {
+            Ok(pcre) => {
+                let (cond, regex) = (pcre.test(&compared), pcre.regex);
+                if !regex.groups.is_empty() {
+                    set_captures(&mut pass.request, &Cond::TRUE, &subject, &regex);
+                }
+                cond
+            }
+            Err(why) => why.into(),
+        },
+        other => bad_value(other).into(),
+    };
+    cond.negated_if(operator.starts_with('!'))
+}
+
+/// The requests that a location's `return` directives refuse, by status, for a subrequest or an index file.
+pub(super) fn refusals(cx: &mut Context<'_>, pass: &mut Pass<'_, '_>) -> Vec<(Cond, u16)> {
+    let (mut list, mut open) = (Vec::new(), Cond::TRUE);
+    for line in pass.scope.lines().to_vec() {
+        let words = condition_words(line);
+        let (cond, lines) = match line.name() {
+            "if" if is_in("-* !-*", word(&words, 0)) => continue,
+            "if" => (condition(cx, pass, &words), line.children()),
+            _ => (Cond::TRUE, std::slice::from_ref(line)),
+        };
+        for own in lines.iter().filter(|it| is_in("set return", it.name())) {
+            cx.converted(line.id);
+            if own.name() == "set" {
+                let result = assign(cx, pass, own, &cond);
+                cx.settle(own.id, result);
+                continue;
+            }
+            cx.converted(own.id);
+            match own.arg(0).parse::<u16>().unwrap_or(302) {
+                200..300 => open = open.and(&cond.not()),
+                status => list.push((
+                    open.and(&cond),
+                    if REFUSALS[..3].contains(&status) { status } else { 403 },
+                )),
+            }
+        }
+    }
+    list
+}
+
+/// The requests that match a `rewrite` of the location.
+pub(super) fn rewritten(pass: &Pass<'_, '_>) -> Cond {
+    let test = |it: &Directive| {
+        Pcre::new(it.arg(0), false).map_or_else(Cond::from, |it| it.test(&pass.request.path))
+    };
+    Cond::any(pass.scope.own("rewrite").map(test))
 }

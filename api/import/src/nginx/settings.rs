@@ -22,6 +22,9 @@ pub(super) fn describe_defaults(cx: &mut Context<'_>) {
         note!("Members are reached with HTTP/1.1 and keep-alive. Bodies are streamed, unless you set `http.buffering`."),
         note!("WebSockets work in every location. Other upgrades must be listed in `http.upgrades`.").visible().affects("upgrade"),
         note!("Redirects to a path have a relative Location header.").visible(),
+note!("TRACE requests reach the members, a path with a backslash gets 400, and chunked request bodies stay chunked.").visible(),
+note!("X-Accel-Redirect works only for `internal` locations that serve files. Other X-Accel-* headers have no effect, and reach the client.").visible(),
+note!("Members get the path as the client encoded it, even if `proxy_pass` has a path.").visible(),
     ]);
     if !cx.node.directories.is_empty() {
         let why = note!(
@@ -39,12 +42,10 @@ pub(super) fn of_listener(
     has_proxy_protocol: bool,
     spec: &mut Value,
 ) {
-    const SHARED: [&str; 6] = [
+    const SHARED: [&str; 4] = [
         "client_header_timeout",
         "keepalive_timeout",
         "large_client_header_buffers",
-        "set_real_ip_from",
-        "real_ip_header",
         "underscores_in_headers",
     ];
     let scope = &default.scope;
@@ -78,6 +79,12 @@ pub(super) fn of_listener(
         spec,
     );
     for server in servers {
+        if let Some(line) = server.scope.enabled(cx, "underscores_in_headers") {
+            cx.differs(
+                line.id,
+                note!("`$http_a_b` stands only for the header A-B, and not for A_B.").visible(),
+            );
+        }
         for line in SHARED.iter().flat_map(|it| server.scope.list(&[it])) {
             if scope.list(&[line.name()]).iter().all(|it| it.words != line.words) {
                 cx.differs(line.id, note!("`{}` applies to a whole virtual server, so all servers on this port share one value.", line.name()));
@@ -111,6 +118,14 @@ pub(super) fn real_ip(
             trusted
         };
         spec["accept_proxy_protocol"] = json!({ "trusted_sources": sources });
+        if header.is_none_or(|it| it.arg(0) != "proxy_protocol") {
+            let why = note!(
+                "The client's address is taken from the PROXY protocol. Without `real_ip_header proxy_protocol`, nginx uses that of the connection."
+            );
+            for line in scope.own("listen").filter(|it| it.has("proxy_protocol")) {
+                cx.differs(line.id, why.clone().visible());
+            }
+        }
         for line in lines {
             cx.differs(
                 line.id,
@@ -120,19 +135,23 @@ pub(super) fn real_ip(
                 .visible(),
             );
         }
-    } else if let Some(first) = lines.first().filter(|_| {
-        !spec["http"].is_null() && header.is_none_or(|it| it.arg(0) != "proxy_protocol")
-    }) {
+    } else if !lines.is_empty()
+        && !spec["http"].is_null()
+        && header.is_none_or(|it| it.arg(0) != "proxy_protocol")
+    {
         spec["http"]["trusted_proxies"] = json!(trusted);
-        if header.is_none_or(|it| !it.arg(0).eq_ignore_ascii_case("x-forwarded-for")) {
-            cx.differs(header.unwrap_or(first).id, note!("The client's address is taken from X-Forwarded-For, which the proxy in front must set."));
-        }
     }
 }
 
 /// Adds a rule with the settings of the pass's block that earlier rules have not set.
 pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &mut Pass<'_, '_>) {
-    let wanted = of_block(cx, rules, pass);
+    let mut wanted = of_block(cx, rules, pass);
+    if pass.lookup.is_some() {
+        // The files keep the settings of their location, and gain the fallback's protections.
+        let added = json!({ "body_max_bytes": wanted["body_max_bytes"], "filters": { "waf": wanted["filters"]["waf"] } });
+        wanted = pass.settings.clone();
+        merge(&mut wanted, added);
+    }
     let mut body = json!({});
     let none = Map::new();
     let (new_filters, old_filters) = (
@@ -161,13 +180,19 @@ pub(super) fn apply(cx: &mut Context<'_>, rules: &mut Rules, pass: &mut Pass<'_,
     pass.settings = wanted;
 }
 
+/// nginx checks the length in each location that a path selects, and so not in a named one.
+pub(super) fn body_limit(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> u64 {
+    let line = pass.scope.peek("client_max_body_size");
+    let own = line.and_then(|it| cx.settle(it.id, size(it.arg(0)))).unwrap_or(1 << 20);
+    let own = if own == 0 { UNLIMITED_BYTES } else { own };
+    let is_named = pass.location.is_some_and(|it| it.arg(0).starts_with('@'));
+    pass.body_max_bytes.map_or(own, |earlier| if is_named { earlier } else { earlier.min(own) })
+}
+
 fn of_block(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> Value {
     let scope = &pass.scope;
     cx.spend(300 + pass.server.block.children().len());
-    let limit = scope
-        .peek("client_max_body_size")
-        .and_then(|it| cx.settle(it.id, size(it.arg(0))))
-        .unwrap_or(1 << 20);
+    let limit = body_limit(cx, pass);
     let idle_ms =
         scope.timeout_ms(cx, "client_body_timeout").max(scope.timeout_ms(cx, "send_timeout"));
     scope.take(cx, "server_tokens");
@@ -185,7 +210,7 @@ fn of_block(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>) -> Val
     merge(
         &mut settings,
         json!({
-            "body_max_bytes": (limit > 0).then_some(limit), "timeouts": idle_ms.map(|ms| json!({ "body_idle_timeout_ms": ms })),
+            "body_max_bytes": (limit < UNLIMITED_BYTES).then_some(limit), "timeouts": idle_ms.map(|ms| json!({ "body_idle_timeout_ms": ms })),
             "access_log": scope.peek("access_log").filter(|it| it.arg(0) == "off").map(|_| false), "filters": filters,
         }),
     );

@@ -42,7 +42,9 @@ pub(super) fn listener(
             );
         }
     }
-    if default.scope.enabled(cx, "ssl_reject_handshake").is_some() {
+    if let Some(line) = default.scope.enabled(cx, "ssl_reject_handshake") {
+        let why = note!("A client that sends no server name still completes the handshake.");
+        cx.differs(line.id, why.visible().affects("handshake"));
         settings["unknown_name"] = json!("refuse");
     }
     settings["by_name"] = by_name;

@@ -28,6 +28,7 @@ impl Target {
         let (scheme, rest) = value
             .start()
             .split_once("://")
+            .filter(|it| it.0 != "unix")
             .map_or(("", value.clone()), |(it, _)| (it, value.after(&format!("{it}://"))));
         if module == "proxy" && scheme.is_empty() {
             return Err(match has_marker(value.start()) {
@@ -45,7 +46,7 @@ impl Target {
         };
         if let Some(socket) = rest.start().strip_prefix("unix:") {
             let path = socket.split_inclusive(':').next().unwrap_or(socket);
-            target.socket = Some(path.trim_end_matches(':').to_owned());
+            target.socket = Some(path.trim_end_matches(':').replace("///", "/"));
             return Ok((target, rest.after(&format!("unix:{path}"))));
         }
         let url = Url::split(&Expr::concat(["http://".into(), rest.clone()]));
@@ -302,7 +303,7 @@ fn servers(cx: &mut Context<'_>, config: &Config<'_>, block: &Directive, spec: &
             "consecutive_failures": failures.min(1_000), "base_ejection_ms": ms, "max_ejection_ms": ms,
             "max_ejected_percent": 100, "success_rate_deviations_percent": 0,
         });
-        cx.differs(block.id, note!("Responses with 502, 503 or 504 also count as failures of a member, and the last available member is never ejected."));
+        cx.differs(block.id, note!("Responses with 502, 503 or 504 also count as failures of a member, and the last available member is never ejected.").visible());
     }
 }
 

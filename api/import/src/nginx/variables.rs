@@ -1,16 +1,18 @@
 //! nginx's variables, including those of `map`, `geo` and `valid_referers`.
 
 use super::location::Pass;
-use super::{Config, Scope};
+use super::{Config, Scope, client};
 use crate::context::Context;
 use crate::directive::{Directive, is_in};
 use crate::networks::{Networks, network};
 use crate::note::{Converted, Note};
 use crate::policy::regex::{Regex, escape};
-use crate::policy::{Cond, Expr, Field, Pattern, Request};
+use crate::policy::{Cond, Expr, Field, Pattern, Request, without_query};
 
 /// Maps can refer to each other.
 const MAP_MAX_DEPTH: usize = 8;
+/// Larger maps of paths are compared by case, because ignoring it costs a regular expression per entry.
+const CASELESS_PATH_MAX_COUNT: usize = 200;
 const BUILTIN: &str = "args arg_* binary_remote_addr content_* cookie_* document_* fastcgi_* host hostname http_* https is_args \
     proxy_* query_string realip_* realpath_root remote_* request request_* scheme server_* ssl_* status time_* upstream_* uri";
 
@@ -44,7 +46,16 @@ pub(super) fn references(text: &str) -> Vec<(&str, Option<&str>)> {
 pub(super) fn set_captures(request: &mut Request, cond: &Cond, subject: &Expr, regex: &Regex) {
     for number in 1..10.max(regex.groups.len() + 1) {
         let name = regex.groups.get(number - 1);
-        let value = name.map_or(Expr::default(), |_| subject.capture(&regex.pattern, number));
+        let is_rest =
+            number == regex.groups.len() && regex.pattern.trim_end_matches('$').ends_with("(.*)");
+        // A query that is part of a variable would be escaped in a URL.
+        let (of, query) = if is_rest {
+            without_query(subject, &regex.pattern)
+        } else {
+            (subject.clone(), Expr::default())
+        };
+        let value = name
+            .map_or(Expr::default(), |_| Expr::concat([of.capture(&regex.pattern, number), query]));
         if let Some(name) = name.filter(|it| !it.is_empty()) {
             request.set_variable(cond, &name.to_ascii_lowercase(), value.clone());
         }
@@ -54,8 +65,26 @@ pub(super) fn set_captures(request: &mut Request, cond: &Cond, subject: &Expr, r
 
 /// The test of `if ($value)`.
 pub(super) fn is_true(value: &Expr) -> Cond {
-    let is_zero = if value.field().is_some() { Cond::FALSE } else { value.equals("0") };
+    let is_text = matches!(
+        value.field(),
+        None | Some(Field::Cookie(_) | Field::Header(_) | Field::Parameter(_) | Field::Query)
+    );
+    let is_zero = if is_text { value.equals("0") } else { Cond::FALSE };
     value.is_set().and(&is_zero.not())
+}
+
+/// A value as nginx compares it: the first parameter or cookie with the name in any case, undecoded, or all lines of a
+/// header. A plain condition would accept any occurrence.
+pub(super) fn as_compared(value: Expr) -> Expr {
+    match value.field() {
+        Some(Field::Parameter(name)) => {
+            Expr::from(Field::Query).capture(&format!("(?i)(?:^|&){}=([^&]*)", escape(name)), 1)
+        }
+        Some(Field::Cookie(name)) => Expr::from(Field::Header("cookie".to_owned()))
+            .capture(&format!("(?i)(?:^|[;,]) *{} *= *([^;]*)", escape(name)), 1),
+        Some(Field::Header(name)) if !is_in("accept* upgrade", name) => value.capture("^(.*)$", 1),
+        _ => value,
+    }
 }
 
 /// The pattern for a name with a wildcard, as `server_name` and `map` take it. `.example.com` gives two.
@@ -198,20 +227,10 @@ impl Variables<'_, '_> {
             .children()
             .iter()
             .filter(|it| !is_in("default hostnames volatile ranges", it.name()));
-        let mut arms = Vec::new();
         if block.name() == "geo"
-            && (block.args().len() == 1 || self.expand(cx, block.arg(0)).is(&Field::Client))
+            && (block.args().len() == 1 || client::is_address(&self.expand(cx, block.arg(0))))
         {
-            let mut entries: Vec<_> = entries
-                .map(|it| Ok((network(it.name())?.prefix_length(), it)))
-                .collect::<Converted<_>>()?;
-            entries.sort_by_key(|it| std::cmp::Reverse(it.0));
-            for run in entries.chunk_by(|a, b| a.1.arg(0) == b.1.arg(0)) {
-                arms.push((
-                    Cond::source(Networks::parse(run.iter().map(|it| it.1.name()))?, None),
-                    run[0].1.arg(0).into(),
-                ));
-            }
+            let arms = self.geo(block, entries)?;
             return Ok(Expr::choice(name, arms, default));
         }
         if block.name() != "map" {
@@ -241,18 +260,60 @@ impl Variables<'_, '_> {
             }
         }
         patterns.sort_by_key(|it| precedence(&it.0));
-        let arm = |(pattern, value): (Pattern, Expr)| match (&pattern, subject.is(&Field::Client)) {
-            (Pattern::Exact(address), true) => {
-                (Cond::source(Networks::parse([address]).unwrap_or_default(), None), value)
-            }
-            // nginx ignores case in strings. In paths, that would cost a regular expression per entry.
+        let keeps_case = subject.is(&Field::Path) && patterns.len() > CASELESS_PATH_MAX_COUNT;
+        if keeps_case {
+            cx.differs(
+                block.id,
+                note!("Paths are compared by case. nginx ignores it here.").visible(),
+            );
+        }
+        let compared = as_compared(subject.clone());
+        let arm = |(pattern, value): (Pattern, Expr)| match (&pattern, client::is_address(&subject))
+        {
+            (Pattern::Exact(address), true) => (
+                client::test(
+                    self.request,
+                    &Cond::source(Networks::parse([address]).unwrap_or_default(), None),
+                ),
+                value,
+            ),
+            // nginx ignores case in strings.
             _ => {
-                let ignore_case =
-                    !matches!(pattern, Pattern::Regex(_)) && !subject.is(&Field::Path);
-                (Cond::matches(&subject, vec![pattern], ignore_case), value)
+                let ignore_case = !matches!(pattern, Pattern::Regex(_)) && !keeps_case;
+                (Cond::matches(&compared, vec![pattern], ignore_case), value)
             }
         };
         Ok(Expr::choice(name, patterns.into_iter().map(arm).collect(), default))
+    }
+
+    /// The networks of a `geo` block with their values, narrowest first.
+    fn geo<'d>(
+        self,
+        block: &Directive,
+        entries: impl Iterator<Item = &'d Directive>,
+    ) -> Converted<Vec<(Cond, Expr)>> {
+        let mut arms = Vec::new();
+        if let Some(line) = block
+            .children()
+            .iter()
+            .find(|it| is_in("ranges proxy proxy_recursive delete", it.name()))
+        {
+            return Err(crate::note::no_equivalent(line.name()));
+        }
+        let mut entries: Vec<_> = entries
+            .map(|it| Ok((network(it.name())?.prefix_length(), it)))
+            .collect::<Converted<_>>()?;
+        entries.sort_by_key(|it| std::cmp::Reverse(it.0));
+        for run in entries.chunk_by(|a, b| a.1.arg(0) == b.1.arg(0)) {
+            arms.push((
+                client::test(
+                    self.request,
+                    &Cond::source(Networks::parse(run.iter().map(|it| it.1.name()))?, None),
+                ),
+                run[0].1.arg(0).into(),
+            ));
+        }
+        Ok(arms)
     }
 
     fn invalid_referer(self, cx: &mut Context<'_>) -> Converted<Expr> {

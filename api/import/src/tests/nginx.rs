@@ -1,1 +1,148 @@
-//! Behavior of the original that a conversion must keep, or report.
+//! nginx's order of processing, where a literal conversion would let other requests through.
+
+use serde_json::{Value, json};
+
+use super::{lines, resource, try_import};
+use crate::{Imported, Outcome, Product};
+
+const PROXY: &str = "proxy_pass http://192.0.2.1;";
+const PHP: &str = "fastcgi_pass 192.0.2.1:9000;";
+const PASSWORD: &str = "auth_basic a; auth_basic_user_file users;";
+
+fn server(text: &str) -> Imported {
+    let text = text.replace("PROXY", PROXY).replace("PHP", PHP).replace("PASSWORD", PASSWORD);
+    let text = format!("server {{ root /srv; {text} }}");
+    try_import(
+        Product::Nginx,
+        &[("main", &text), ("users", "a:$apr1$abcdefgh$FBwExRW4dCc8aL.OvjpIE1\n")],
+    )
+    .unwrap()
+}
+
+fn rules(imported: &Imported) -> &[Value] {
+    resource(imported, "policies", "http-80")["spec"]["rules"].as_array().unwrap()
+}
+
+/// The first rule whose JSON contains the text.
+#[track_caller]
+fn rule<'a>(imported: &'a Imported, text: &str) -> &'a Value {
+    let found = rules(imported).iter().find(|it| it.to_string().contains(text));
+    found.unwrap_or_else(|| panic!("no {text} in:\n{}", imported.yaml))
+}
+
+#[test]
+fn a_fallback_runs_only_its_own_script() {
+    for fallback in [
+        "location / { try_files $uri $uri/ /index.php?$args; }",
+        "location / { try_files $uri $uri/ @a; } location @a { rewrite ^ /index.php last; }",
+        "if (!-e $request_filename) { rewrite ^(.*)$ /index.php?s=$1 last; }",
+    ] {
+        let imported = server(&format!(r"index index.php; {fallback} location ~ \.php$ {{ PHP }}"));
+        let pool = rules(&imported).last().unwrap()["action"]["pool"].as_str().unwrap();
+        let settings = &resource(&imported, "pools", pool)["spec"]["fastcgi"];
+        assert_eq!(settings["script_extensions"], json!([]), "{fallback}");
+        assert_eq!(settings["front_controller"], "/index.php", "{fallback}");
+    }
+    let imported = server(r"index index.php; location / { } location ~ \.php$ { PHP }");
+    assert_eq!(rules(&imported).last().unwrap()["action"], "stop");
+}
+
+#[test]
+fn index_files_and_fallback_pages_keep_their_access_rules() {
+    let imported = server("location / { } location = /a/index.html { PASSWORD }");
+    assert!(rule(&imported, r#""exact":"/a/""#).to_string().contains("basic_auth"));
+    let imported = server("location / { } location = /a/index.html { deny all; }");
+    assert_eq!(rule(&imported, r#""exact":"/a/""#)["filters"]["static_files"]["index"], json!([]));
+    let imported = server("location / { try_files $uri /a/b.html; } location /a/ { PASSWORD }");
+    assert!(rule(&imported, "/a/b.html").to_string().contains("basic_auth"), "{}", imported.yaml);
+}
+
+#[test]
+fn files_keep_the_headers_and_the_body_limit_of_their_location() {
+    let imported = server(
+        "location / { client_max_body_size 9m; add_header X-File 1; try_files $uri @a; }
+         location @a { client_max_body_size 5; add_header X-App 1; PROXY }",
+    );
+    assert!(rule(&imported, "X-File")["when"]["path"].is_object());
+    assert!(rule(&imported, "X-App")["when"]["not"].is_object());
+    assert!(rules(&imported).iter().all(|it| it["body_max_bytes"] != 5));
+}
+
+#[test]
+fn a_cache_key_is_complete_or_nothing_is_cached() {
+    let cached = |key| {
+        server(&format!(
+            "location / {{ set $k $uri$cookie_id; proxy_cache c; proxy_cache_key {key}; PROXY }}"
+        ))
+    };
+    assert_eq!(rule(&cached("$k"), "cache")["filters"]["cache"]["key"]["cookies"], json!(["id"]));
+    assert!(!cached("$uri$remote_addr").yaml.contains("cache:"));
+}
+
+#[test]
+fn a_server_trusts_only_its_own_proxies() {
+    let imported = server(
+        "set_real_ip_from 192.0.2.9; real_ip_header X-Forwarded-For; }
+         server { server_name b; allow 10.0.0.0/8; deny all; location / { PROXY }",
+    );
+    rule(&imported, "${peer_address}");
+    assert!(!rule(&imported, "403").to_string().contains("source"));
+}
+
+#[test]
+fn conditions_read_the_first_parameter_in_any_case() {
+    rule(&server("if ($arg_token != a) { return 403; }"), "(?i)(?:^|&)token=");
+}
+
+#[test]
+fn limited_methods_skip_the_rewrite_module() {
+    let imported = server(
+        "location / { limit_except GET { deny all; } if ($request_method = OPTIONS) { return 204; } PROXY }",
+    );
+    assert!(!imported.yaml.contains("204"), "{}", imported.yaml);
+}
+
+#[test]
+fn each_cookie_has_its_own_header() {
+    let imported =
+        server("location / { add_header Set-Cookie a=1; add_header Set-Cookie b=2; PROXY }");
+    assert_ne!(rule(&imported, "a=1"), rule(&imported, "b=2"));
+}
+
+#[test]
+fn a_nested_prefix_does_not_skip_outer_regular_expressions() {
+    let imported =
+        server(r"location / { location ^~ /a { PROXY } } location ~ \.sql$ { deny all; }");
+    let first = rules(&imported).iter().find(|it| !it["action"].is_null()).unwrap();
+    assert_eq!(first["action"]["respond"]["status"], 403);
+}
+
+#[test]
+fn a_subrequest_keeps_its_conditions() {
+    let imported = server(
+        "location / { auth_request /a; PROXY } location = /a { if ($http_k != a) { return 401; } return 204; }",
+    );
+    assert_eq!(imported.report.summary.denied, 0);
+    assert_eq!(
+        rules(&imported).iter().filter(|it| it["action"]["respond"]["status"] == 401).count(),
+        2
+    );
+}
+
+#[test]
+fn what_may_restrict_access_is_denied() {
+    for text in [
+        "location / { include office.conf; PROXY }",
+        "location / { include acl.d/*.conf; PROXY }",
+        "location / { auth_request /a; PROXY } location = /a { proxy_set_header X-Role admin; PROXY }",
+        r"location ~ \.php$ { rewrite (?<!index)\.php /index.php; PHP }",
+    ] {
+        assert_eq!(lines(&server(text), Outcome::Denied), [1], "{text}");
+    }
+    for text in [
+        "location / { include proxy.conf; PROXY }",
+        r"location ~ \.php$ { rewrite ^/(?!index|v[12]) /index.php; PHP }",
+    ] {
+        assert_eq!(server(text).report.summary.denied, 0, "{text}");
+    }
+}

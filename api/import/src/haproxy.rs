@@ -6,6 +6,7 @@ mod backend;
 mod bind;
 mod checks;
 mod frontend;
+mod headers;
 mod keywords;
 mod legacy;
 mod limits;
@@ -14,6 +15,8 @@ mod phases;
 mod routes;
 mod sample;
 mod settings;
+mod strings;
+mod targets;
 
 use std::cell::RefCell;
 use std::collections::HashMap;

@@ -3,6 +3,7 @@
 mod checks;
 mod lvs;
 mod parse;
+mod tracking;
 mod vrrp;
 
 use crate::context::Context;
@@ -20,7 +21,7 @@ pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Erro
         match block.name() {
             "global_defs" => globals(cx, block),
             name if is_in(
-                "vrrp_instance vrrp_sync_group vrrp_script virtual_server virtual_server_group include*",
+                "vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process *track_file virtual_server virtual_server_group include*",
                 name,
             ) => {}
             name if is_in(
@@ -46,6 +47,7 @@ fn globals(cx: &mut Context<'_>, block: &Directive) {
         match line.name() {
             name if is_in(NOTIFICATIONS, name) => leftover(cx, line),
             "lvs_timeouts" => {}
+            "vrrp_mcast_group4" | "vrrp_mcast_group6" => cx.differs(line.id, note!("Advertisements go to VRRP's standard multicast group, where the ID must be unique.")),
             "vrrp_version" | "lvs_sync_daemon" => cx.converted(line.id),
             _ => cx.mark_all(line, Outcome::NotNeeded, Some(&tuning())),
         }

@@ -23,7 +23,12 @@ pub(crate) struct NodeSettings {
 impl NodeSettings {
     /// Allows a command as a monitor's program, and returns the program's name.
     pub(crate) fn program(&mut self, command: &str) -> String {
-        let name = stem(command.split_whitespace().next().unwrap_or(command)).replace('.', "-");
+        self.named_program(command.split_whitespace().next().unwrap_or(command), command)
+    }
+
+    /// The same for a command whose first word is not a suitable name.
+    pub(crate) fn named_program(&mut self, name: &str, command: &str) -> String {
+        let name = crate::output::resource_name(&stem(name).replace('.', "-"));
         self.programs.entry(command.to_owned()).or_insert_with(|| self.names.unique(&name)).clone()
     }
 

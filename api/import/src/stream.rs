@@ -77,13 +77,17 @@ impl Admission {
 
     /// Starts another list of rules, which also applies to the clients that earlier ones allowed.
     pub(crate) fn start_next_list(&mut self) {
-        self.decided = Networks::union([&self.denied, &self.dropped]);
+        self.decided = self.refused();
+    }
+
+    pub(crate) fn refused(&self) -> Networks {
+        Networks::union([&self.denied, &self.dropped])
     }
 
     /// Sets `connection_rules`. Explicitly allowed clients are exempt from `source_limits`.
     pub(crate) fn write(&self, cx: &mut Context<'_>, id: Id, name: &str, spec: &mut Value) {
         let has_limits = !spec["source_limits"].is_null();
-        let refused = Networks::union([&self.denied, &self.dropped]);
+        let refused = self.refused();
         let exempt = if has_limits { self.allowed.without(&refused) } else { Networks::default() };
         let ordinary = Networks::union([&refused, &exempt]).complement();
         let mut classes = vec![

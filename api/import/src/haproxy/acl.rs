@@ -1,6 +1,6 @@
 //! ACLs and the conditions of rules.
 
-use super::sample::{Call, Scope, calls, entries, pattern, unsupported};
+use super::sample::{Call, Scope, address_in, calls, client, entries, unsupported};
 use crate::context::Context;
 use crate::directive::is_in;
 use crate::files::stem;
@@ -8,6 +8,9 @@ use crate::networks::Networks;
 use crate::note::{Converted, Note, bad_value, undefined};
 use crate::policy::{Cond, Expr, Field, Pattern, StreamTest};
 use crate::units::number;
+
+/// Bounds the time for one condition. HAProxy itself accepts 64 words on a line.
+const CONDITION_MAX_WORD_COUNT: usize = 512;
 
 /// A test that becomes a setting of a rule, because conditions cannot express it.
 #[derive(Clone, Debug)]
@@ -69,12 +72,12 @@ pub(super) fn split_condition(words: &[String]) -> (&[String], &[String]) {
 
 /// The flags and patterns of an ACL.
 #[derive(Default)]
-struct Values {
-    method: Option<String>,
-    ignore_case: bool,
-    patterns: Vec<String>,
+pub(super) struct Values {
+    pub(super) method: Option<String>,
+    pub(super) ignore_case: bool,
+    pub(super) patterns: Vec<String>,
     /// The name of its pattern file.
-    file: Option<String>,
+    pub(super) file: Option<String>,
 }
 
 impl Scope<'_, '_> {
@@ -85,6 +88,9 @@ impl Scope<'_, '_> {
     pub(super) fn alternatives(self, cx: &mut Context<'_>, words: &[String]) -> Vec<Alternative> {
         let always = Alternative { cond: Cond::TRUE, special: None };
         let Some((keyword, mut rest)) = words.split_first() else { return vec![always] };
+        if rest.len() > CONDITION_MAX_WORD_COUNT {
+            return vec![Alternative { cond: bad_value(&rest.join(" ")).into(), special: None }];
+        }
         let (mut done, mut open, mut is_negated) = (Vec::new(), vec![always.clone()], false);
         while let Some((word, tail)) = rest.split_first().filter(|_| cx.spend(10 * open.len())) {
             rest = tail;
@@ -148,14 +154,18 @@ impl Scope<'_, '_> {
         let mut calls = calls(criterion);
         let mut values = values(cx, rest)?;
         let suffix = calls[0].name.rsplit_once('_').filter(|(fetch, method)| {
-            is_in("beg end sub reg dir dom len", method)
-                && is_in("path url base hdr shdr cook urlp url_param ssl_fc_sni", fetch)
+            is_in("beg end sub reg dir dom len ip val", method)
+                && is_in(
+                    "path url base hdr req.hdr shdr cook req.cook urlp url_param ssl_fc_sni",
+                    fetch,
+                )
+                && calls[0].name != "url_ip"
         });
         if let Some((fetch, method)) =
             suffix.map(|(fetch, method)| (fetch.to_owned(), method.to_owned()))
         {
             calls[0].name = fetch;
-            values.method.get_or_insert(method);
+            values.method.get_or_insert(method.replace("val", "int"));
         }
         if let Some(special) = self.special(&calls[0], &values)? {
             return Ok(Test::Special(special));
@@ -230,11 +240,7 @@ impl Scope<'_, '_> {
                 } else {
                     networks
                 };
-                if self.request.variables.contains_key("src.unknown") {
-                    unsupported("set-src").into()
-                } else {
-                    Cond::source(networks, values.file.as_deref())
-                }
+                address_in(&client(self.request), &networks, values.file.as_deref())
             }
             "req.ssl_hello_type" if patterns == &["1"] => tls,
             // No client of Ballast's TLS stack, or of a current server, speaks SSL 3.
@@ -266,66 +272,6 @@ impl Scope<'_, '_> {
             _ => return Ok(None),
         }))
     }
-
-    fn string_test(self, cx: &mut Context<'_>, calls: &[Call], values: &Values) -> Converted<Cond> {
-        let (subject, is_folded) = self.evaluate(cx, calls);
-        cx.spend(subject.size() + 10 * values.patterns.len());
-        let is_number = values.patterns.first().is_some_and(|it| {
-            is_in("eq ge gt le lt", it) || it.contains(':') && calls[0].name == "dst_port"
-        });
-        let method = values.method.as_deref().unwrap_or(if is_number { "int" } else { "str" });
-        let patterns = match method {
-            "found" => return Ok(subject.matches(Pattern::Present)),
-            "bool" => {
-                return Ok(subject
-                    .is_set()
-                    .and(&subject.equals("0").not())
-                    .and(&subject.equals("false").not()));
-            }
-            "len"
-                if integers(&values.patterns)
-                    .is_ok_and(|test| test(1) == test(1 << 20) && test(0) != test(1)) =>
-            {
-                return Ok(subject.is_set().negated_if(integers(&values.patterns)?(0)));
-            }
-            "int" if subject.constant().is_some() => {
-                return Ok(Cond::Const(integers(&values.patterns)?(number(subject.start())?)));
-            }
-            "int" if is_number => {
-                let test = integers(&values.patterns)?;
-                let numbers: Vec<_> = (0..=65_536).filter(|it| test(*it)).take(1_001).collect();
-                let is_short = numbers.len() <= 1_000 && !numbers.contains(&65_536);
-                cx.spend(4_000);
-                is_short
-                    .then(|| numbers.iter().map(|it| Pattern::Exact(it.to_string())).collect())
-                    .ok_or_else(|| unsupported(&values.patterns.join(" ")))?
-            }
-            _ => values
-                .patterns
-                .iter()
-                .map(|it| pattern(method, it))
-                .collect::<Converted<Vec<_>>>()?,
-        };
-        let is_list = calls.len() == 1
-            && is_in("hdr req.hdr", &calls[0].name)
-            && !calls[0].arg(0).eq_ignore_ascii_case("host");
-        let patterns =
-            patterns.into_iter().map(|it| if is_list { in_list(it) } else { it }).collect();
-        Ok(Cond::matches(&subject, patterns, values.ignore_case || is_folded))
-    }
-}
-
-/// `hdr` compares each of a header's comma-separated values.
-fn in_list(pattern: Pattern) -> Pattern {
-    let escape = crate::policy::regex::escape;
-    match pattern {
-        Pattern::Exact(text) if !text.is_empty() => {
-            Pattern::Regex(format!("(?:^|, *){} *(?:,|$)", escape(&text)))
-        }
-        Pattern::Prefix(text) => Pattern::Regex(format!("(?:^|, *){}", escape(&text))),
-        Pattern::Suffix(text) => Pattern::Regex(format!("{} *(?:,|$)", escape(&text))),
-        other => other,
-    }
 }
 
 fn values(cx: &mut Context<'_>, words: &[String]) -> Converted<Values> {
@@ -354,7 +300,13 @@ fn values(cx: &mut Context<'_>, words: &[String]) -> Converted<Values> {
 }
 
 /// Reads integer patterns such as `gt 5` or `200:299 404`.
-fn integers(patterns: &[String]) -> Converted<impl Fn(u64) -> bool> {
+pub(super) fn integers(patterns: &[String]) -> Converted<impl Fn(u64) -> bool> {
+    let ranges = ranges(patterns)?;
+    Ok(move |value| ranges.iter().any(|it| it.contains(&value)))
+}
+
+/// The numbers that integer patterns match. A range without a bound ends at `u64::MAX`.
+pub(super) fn ranges(patterns: &[String]) -> Converted<Vec<std::ops::Range<u64>>> {
     let (mut ranges, mut operator) = (Vec::new(), "eq");
     for text in patterns.iter().take(64) {
         if is_in("eq ge gt le lt", text) {
@@ -372,7 +324,8 @@ fn integers(patterns: &[String]) -> Converted<impl Fn(u64) -> bool> {
             _ => low..end,
         });
     }
-    Ok(move |value| ranges.iter().any(|it| it.contains(&value)))
+    ranges.retain(|it| !it.is_empty());
+    Ok(ranges)
 }
 
 /// Adds an ACL to conditions that are joined by AND.

@@ -25,18 +25,16 @@ const KNOWN: &str = "agent-check agent-inter agent-port agent-send alpn backup c
     resolve-opts resolve-prefer resolvers rise send-proxy send-proxy-v2 slowstart sni source ssl ssl-m*-ver tcp-ut tfo track \
     verify verifyhost weight ws";
 /// Options that Ballast sets for a whole pool.
-const POOL_WIDE: [&str; 12] = [
+const POOL_WIDE: [&str; 10] = [
     "ca-file",
     "crt",
     "fall",
     "inter",
-    "port",
     "proto",
     "rise",
     "send-proxy-v2",
     "slowstart",
     "sni",
-    "verify",
     "verifyhost",
 ];
 
@@ -54,6 +52,14 @@ impl<'a> Server<'a> {
 
     pub(super) fn has(&self, option: &str) -> bool {
         self.options.contains_key(option)
+    }
+
+    pub(super) fn port(&self) -> &'a str {
+        split_port(self.address).1
+    }
+
+    pub(super) fn check_port(&self) -> &'a str {
+        self.get("port").unwrap_or(self.port())
     }
 
     fn proxy_protocol(&self) -> Option<&'static str> {
@@ -161,7 +167,7 @@ fn spec<'a>(
     let monitors = checks::monitors(cx, config, backend, servers);
     let has_backups = servers.iter().any(|it| it.has("backup"));
     let uses_all_backups = backend.option(cx, "allbackups").is_some();
-    let mut backup_priority = 100_u64;
+    let (mut backup_priority, check_port) = (100_u64, checks::port(servers));
     for server in servers {
         let member = member(cx, config, server, default_port);
         let Some(mut member) = cx.settle(server.line.id, member) else { continue };
@@ -169,8 +175,17 @@ fn spec<'a>(
             json!(server.get("weight").and_then(|it| it.parse::<u64>().ok()).filter(|it| *it != 1));
         member.spec["connection_limit"] =
             json!(server.get("maxconn").and_then(|it| it.parse::<u64>().ok()).filter(|it| *it > 0));
-        if server.has("disabled") || backend.last("disabled").is_some() {
+        let is_misjudged =
+            server.has("check") && server.check_port() != check_port.unwrap_or(server.port());
+        if is_misjudged {
+            cx.differs(server.line.id, note!("A pool's monitor cannot use this server's own check port, so the member is forced offline. Use an external monitor, or the same port for all.").visible().affects("member"));
+        }
+        if is_misjudged || server.has("disabled") || backend.last("disabled").is_some() {
             member.spec["admin_state"] = json!("forced_offline");
+            let why = note!(
+                "The member stays offline until you enable it, even if you apply a file without `admin_state`."
+            );
+            cx.differs(server.line.id, why);
         }
         if server.has("backup") {
             // HAProxy uses one backup at a time.
@@ -180,23 +195,7 @@ fn spec<'a>(
             member.spec["priority"] =
                 json!(if server.has("backup") { backup_priority } else { 100 });
         }
-        let exceptions = [
-            (
-                "monitors",
-                !monitors.is_empty()
-                    && !server.has("check")
-                    && !server.has("track")
-                    && !server.has("agent-check"),
-            ),
-            (
-                "send_proxy_protocol",
-                !spec["send_proxy_protocol"].is_null() && server.proxy_protocol().is_none(),
-            ),
-            ("tls", !spec["tls"].is_null() && !server.has("ssl")),
-        ];
-        for (setting, _) in exceptions.into_iter().filter(|it| it.1) {
-            push(&mut member.spec["opt_out"], json!(setting));
-        }
+        opt_out(server, &spec, !monitors.is_empty(), &mut member);
         member.spec[crate::output::ORIGIN] = json!(server.line.id.0);
         member.add_to(cx, &mut spec, Some(server.line.arg(0)));
     }
@@ -208,6 +207,22 @@ fn spec<'a>(
     }
     spec["monitors"] = json!((!monitors.is_empty()).then_some(monitors));
     spec
+}
+
+/// Exempts a member from the settings of the pool that its server does not have.
+fn opt_out(server: &Server<'_>, pool: &Value, has_monitors: bool, member: &mut Member) {
+    let is_checked = ["check", "track", "agent-check"].iter().any(|it| server.has(it));
+    let exceptions = [
+        ("monitors", has_monitors && !is_checked),
+        (
+            "send_proxy_protocol",
+            !pool["send_proxy_protocol"].is_null() && server.proxy_protocol().is_none(),
+        ),
+        ("tls", !pool["tls"].is_null() && !server.has("ssl")),
+    ];
+    for (setting, _) in exceptions.into_iter().filter(|it| it.1) {
+        push(&mut member.spec["opt_out"], json!(setting));
+    }
 }
 
 fn member(
@@ -400,7 +415,8 @@ fn server_settings(
         {
             cx.differs(
                 server.line.id,
-                note!("`{}` applies to a whole pool, so the first server's value is used.", option),
+                note!("`{}` applies to a whole pool, so the first server's value is used.", option)
+                    .visible(),
             );
         }
     }
@@ -428,7 +444,14 @@ fn server_settings(
         spec["queue"]["max_count"] =
             json!(lengths.iter().fold(0_u64, |a, b| a.saturating_add(*b)).min(100_000));
     }
-    if let Some(server) = servers.iter().find(|it| it.has("ssl")) {
+    let encrypted = || servers.iter().filter(|it| it.has("ssl"));
+    let default = config.global.last("ssl-server-verify").map(|it| it.arg(0));
+    let verifies = |it: &&Server<'_>| it.get("verify").or(default) != Some("none");
+    let strict = encrypted().find(verifies);
+    for server in encrypted().filter(|it| strict.is_some() && !verifies(it)) {
+        cx.differs(server.line.id, note!("Another server of the pool verifies certificates, so this one must pass the same verification.").visible().affects("status:502"));
+    }
+    if let Some(server) = strict.or(encrypted().next()) {
         spec["tls"] = tls(cx, config, server);
     }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Config, Proxy};
 use crate::address::{listen_address, port, push, split_port};
 use crate::context::{Context, Id};
-use crate::directive::{is_in, word};
+use crate::directive::{after, is_in, word};
 use crate::files::join;
 use crate::note::{Converted, no_equivalent};
 use crate::tls;
@@ -132,24 +132,7 @@ fn options(
         match option {
             "ssl" | "v4v6" | "proto" => {}
             "crt" | "default-crt" => certificates(cx, config, id, value, &mut spec),
-            "crt-list" => {
-                let list = cx.read(value);
-                for line in
-                    cx.settle(id, list).iter().flat_map(|it| super::sample::entries(&it.text))
-                {
-                    certificates(
-                        cx,
-                        config,
-                        id,
-                        line.split_whitespace().next().unwrap_or(line),
-                        &mut spec,
-                    );
-                    if line.contains('[') {
-                        spec["enabled"] = json!(false);
-                        cx.denied(id, note!("The options in the crt-list may require client certificates, so the virtual server is disabled. Move them to `tls.by_name`."));
-                    }
-                }
-            }
+            "crt-list" => certificate_list(cx, config, id, value, &mut spec),
             "alpn" if is_tls => {
                 spec["http"]["http2"] =
                     if value.split(',').any(|it| it == "h2") { Value::Null } else { json!(false) };
@@ -160,7 +143,10 @@ fn options(
                 spec["accept_proxy_protocol"] = json!({ "trusted_sources": ["0.0.0.0/0", "::/0"] });
             }
             "maxconn" => spec["connection_limit"] = json!(value.parse::<u32>().ok()),
-            "strict-sni" => tls.settings["unknown_name"] = json!("refuse"),
+            "strict-sni" => {
+                tls.settings["unknown_name"] = json!("refuse");
+                cx.differs(id, note!("Clients that send no server name complete the handshake. Their HTTP requests are refused, but in TCP mode they are served.").visible());
+            }
             "ca-file" | "crl-file" => {
                 let path = config.based(cx, "ca-base", value);
                 tls.client_auth[if option == "ca-file" { "ca_pem" } else { "crl_pem" }] =
@@ -190,16 +176,56 @@ fn options(
     spec
 }
 
-/// Adds the certificate in a file, or those in a directory.
+fn certificate_list(
+    cx: &mut Context<'_>,
+    config: &Config<'_>,
+    id: Id,
+    path: &str,
+    spec: &mut Value,
+) {
+    let list = cx.read(path);
+    for line in cx.settle(id, list).iter().flat_map(|it| super::sample::entries(&it.text)) {
+        certificates(cx, config, id, line.split_whitespace().next().unwrap_or(line), spec);
+        if line.contains('[') {
+            spec["enabled"] = json!(false);
+            cx.denied(id, note!("The options in the crt-list may require client certificates, so the virtual server is disabled. Move them to `tls.by_name`."));
+        }
+    }
+}
+
+/// The files of a certificate and its key, if a `crt-store` section defines the name.
+fn stored(cx: &mut Context<'_>, config: &Config<'_>, name: &str) -> Option<[Option<String>; 2]> {
+    let (store, name) =
+        name.strip_prefix('@').and_then(|it| it.split_once('/')).unwrap_or(("", name));
+    let store = config.section("crt-store", store)?;
+    cx.spend(store.children().len());
+    let line = store
+        .all("load")
+        .find(|it| ["alias", "crt"].iter().any(|key| after(it.args(), key) == Some(name)))?;
+    cx.converted(store.id);
+    cx.converted(line.id);
+    Some([("crt", "crt-base"), ("key", "key-base")].map(|(key, base)| {
+        let path = after(line.args(), key)?;
+        let own =
+            store.child(base).inspect(|it| cx.converted(it.id)).filter(|_| !path.starts_with('/'));
+        Some(own.map_or_else(|| config.based(cx, base, path), |it| join(it.arg(0), path)))
+    }))
+}
+
+/// Adds the certificate in a file or store, or those in a directory.
 fn certificates(cx: &mut Context<'_>, config: &Config<'_>, id: Id, path: &str, spec: &mut Value) {
-    let path = config.based(cx, "crt-base", path);
+    let [chain, stored_key] = stored(cx, config, path).unwrap_or_default();
+    if chain.is_none() && path.starts_with('@') {
+        return cx.unconverted(id, crate::note::undefined(path));
+    }
+    let path = chain.unwrap_or_else(|| config.based(cx, "crt-base", path));
     let in_directory =
         cx.files.find(&path).is_none().then(|| cx.files.matching(&join(&path, "*"))).flatten();
     let paths =
         in_directory.map_or(vec![path], |files| files.iter().map(|it| it.path.clone()).collect());
     for path in paths.iter().filter(|it| !is_in("*.key *.issuer *.ocsp *.sctl", it)) {
         let key = format!("{path}.key");
-        let key = cx.files.find(&key).map(|_| key);
+        let key = stored_key.clone().or_else(|| cx.files.find(&key).map(|_| key));
         let name = json!(tls::certificate(cx, id, path, key.as_deref()));
         if spec["certificates"].as_array().is_none_or(|it| !it.contains(&name)) {
             push(&mut spec["certificates"], name);

@@ -23,14 +23,14 @@ pub(super) fn monitors<'a>(
 ) -> Vec<String> {
     let mut names = Vec::new();
     if let Some(server) = servers.iter().find(|it| it.has("check")) {
-        names.extend(monitor(cx, config, backend, server));
+        names.extend(monitor(cx, config, backend, server, port(servers)));
     } else if let Some((name, _)) = servers.iter().find_map(|it| it.get("track")?.split_once('/')) {
         let tracked = config.backend(name).map(|it| (it, backend::servers(cx, it)));
         if let Some((other, server)) = tracked
             .as_ref()
             .and_then(|(it, list)| Some((it, list.iter().find(|it| it.has("check"))?)))
         {
-            names.extend(monitor(cx, config, other, server));
+            names.extend(monitor(cx, config, other, server, port(std::slice::from_ref(server))));
         }
     }
     if let Some(server) = servers.iter().find(|it| it.has("agent-check")) {
@@ -49,11 +49,19 @@ pub(super) fn monitors<'a>(
     names
 }
 
+/// The port that the monitor probes, unless it is each member's own.
+pub(super) fn port<'a>(servers: &[Server<'a>]) -> Option<&'a str> {
+    let mut checked = servers.iter().filter(|it| it.has("check"));
+    let first = checked.clone().next()?.get("port");
+    first.filter(|_| checked.any(|it| it.check_port() != it.port()))
+}
+
 fn monitor(
     cx: &mut Context<'_>,
     config: &Config<'_>,
     backend: &Proxy<'_>,
     server: &Server<'_>,
+    port: Option<&str>,
 ) -> Option<String> {
     let ms = |option| {
         server
@@ -70,7 +78,7 @@ fn monitor(
     let mut spec = json!({
         "type": "tcp", "interval_ms": interval_ms, "timeout_ms": timeout_ms.unwrap_or(interval_ms),
         "transition_interval_ms": ms("fastinter"), "down_interval_ms": ms("downinter"), "rise": count("rise"), "fall": count("fall"),
-        "port": server.get("port").and_then(|it| it.parse::<u16>().ok()),
+        "port": port.and_then(|it| it.parse::<u16>().ok()),
     });
     let option = backend.all("option").rfind(|it| it.name() == "option" && is_in(KINDS, it.arg(0)));
     if let Some(line) = option {
@@ -136,6 +144,18 @@ fn http(cx: &mut Context<'_>, backend: &Proxy<'_>, option: &Directive, spec: &mu
         words => words.join(" "),
     };
     probe::http_request(cx, option.id, &request, &mut http);
+    if option.has("*") {
+        cx.differs(
+            option.id,
+            note!("The monitor requests `/` instead of `*`. Check that the members accept it."),
+        );
+    }
+    let why = note!(
+        "HTTP monitors use HTTP/1.1, and send the member's address as the host unless one is set."
+    );
+    if http["host"].is_null() && !cx.defaults.contains(&why) {
+        cx.defaults.push(why);
+    }
     let mut send_count = 0;
     for line in backend.all("http-check") {
         let result = match line.arg(0) {
@@ -163,6 +183,13 @@ fn http(cx: &mut Context<'_>, backend: &Proxy<'_>, option: &Directive, spec: &mu
             other => Err(no_equivalent(&format!("http-check {other}"))),
         };
         cx.settle(line.id, result);
+    }
+    // Any `expect` rule replaces the default test of the status.
+    let tests_status = backend
+        .all("http-check")
+        .any(|it| it.arg(0) == "expect" && expectation(it.args_from(1)).1.ends_with("status"));
+    if !http["expect_body"].is_null() && !tests_status {
+        http["expect_status"] = probe::statuses(|_| true);
     }
     if !http["expect_body"].is_null() && http["method"] == "HEAD" {
         http["method"] = Value::Null;
@@ -213,6 +240,11 @@ fn expect(words: &[String], http: &mut Value) -> Converted {
                 "An HTTP monitor can look only for a fixed string, so this one checks only the status."
             ))?);
         }
+        (true, ..) => {
+            return Err(note!(
+                "An HTTP monitor cannot require that something is absent, so this test is left out."
+            ));
+        }
         _ => {
             return Err(note!(
                 "An HTTP monitor can look only for a fixed string, so this one checks only the status."
@@ -220,6 +252,20 @@ fn expect(words: &[String], http: &mut Value) -> Converted {
         }
     }
     Ok(())
+}
+
+/// Moves the password of Redis's `AUTH` command to the monitor's `password`, which viewers cannot read.
+fn without_password(text: &str, spec: &mut Value) -> String {
+    let command = text
+        .strip_suffix("\r\n")
+        .filter(|it| it.to_ascii_uppercase().starts_with("AUTH ") && !it.contains('\n'));
+    match command.and_then(|it| it.rsplit_once(' ')) {
+        Some((start, password)) if spec["password"].is_null() => {
+            spec["password"] = json!(password);
+            format!("{start} ${{password}}\r\n")
+        }
+        _ => text.to_owned(),
+    }
 }
 
 fn tcp(cx: &mut Context<'_>, backend: &Proxy<'_>, spec: &mut Value) -> Value {
@@ -234,7 +280,7 @@ fn tcp(cx: &mut Context<'_>, backend: &Proxy<'_>, spec: &mut Value) -> Value {
                 Ok(Value::Null)
             }
             ("comment", _) => Ok(Value::Null),
-            ("send", _) => Ok(json!({ "send": line.arg(1) })),
+            ("send", _) => Ok(json!({ "send": without_password(line.arg(1), spec) })),
             ("send-binary", _) => Ok(json!({ "send_hex": line.arg(1) })),
             ("expect", (false, "string", text)) => Ok(json!({ "expect": text })),
             ("expect", (false, "binary", text)) => Ok(json!({ "expect_hex": text })),

@@ -9,7 +9,7 @@ use crate::address::merge;
 use crate::context::Context;
 use crate::directive::is_in;
 use crate::note::status_page;
-use crate::policy::{Cond, Request, Rules, Step};
+use crate::policy::{Cond, Expr, Field, Request, Rules, Step};
 use crate::stream::Admission;
 
 pub(super) fn convert<'a>(cx: &mut Context<'_>, config: &Config<'a>, frontend: &Proxy<'a>) {
@@ -90,12 +90,7 @@ fn virtual_server<'a>(
         settings::http(cx, &mut flow);
         flow.connection_rules(cx, &mut pass, true);
         flow.response_rules(cx, &pass, "http-after-response");
-        if let Some(line) = frontend.last("monitor-uri") {
-            let step = Step::new(line.id, "monitor", &pass.request.path.equals(line.arg(0)));
-            let body = "<html><body><h1>200 OK</h1>\nService ready.\n</body></html>\n";
-            flow.rules.push(cx, &step, json!({ "action": { "respond": { "status": 200, "content_type": "text/html", "body": body } } }));
-            cx.converted(line.id);
-        }
+        early_responses(cx, &mut flow, &pass);
         flow.request_rules(cx, &mut pass);
         let routes = flow.routes(cx, &pass);
         flow.route_http(cx, &pass, &routes);
@@ -107,6 +102,27 @@ fn virtual_server<'a>(
         flow.route_tcp(cx, &mut pass, &routes);
     }
     finish(cx, flow, name, is_http);
+}
+
+/// The rules for `strict-sni` and `monitor-uri`, which come before all `http-request` rules.
+fn early_responses(cx: &mut Context<'_>, flow: &mut Flow<'_, '_>, pass: &Pass<'_, '_>) {
+    let strict = flow.frontend.all("bind").find(|it| it.has("strict-sni"));
+    if let Some(line) = strict.filter(|_| flow.server["tls"]["unknown_name"] == "refuse") {
+        let step = Step::new(line.id, "strict-sni", &Expr::from(Field::Sni).is_set().not());
+        flow.rules.restrict(cx, &step, json!({ "action": "close" }));
+    }
+    if let Some(line) = flow.frontend.last("monitor-uri") {
+        let step = Step::new(line.id, "monitor", &pass.request.path.equals(line.arg(0)));
+        let body = "<html><body><h1>200 OK</h1>\nService ready.\n</body></html>\n";
+        let respond = json!({ "status": 200, "content_type": "text/html", "body": body });
+        let headers = json!({ "set": { "Cache-Control": "no-cache" } });
+        flow.rules.push(
+            cx,
+            &step,
+            json!({ "response_headers": headers, "action": { "respond": respond } }),
+        );
+        cx.converted(line.id);
+    }
 }
 
 fn finish(cx: &mut Context<'_>, flow: Flow<'_, '_>, name: &str, is_http: bool) {

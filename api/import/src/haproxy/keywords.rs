@@ -9,7 +9,7 @@ use crate::note::{Note, code, logging, no_equivalent, status_page, tuning};
 const HANDLED: &str = "acl appsession balance bind block compression cookie default-server default_backend \
     description disabled enabled errorfile errorfiles external-check hash-type hash-balance-factor http-after-response http-check \
     http-error http-request http-response http-reuse maxconn mode monitor-uri redirect reqadd req*allow req*del req*deny \
-    req*pass req*rep req*tarpit retries retry-on rspadd rsp*del rsp*rep server server-template source stick stick-table \
+    req*pass req*rep req*tarpit retries retry-on rspadd rsp*del rsp*deny rsp*rep server server-template source stick stick-table \
     tcp-check tcp-request unique-id-header use_backend use-server filter:compression filter:cache filter:spoe \
     timeout:check timeout:client timeout:connect timeout:http-keep-alive timeout:http-request timeout:queue \
     timeout:server timeout:tunnel option:abortonclose option:accept-*-request option:accept-*-response \
@@ -26,7 +26,7 @@ const TUNING: &str = "backlog bind-process fullconn grace guid id load-server-st
     option:http-pretend-keepalive option:http-use-htx option:independ* option:prefer-last-server \
     option:http-ignore-probes option:idle-close-on-response option:http-use-proxy-header";
 const GLOBAL_HANDLED: &str =
-    "ca-base crt-base ssl-default-bind-* ssl-default-server-* ssl-server-verify";
+    "ca-base crt-base key-base ssl-default-bind-* ssl-default-server-* ssl-server-verify";
 
 pub(super) fn classify(cx: &mut Context<'_>, section: &Directive) {
     match section.name() {
@@ -50,7 +50,7 @@ pub(super) fn classify(cx: &mut Context<'_>, section: &Directive) {
             cx.mark_all(section, Outcome::NotNeeded, Some(&logging()));
         }
         "program" => cx.mark_all(section, Outcome::NotNeeded, Some(&tuning())),
-        "userlist" | "resolvers" | "cache" | "http-errors" => {}
+        "userlist" | "resolvers" | "cache" | "http-errors" | "crt-store" => {}
         other => cx.mark_all(section, Outcome::Unconverted, Some(&no_equivalent(other))),
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn response_filters<'f, 'a>(
     pass: &mut Pass<'f, 'a>,
 ) {
     pass.active = Cond::TRUE;
-    let filters = pass.proxy.lines.iter().filter(|it| is_in("rsp*del rsp*rep", it.name()));
+    let filters = pass.proxy.lines.iter().filter(|it| is_in("rsp*del rsp*deny rsp*rep", it.name()));
     for line in filters.copied().chain(pass.proxy.all("rspadd")).collect::<Vec<_>>() {
         match modern(line) {
             Ok(words) => flow.response_action(cx, pass, line, &words),
@@ -70,7 +70,9 @@ fn modern(line: &Directive) -> Converted<Vec<String>> {
             "The pattern is not clearly meant for the path or for one header. Rewrite it as an http-request rule."
         )
     };
+    let is_conjunction = !condition.iter().any(|it| is_in("unless or ||", it));
     let words = match (verb, header(pattern), path(pattern)) {
+        ("deny", ..) if line.name().starts_with("rsp") => vec![verb.to_owned()],
         ("add", ..) => {
             let (name, value) = pattern.split_once(':').ok_or_else(unclear)?;
             vec!["add-header".to_owned(), name.to_owned(), value.trim().replace('%', "%%")]
@@ -95,22 +97,45 @@ fn modern(line: &Directive) -> Converted<Vec<String>> {
             let new = replacement.strip_prefix(start).ok_or_else(unclear)?;
             vec!["replace-pathq".to_owned(), format!("{flags}{path}"), new.to_owned()]
         }
-        ("deny" | "tarpit" | "allow", header, path)
-            if !condition.iter().any(|it| is_in("unless or ||", it)) =>
-        {
-            let (fetch, regex) = match (header, path) {
-                (Some((name, value)), _) => {
-                    (format!("req.fhdr({name})"), format!("{flags}^{value}"))
+        ("deny" | "tarpit" | "allow", header, path) if is_conjunction => {
+            let tests = match (request_line(pattern), header, path) {
+                (Some(tests), ..) => tests,
+                (_, Some((name, value)), _) => {
+                    vec![(format!("req.fhdr({name})"), format!("^{value}"))]
                 }
-                (None, Some((path, _))) => ("url".to_owned(), format!("{flags}{path}")),
-                (None, None) => return Err(unclear()),
+                (_, _, Some((path, _))) => vec![("url".to_owned(), path)],
+                _ => return Err(unclear()),
             };
-            let words = [verb, "if", "{", &fetch, "-m", "reg", &regex, "}"].map(str::to_owned);
-            return Ok(words.into_iter().chain(condition.iter().skip(1).cloned()).collect());
+            let tests = tests.into_iter().flat_map(|(fetch, regex)| {
+                ["{", &fetch, "-m", "reg", &format!("{flags}{regex}"), "}"].map(str::to_owned)
+            });
+            let words = [verb, "if"].map(str::to_owned).into_iter().chain(tests);
+            return Ok(words.chain(condition.iter().skip(1).cloned()).collect());
         }
         _ => return Err(unclear()),
     };
     Ok(words.into_iter().chain(condition.to_vec()).collect())
+}
+
+/// The fetches and their patterns, for a pattern that starts with the names of methods.
+fn request_line(pattern: &str) -> Option<Vec<(String, String)>> {
+    let pattern = pattern.strip_prefix('^')?.replace("\\ ", " ");
+    let (methods, target) = pattern.split_once(' ').unwrap_or((&pattern, ""));
+    let mut names = methods.trim_matches(['(', ')']).split('|');
+    let is_method = |it: &str| {
+        is_in(
+            "CONNECT DELETE GET HEAD OPTIONS PATCH POST PUT TRACE TRACK",
+            &it.to_ascii_uppercase(),
+        )
+    };
+    let is_plain =
+        !target.contains([' ', '$']) && !crate::policy::regex::has_top_level_alternation(&pattern);
+    (is_plain && names.all(is_method)).then(|| {
+        vec![
+            ("method".to_owned(), format!("^{methods}$")),
+            ("url".to_owned(), format!("^{target}")),
+        ]
+    })
 }
 
 /// The header that a pattern names, and the pattern for its value.

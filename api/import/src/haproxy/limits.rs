@@ -5,8 +5,9 @@ use serde_json::json;
 use super::Proxy;
 use super::acl::{Special, split_condition};
 use super::phases::{Flow, Pass};
+use super::sample::{calls, client};
 use crate::context::Context;
-use crate::directive::{Directive, after, word};
+use crate::directive::{Directive, after, is_in, word};
 use crate::note::{Converted, undefined};
 use crate::policy::{Cond, Expr, Field, Step};
 use crate::units::duration_ms;
@@ -22,7 +23,14 @@ pub(super) fn convert<'f, 'a>(
     status: Option<u16>,
 ) {
     let result = limit(cx, flow, pass, (step, counter), status);
-    cx.settle(step.id, result);
+    if cx.settle(step.id, result).is_none() {
+        cx.unconverted(step.id, note!("The limit is not enforced.").visible());
+    }
+}
+
+/// The variable that holds the client's address as the `track-sc` rule `id` saw it.
+pub(super) fn tracked_source(id: crate::context::Id) -> String {
+    format!("src.{}", id.0)
 }
 
 fn limit<'f, 'a>(
@@ -55,8 +63,16 @@ fn limit<'f, 'a>(
     let table = arguments.next().filter(|it| !it.is_empty()).or(after(action, "table"));
     let table =
         stick_table(flow, owner, table).ok_or_else(|| undefined(table.unwrap_or("stick-table")))?;
-    let scope = super::sample::Scope { proxy: owner, ..pass.scope(false) };
-    let (key, cond) = (key(cx, scope, word(action, 1)), scope.condition(cx, condition));
+    let mut request = pass.request.clone();
+    let tracked = request.variables.remove(&tracked_source(line.id));
+    request.variables.insert("src".to_owned(), tracked.unwrap_or_else(|| Field::Client.into()));
+    let scope = super::sample::Scope { proxy: owner, request: &request, is_response: false };
+    let key = key(cx, scope, word(action, 1));
+    // HAProxy does not track a request that lacks the key.
+    let is_optional = key.len() == 1
+        && is_in("*hdr *hdr_ip *cook urlp url_param var", &calls(word(action, 1))[0].name);
+    let has_key = if is_optional { key[0].is_set() } else { Cond::TRUE };
+    let cond = scope.condition(cx, condition).and(&has_key);
     // A rule that runs before the tracker does not count the current connection yet.
     let max = max + u64::from(line.id > step.id && std::ptr::eq(owner, pass.proxy));
     let stored = table
@@ -123,17 +139,10 @@ fn limit<'f, 'a>(
 fn key(cx: &mut Context<'_>, scope: super::sample::Scope<'_, '_>, sample: &str) -> Vec<Expr> {
     match sample {
         "base32+src" | "url32+src" => {
-            vec![Field::Host.into(), Field::Path.into(), Field::Client.into()]
+            vec![Field::Host.into(), Field::Path.into(), client(scope.request)]
         }
         "base32" | "url32" => vec![Field::Host.into(), Field::Path.into()],
-        _ => vec![
-            scope
-                .evaluate(
-                    cx,
-                    &super::sample::calls(&sample.replace("hdr_ip(", "hdr(").replace(",-1)", ")")),
-                )
-                .0,
-        ],
+        _ => vec![scope.evaluate(cx, &calls(sample)).0],
     }
 }
 

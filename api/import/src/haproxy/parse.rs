@@ -115,6 +115,17 @@ impl Parser<'_, '_> {
         {
             *word = self.words(&format!("\"{word}\"")).0.concat();
         }
+        for word in words.iter_mut().skip(1) {
+            let call = word.split_once("env(").filter(|it| it.0.is_empty() || it.0.ends_with("%["));
+            if let Some((start, (name, end))) =
+                call.and_then(|it| Some((it.0, it.1.split_once(')')?)))
+            {
+                let value = self.variable(&mut format!("{{{name}}}").chars().peekable()).0;
+                if !value.contains('\'') {
+                    *word = format!("{start}str('{value}'){end}");
+                }
+            }
+        }
         let modern: &[&str] = match words.first().map_or("", String::as_str) {
             "contimeout" => &["timeout", "connect"],
             "clitimeout" => &["timeout", "client"],
@@ -192,6 +203,12 @@ impl Parser<'_, '_> {
             _ => Ok(true),
         };
         let holds = self.cx.settle(id, result).unwrap_or(false);
+        if words
+            .iter()
+            .any(|it| ["version_", "feature(", "enabled("].iter().any(|name| it.contains(name)))
+        {
+            self.cx.differs(id, note!("This is evaluated as by the latest HAProxy with all features. If yours takes another branch, remove the condition and import again.").visible());
+        }
         match (keyword, self.branches.last_mut()) {
             (".if", _) => self.branches.push((id, Branch { is_active: holds, was_taken: holds })),
             (".elif" | ".else", Some((_, branch))) => {

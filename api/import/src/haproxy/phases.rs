@@ -3,12 +3,13 @@
 use serde_json::{Value, json};
 
 use super::acl::{Alternative, Special, split_condition};
-use super::sample::Scope;
+use super::sample::{Scope, client};
 use super::{Config, Proxy, legacy, limits};
-use crate::context::Context;
-use crate::directive::{Directive, after, word};
-use crate::note::no_equivalent;
-use crate::policy::{Cond, Request, Rules, Step};
+use crate::context::{Context, Id};
+use crate::directive::{Directive, after, is_in, word};
+use crate::networks::Networks;
+use crate::note::{Converted, no_equivalent};
+use crate::policy::{Cond, Expr, Pattern, Request, Rules, Step};
 use crate::stream::{Admission, addresses};
 
 /// The conversion of one frontend for one kind of listener.
@@ -81,9 +82,13 @@ impl<'f, 'a> Flow<'f, 'a> {
             let lines: Vec<_> =
                 pass.proxy.all("tcp-request").filter(|it| it.arg(0) == phase).collect();
             let mut is_in_policy = pass.is_in_policy || is_http && pass.guard != Cond::TRUE;
-            for line in lines {
+            let mut accepted = Cond::FALSE;
+            for &line in &lines {
                 let (action, condition) = split_condition(line.args_from(1));
-                let alternatives = pass.scope(false).alternatives(cx, condition);
+                let mut alternatives = pass.scope(false).alternatives(cx, condition);
+                if condition.is_empty() && is_in("reject silent-drop", word(action, 0)) {
+                    alternatives.iter_mut().for_each(|it| it.cond = accepted.not());
+                }
                 let plain = Cond::any(
                     alternatives.iter().filter(|it| it.special.is_none()).map(|it| it.cond.clone()),
                 );
@@ -95,9 +100,14 @@ impl<'f, 'a> Flow<'f, 'a> {
                     }
                     // Accepting a TLS handshake only ends the wait for more data.
                     "accept" if phase == "content" && addresses(&plain).is_none() => {
-                        cx.converted(line.id);
+                        accepted = accepted.or(&plain);
                     }
-                    "accept" => self.admission.add(cx, line.id, &plain, "allow"),
+                    "accept" => {
+                        self.admission.add(cx, line.id, &plain, "allow");
+                        if is_http && phase == "content" {
+                            pass.active = pass.active.and(&plain.not());
+                        }
+                    }
                     "reject" | "silent-drop" => {
                         self.reject(cx, pass, line, &alternatives, is_in_policy);
                     }
@@ -105,10 +115,37 @@ impl<'f, 'a> Flow<'f, 'a> {
                 }
                 cx.converted(line.id);
             }
+            if phase == "connection" && std::ptr::eq(pass.proxy, self.frontend) {
+                self.restrict_proxies(cx, &lines);
+            }
         }
         pass.active = Cond::TRUE;
         if let Some(line) = pass.proxy.setting("tcp-request", "inspect-delay") {
             cx.converted(line.id);
+        }
+    }
+
+    /// `tcp-request connection` rules see the sender of a PROXY protocol header, but Ballast's see the address in it.
+    fn restrict_proxies(&mut self, cx: &mut Context<'_>, lines: &[&Directive]) {
+        let refused = self.admission.refused();
+        let trusted = self.server["accept_proxy_protocol"]["trusted_sources"].as_array();
+        let Some(trusted) = trusted.filter(|_| !refused.is_empty()) else { return };
+        let trusted = Networks::parse(trusted.iter().filter_map(Value::as_str)).unwrap_or_default();
+        let senders = trusted.without(&refused).cidrs();
+        if senders.is_empty() {
+            self.server["accept_proxy_protocol"] = Value::Null;
+        } else if refused.complement().without(&trusted).is_empty() {
+            self.server["accept_proxy_protocol"] = json!({ "trusted_sources": senders });
+            self.admission = Admission::default();
+        } else {
+            self.server["accept_proxy_protocol"]["trusted_sources"] = json!(senders);
+            for line in lines.iter().filter(|it| is_in("reject silent-drop", it.arg(1))) {
+                cx.differs(
+                    line.id,
+                    note!("The rule also applies to the address in a PROXY protocol header.")
+                        .visible(),
+                );
+            }
         }
     }
 
@@ -167,6 +204,11 @@ impl<'f, 'a> Flow<'f, 'a> {
         } else if let (Some(mask), "set-src") = (mask, verb) {
             pass.request.set_variable(cond, "src.mask", mask.into());
             cx.differs(line.id, note!("The mask is applied to the ACLs. Logs and members see the client's full address."));
+        } else if verb == "set-src" {
+            let why = super::sample::unsupported(verb);
+            let address = Expr::when("src", cond, why.clone().into(), client(&pass.request));
+            pass.request.variables.insert("src".to_owned(), address);
+            cx.unconverted(line.id, why);
         } else if let (Some(networks), "expect-proxy") = (addresses(cond), verb) {
             self.server["accept_proxy_protocol"] =
                 json!({ "trusted_sources": networks.cidrs(), "other_sources": "direct" });
@@ -210,9 +252,32 @@ impl<'f, 'a> Flow<'f, 'a> {
         pass.active = Cond::TRUE;
         legacy::request_filters(cx, self, pass);
         pass.active = Cond::TRUE;
+        let page = |it: &Proxy<'a>| it.setting("stats", "uri").or(it.all("stats").next());
+        let is_inherited = |line: &&Directive| {
+            !std::ptr::eq(proxy, self.frontend)
+                && page(self.frontend).is_some_and(|it| it.id == line.id)
+        };
+        if let Some(line) = page(proxy).filter(|it| !is_inherited(it)) {
+            let uri = if line.arg(0) == "uri" { line.arg(1) } else { "/haproxy?stats" };
+            let subject =
+                if uri.contains('?') { pass.request.target() } else { pass.request.path.clone() };
+            let step = pass.step(line, "stats", &subject.matches(Pattern::Prefix(uri.to_owned())));
+            self.hide_status_page(cx, &step, uri);
+        }
         for line in proxy.all("redirect") {
             self.request_action(cx, pass, line, &line.words);
         }
+    }
+
+    /// Keeps the requests that HAProxy answers itself away from the members.
+    pub(super) fn hide_status_page(&mut self, cx: &mut Context<'_>, step: &Step, path: &str) {
+        self.rules.push(cx, step, json!({ "action": { "respond": { "status": 404 } } }));
+        cx.differs(
+            step.id,
+            note!("Requests for the status page get 404.")
+                .visible()
+                .affects(format!("path:{path}")),
+        );
     }
 
     /// The rules that see a member's response.
@@ -234,8 +299,46 @@ impl<'f, 'a> Flow<'f, 'a> {
 }
 
 impl Pass<'_, '_> {
+    /// Changes the client's address for later rules, if the sample is an address.
+    pub(super) fn set_source(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: Id,
+        cond: &Cond,
+        sample: &str,
+    ) -> Converted {
+        let value = self.scope(false).sample(cx, sample);
+        let is_address =
+            value.matches_regex(r"^(?:\d+(?:\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*)$");
+        let address = Expr::when("src", &cond.and(&is_address), value, client(&self.request));
+        let unknown = address.unknown().cloned();
+        self.request.variables.insert("src".to_owned(), address);
+        cx.differs(id, note!("Later rules use this address. Logs, hashing and the PROXY protocol use the connection's; see `http.trusted_proxies` (docs/http.md).").affects("member"));
+        unknown.map_or(Ok(()), Err)
+    }
+
+    /// The requests or connections that the section's rules refuse, apart from limits.
+    pub(super) fn refusals(&self, cx: &mut Context<'_>) -> Cond {
+        let mut refused = Cond::Const(!self.proxy.has_servers());
+        for (keyword, skipped) in [("tcp-request", 1), ("http-request", 0)] {
+            let mut allowed = Cond::FALSE;
+            for line in self.proxy.all(keyword).filter(|it| {
+                is_in("accept allow auth deny reject silent-drop tarpit", it.arg(skipped))
+            }) {
+                let mut list = self.scope(false).alternatives(cx, split_condition(line.args()).1);
+                list.retain(|it| !matches!(it.special, Some((Special::Counter { .. }, false))));
+                let cond = Cond::any(list.iter().map(Alternative::plain));
+                match is_in("accept allow", line.arg(skipped)) {
+                    true => allowed = allowed.or(&cond),
+                    false => refused = refused.or(&cond.and(&allowed.not())),
+                }
+            }
+        }
+        refused
+    }
+
     /// Fills the next slot that `capture.req.hdr` reads.
-    pub(super) fn capture(&mut self, value: crate::policy::Expr) {
+    pub(super) fn capture(&mut self, value: Expr) {
         let count =
             self.request.variables.keys().filter(|it| it.starts_with("capture.")).take(64).count();
         self.request.set_variable(&Cond::TRUE, &format!("capture.{count}"), value);

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::acl::split_condition;
 use super::phases::{Flow, Pass};
+use super::sample::{address_in, client};
 use super::{Proxy, backend, limits, settings};
 use crate::address::merge;
 use crate::context::Context;
@@ -17,6 +18,49 @@ pub(super) struct Route<'f, 'a> {
     pub(super) line: &'a Directive,
     pub(super) cond: Cond,
     pub(super) backend: &'f Proxy<'a>,
+    /// Further traffic that it may get in the original, under a condition that cannot be evaluated.
+    doubtful: Cond,
+}
+
+/// What a route's backend would refuse, if the traffic can reach one of its servers by a later route.
+fn bypassed<'f, 'a>(
+    cx: &mut Context<'_>,
+    front: &Pass<'f, 'a>,
+    backend: &'f Proxy<'a>,
+    later: &[Route<'f, 'a>],
+) -> Cond {
+    let own: std::collections::HashSet<_> = backend.all("server").map(|it| it.arg(1)).collect();
+    let mut others = later.iter().flat_map(|it| it.backend.all("server"));
+    if backend.has_servers() && !others.any(|it| !cx.spend(1) || own.contains(it.arg(1))) {
+        return Cond::FALSE;
+    }
+    Pass { proxy: backend, ..front.clone() }.refusals(cx)
+}
+
+fn unroutable() -> crate::note::Note {
+    note!(
+        "TCP connections can be routed only by whole TLS server names or domains, ALPN or their first bytes, and only without TLS termination. Use separate ports."
+    )
+}
+
+fn bypass() -> crate::note::Note {
+    note!("Without this route, traffic would reach the backend's servers without its restrictions.")
+}
+
+/// The traffic that a route takes, and the further traffic that it may take in the original.
+fn resolve(cx: &mut Context<'_>, line: &Directive, cond: &Cond, backend: &Proxy<'_>) -> [Cond; 2] {
+    let Some(why) = cond.unknown() else { return [cond.clone(), Cond::FALSE] };
+    // A backend that refuses everything is a restriction.
+    if !backend.has_servers()
+        && backend.all("http-request").all(|it| !is_in("redirect return", it.arg(0)))
+    {
+        cx.denied(line.id, why.clone());
+        return [cond.assuming(true), Cond::FALSE];
+    }
+    cx.unconverted(line.id, why.clone());
+    let known = cond.assuming(false);
+    let doubtful = cond.assuming(true).and(&known.not()).and(&Cond::Const(backend.has_servers()));
+    [known, doubtful]
 }
 
 /// Whether a condition holds for exactly the connections that do not start with a TLS handshake.
@@ -29,11 +73,14 @@ impl<'f, 'a> Flow<'f, 'a> {
     pub(super) fn routes(&self, cx: &mut Context<'_>, pass: &Pass<'f, 'a>) -> Vec<Route<'f, 'a>> {
         let (frontend, scope) = (self.frontend, pass.scope(false));
         let mut routes: Vec<Route<'f, 'a>> = Vec::new();
-        let mut add = |line, cond: Cond, backend: &'f Proxy<'a>| match routes.last_mut() {
-            Some(last) if last.cond == Cond::TRUE => {}
-            Some(last) if std::ptr::eq(last.backend, backend) => last.cond = last.cond.or(&cond),
-            _ => routes.push(Route { line, cond, backend }),
-        };
+        let mut add =
+            |line, [cond, doubtful]: [Cond; 2], backend: &'f Proxy<'a>| match routes.last_mut() {
+                Some(last) if last.cond == Cond::TRUE => {}
+                Some(last) if std::ptr::eq(last.backend, backend) && doubtful == Cond::FALSE => {
+                    last.cond = last.cond.or(&cond);
+                }
+                _ => routes.push(Route { line, cond, backend, doubtful }),
+            };
         let default =
             frontend.last("default_backend").map(|line| (line, self.config.backend(line.arg(0))));
         let own = (frontend.section.name() == "listen").then_some((frontend.section, frontend));
@@ -51,28 +98,14 @@ impl<'f, 'a> Flow<'f, 'a> {
                 }
                 let named = self.named(cx, line, &name);
                 for (matches, backend) in &named {
-                    // A backend that refuses everything is a restriction.
-                    let refuses = !backend.has_servers()
-                        && backend
-                            .all("http-request")
-                            .all(|it| !is_in("redirect return", it.arg(0)));
-                    match cond.unknown() {
-                        Some(why) if refuses => cx.denied(line.id, why.clone()),
-                        Some(why) => cx.unconverted(line.id, why.clone()),
-                        None => {}
-                    }
-                    add(line, cond.and(matches).assuming(refuses), backend);
+                    add(line, resolve(cx, line, &cond.and(matches), backend), backend);
                 }
                 // HAProxy uses the default backend if a computed name matches none.
                 if let Some((_, backend)) =
                     fallback.filter(|_| line.arg(0).contains('%') && name.unknown().is_none())
                 {
-                    add(
-                        line,
-                        cond.assuming(false)
-                            .and(&Cond::Const(named.iter().all(|it| it.0 != Cond::TRUE))),
-                        backend,
-                    );
+                    let is_open = Cond::Const(named.iter().all(|it| it.0 != Cond::TRUE));
+                    add(line, [cond.assuming(false).and(&is_open), Cond::FALSE], backend);
                 }
             }
         }
@@ -80,9 +113,9 @@ impl<'f, 'a> Flow<'f, 'a> {
             cx.settle(line.id, backend.ok_or_else(|| undefined(line.arg(0))));
         }
         if let Some((line, backend)) = fallback {
-            add(line, Cond::TRUE, backend);
+            add(line, [Cond::TRUE, Cond::FALSE], backend);
         }
-        routes.retain(|it| it.cond != Cond::FALSE);
+        routes.retain(|it| it.cond != Cond::FALSE || it.doubtful != Cond::FALSE);
         routes
     }
 
@@ -135,7 +168,21 @@ impl<'f, 'a> Flow<'f, 'a> {
             .map(|it| settings::timeouts(cx, self.frontend, it.backend))
             .unwrap_or_default();
         merge(&mut self.server["http"], common.clone());
-        for route in routes {
+        for (i, route) in routes.iter().enumerate() {
+            if route.doubtful != Cond::FALSE {
+                let cond =
+                    route.doubtful.and(&bypassed(cx, front, route.backend, &routes[i + 1..]));
+                if cond != Cond::FALSE {
+                    self.rules.deny(
+                        cx,
+                        &Step::new(route.line.id, route.backend.name(), &cond),
+                        bypass(),
+                    );
+                }
+            }
+            if route.cond == Cond::FALSE {
+                continue;
+            }
             let mut pass = Pass {
                 proxy: route.backend,
                 guard: route.cond.clone(),
@@ -182,7 +229,7 @@ impl<'f, 'a> Flow<'f, 'a> {
             return self.rules.push(cx, &step, body);
         }
         self.forwarding_headers(cx, pass, &step);
-        let result = self.rules.rewrite(cx, &step, &pass.request);
+        let result = self.rewrite(cx, &step, &pass.request);
         cx.settle(step.id, result);
         if let Some((cond, persistence)) = limits::stickiness(cx, self, pass, true) {
             self.rules.push(
@@ -234,12 +281,13 @@ impl<'f, 'a> Flow<'f, 'a> {
             let name = value("header").unwrap_or("X-Forwarded-For");
             let excepted =
                 value("except").and_then(|it| crate::networks::Networks::parse([it]).ok());
-            let mut cond = Cond::source(excepted.unwrap_or_default(), None).not();
+            let mut cond = excepted
+                .map_or(Cond::TRUE, |it| address_in(&client(&pass.request), &it, None).not());
             if options.iter().flatten().all(|it| it.has("if-none")) {
                 cond = cond
                     .and(&pass.request.header(name).matches(crate::policy::Pattern::Present).not());
             }
-            add(cx, line, &cond, name, Field::Client.into());
+            add(cx, line, &cond, name, client(&pass.request));
         }
         if let Some(line) = pass.proxy.option(cx, "forwarded") {
             let start = format!("proto={};for=", pass.request.scheme);
@@ -248,7 +296,7 @@ impl<'f, 'a> Flow<'f, 'a> {
                 line,
                 &Cond::TRUE,
                 "Forwarded",
-                crate::policy::Expr::concat([start.as_str().into(), Field::Client.into()]),
+                crate::policy::Expr::concat([start.as_str().into(), client(&pass.request)]),
             );
             cx.differs(
                 line.id,
@@ -283,9 +331,13 @@ impl<'f, 'a> Flow<'f, 'a> {
     ) {
         let mut passthrough = Passthrough::default();
         let (is_plain, port) = (self.server["protocol"] == "tcp", self.default_port());
-        let mut used = Vec::new();
-        for route in routes {
+        let (mut used, mut lost) = (Vec::new(), Vec::new());
+        for (i, route) in routes.iter().enumerate() {
             let backend = route.backend;
+            lost.push((i, route.doubtful.and(&bypass().into())));
+            if route.cond == Cond::FALSE {
+                continue;
+            }
             let mut choices = Vec::new();
             for line in backend.all("use-server") {
                 let cond = Pass { proxy: backend, ..front.clone() }
@@ -312,10 +364,10 @@ impl<'f, 'a> Flow<'f, 'a> {
                         self.server["pool"] = json!(pool);
                     }
                 } else if !is_plain || !passthrough.add(&cond, &pool) {
-                    let why = note!(
-                        "TCP connections can be routed only by TLS server name, ALPN or their first bytes, and only without TLS termination. Use separate ports."
-                    );
-                    cx.unconverted(line.id, why);
+                    lost.push((i, cond));
+                    if backend.has_servers() {
+                        cx.unconverted(line.id, unroutable());
+                    }
                     continue;
                 }
                 used.push(backend);
@@ -323,6 +375,7 @@ impl<'f, 'a> Flow<'f, 'a> {
         }
         self.finish_passthrough(cx, passthrough);
         self.connection_rules(cx, front, false);
+        self.refuse_lost(cx, front, routes, &lost);
         used.dedup_by_key(|it| it.section.id);
         for backend in &used {
             self.tcp_backend(cx, front, backend, used.len() > 1);
@@ -333,6 +386,31 @@ impl<'f, 'a> Flow<'f, 'a> {
             && fields.get("non_tls_routes") == Some(&json!([]))
         {
             fields.retain(|key, _| key != "non_tls_routes" && key != "silent_pool");
+        }
+    }
+
+    /// Refuses the connections that a route's backend would refuse. `lost` has the index of each route that could
+    /// not be converted, with its connections.
+    fn refuse_lost(
+        &mut self,
+        cx: &mut Context<'_>,
+        front: &Pass<'f, 'a>,
+        routes: &[Route<'f, 'a>],
+        lost: &[(usize, Cond)],
+    ) {
+        self.admission.start_next_list();
+        for (i, cond) in lost.iter().filter(|it| it.1 != Cond::FALSE) {
+            let route = &routes[*i];
+            cx.spend(10 * i);
+            let earlier = Cond::any(routes[..*i].iter().map(|it| it.cond.clone()));
+            let refused =
+                cond.and(&earlier.not()).and(&bypassed(cx, front, route.backend, &routes[i + 1..]));
+            self.admission.add(cx, route.line.id, &refused, "deny");
+            if crate::stream::addresses(&refused).is_none() {
+                cx.denied(route.line.id, unroutable());
+            } else if !route.backend.has_servers() {
+                route.backend.all("tcp-request").for_each(|it| cx.converted(it.id));
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::Proxy;
 use crate::context::Context;
+use crate::networks::Networks;
 use crate::note::{Converted, Note, no_equivalent};
 use crate::policy::regex::{Regex, escape};
 use crate::policy::{Cond, Expr, Field, Part, Pattern, Request, without_query};
@@ -84,6 +85,35 @@ pub(super) fn pattern(method: &str, text: &str) -> Converted<Pattern> {
     })
 }
 
+/// The client's address, which `set-src` can change.
+pub(super) fn client(request: &Request) -> Expr {
+    request.variables.get("src").cloned().unwrap_or_else(|| Field::Client.into())
+}
+
+/// Whether the value is an address in the networks. A list with a name can become a region.
+pub(super) fn address_in(value: &Expr, networks: &Networks, name: Option<&str>) -> Cond {
+    let test = |value: &Expr| match value.unknown() {
+        Some(why) => why.clone().into(),
+        None if value.is(&Field::Client) => Cond::source(networks.clone(), name),
+        None => Cond::address_in(value, networks),
+    };
+    let mut cases = value.cases(16).unwrap_or_else(|| vec![(Cond::TRUE, value.clone())]);
+    let last = cases.pop().map_or(Cond::FALSE, |it| test(&it.1));
+    Cond::select(cases.into_iter().map(|(when, value)| (when, test(&value))), last)
+}
+
+/// One of a header's comma-separated values: by default the last.
+fn header_value(request: &Request, call: &Call) -> Expr {
+    let header = request.header(call.arg(0));
+    let value = r"\s*([^,]*?)\s*";
+    match call.arg(1).parse::<i8>().unwrap_or(-1) {
+        index if index.unsigned_abs() <= 1 && super::strings::is_single(call.arg(0)) => header,
+        index @ 1.. => header.capture(&format!("^(?:[^,]*,){{{}}}{value}(?:,|$)", index - 1), 1),
+        -1 | 0 => header.capture(&format!("(?:^|,){value}$"), 1),
+        index => header.capture(&format!("(?:^|,){value}(?:,[^,]*){{{}}}$", -(index + 1)), 1),
+    }
+}
+
 impl Scope<'_, '_> {
     /// The value of a sample expression.
     pub(super) fn sample(self, cx: &mut Context<'_>, text: &str) -> Expr {
@@ -114,7 +144,7 @@ impl Scope<'_, '_> {
         let variable = |name: &str| request.variables.get(name).cloned();
         match name {
             "str" | "int" | "ipv4" | "bool" => call.arg(0).into(),
-            "src" => Field::Client.into(),
+            "src" => client(request),
             "dst_port" => request.port.clone(),
             "ssl_fc" => if request.is_tls() { "1" } else { "0" }.into(),
             "ssl_fc_sni" if !request.is_tls() => "".into(),
@@ -152,13 +182,14 @@ impl Scope<'_, '_> {
             "url" | "pathq" => request.target(),
             "query" => request.query.clone(),
             "base" => Expr::concat([request.header("host"), request.path.clone()]),
-            "hdr" | "fhdr" if !call.arg(0).is_empty() && call.args.len() == 1 => {
+            "fhdr" if !call.arg(0).is_empty() && call.args.len() == 1 => {
                 request.header(call.arg(0))
             }
+            "hdr" | "hdr_ip" if !call.arg(0).is_empty() => header_value(request, call),
             "cook" | "cookie" if !call.arg(0).is_empty() => {
                 Field::Cookie(call.arg(0).to_owned()).into()
             }
-            "urlp" | "url_param" if !call.arg(0).is_empty() => {
+            "urlp" | "url_param" if !call.arg(0).is_empty() && call.args.len() == 1 => {
                 Field::Parameter(call.arg(0).to_owned()).into()
             }
             _ => unsupported(&call.name).into(),
@@ -233,7 +264,7 @@ impl Scope<'_, '_> {
             };
             let value = match &tail[..length] {
                 "%" | "" => "%".into(),
-                "ci" => Field::Client.into(),
+                "ci" => client(self.request),
                 "fp" => self.request.port.clone(),
                 "f" | "ft" => self.proxy.name().into(),
                 "ID" => Field::RequestId.into(),
@@ -297,9 +328,7 @@ fn map(cx: &mut Context<'_>, call: &Call, key: &Expr, ignore_case: bool) -> Conv
     let mut arms = Vec::new();
     for (text, value) in lines.into_iter().take_while(|_| cx.spend(20 + key.size())) {
         let when = match method {
-            "ip" if key.is(&Field::Client) => {
-                Cond::source(crate::networks::Networks::parse([text])?, None)
-            }
+            "ip" => address_in(key, &Networks::parse([text])?, None),
             _ => Cond::matches(key, vec![pattern(method, text)?], ignore_case),
         };
         arms.push((when, value.trim().into()));

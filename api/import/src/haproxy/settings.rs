@@ -17,6 +17,7 @@ pub(super) fn describe_defaults(cx: &mut Context<'_>) {
     cx.defaults.extend([
         note!("Conditions on a host name ignore its port, and a redirect to another scheme drops the port.").visible().affects("host-port"),
         note!("A failed connection is always retried on another member, as with `option redispatch`."),
+        note!("If connecting to the members fails, the status is 502 instead of 503, and the error page for 502 is used.").visible().affects("status:502"),
     ]);
 }
 
@@ -57,6 +58,16 @@ pub(super) fn http(cx: &mut Context<'_>, flow: &mut Flow<'_, '_>) {
             "tcp_keep_alive_s": keeps_alive(cx, frontend).then_some(7_200),
         }),
     );
+    if let Some(line) = flow.config.global.last("tune.bufsize")
+        && let Ok(bytes @ 16_385..) = crate::units::size(line.arg(0))
+    {
+        let bytes = cx.clamp(line.id, bytes, 0, 1 << 20);
+        merge(
+            &mut http,
+            json!({ "header_max_bytes": (bytes > 65_536).then_some(bytes), "uri_max_bytes": bytes }),
+        );
+        cx.converted(line.id);
+    }
     let options = [
         ("httpclose", json!({ "keep_alive": false })),
         ("forceclose", json!({ "keep_alive": false })),
@@ -160,6 +171,16 @@ fn cookie(cx: &mut Context<'_>, line: &Directive, http: &mut Value) -> Value {
             .affects("response-header:set-cookie")
             .affects("response-header:cache-control"),
     );
+    if line.has("secure") || line.has("attr") {
+        cx.differs(line.id, note!("The cookie has `Secure` and `SameSite=None` if the client uses HTTPS, and neither otherwise. `attr` is left out.").visible());
+    }
+    if line.has("maxlife") {
+        cx.differs(
+            line.id,
+            note!("`maxlife` becomes `Max-Age`, so the cookie outlasts the browser session.")
+                .visible(),
+        );
+    }
     let options = json!({ "strip": line.has("indirect").then_some(true), "domain": after(line.args(), "domain").map(|it| it.trim_start_matches('.')) });
     if options.as_object().is_some_and(|it| it.values().any(|it| !it.is_null())) {
         merge(&mut http["persistence_cookie"], options);
@@ -234,6 +255,21 @@ fn error_page(cx: &mut Context<'_>, line: &Directive) -> Converted<(u16, Value)>
     } else {
         line.args().to_vec()
     };
+    if let Some(path) = after(&words, "errorfile") {
+        let file = cx.read(path)?;
+        let head = file.text.lines().skip(1).take_while(|it| !it.trim().is_empty());
+        for name in head.filter_map(|it| Some(it.split_once(':')?.0.to_ascii_lowercase())).take(64)
+        {
+            if !is_in("connection content-length content-type", &name) {
+                cx.differs(
+                    line.id,
+                    note!("Of the file's headers, only Content-Type is used.")
+                        .visible()
+                        .affects(format!("response-header:{name}")),
+                );
+            }
+        }
+    }
     Ok((status, page(cx, &words)?.unwrap_or_default()))
 }
 

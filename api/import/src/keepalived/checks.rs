@@ -38,7 +38,9 @@ pub(super) fn monitors(cx: &mut Context<'_>, server: &Directive, name: &str) -> 
                 real.id,
                 note!(
                     "Monitors apply to a whole pool, so the first real server's checks are used."
-                ),
+                )
+                .visible()
+                .affects("member"),
             ),
         }
         first.get_or_insert(own);
@@ -48,7 +50,7 @@ pub(super) fn monitors(cx: &mut Context<'_>, server: &Directive, name: &str) -> 
 
 /// The monitors for one check. Its settings are inherited from the real and the virtual server.
 fn specs(cx: &mut Context<'_>, blocks: [&Directive; 3]) -> Converted<Vec<Value>> {
-    let [_, real, check] = blocks;
+    let [server, real, check] = blocks;
     cx.converted(check.id);
     let mut take = |names: &[&str]| {
         blocks
@@ -92,13 +94,8 @@ fn specs(cx: &mut Context<'_>, blocks: [&Directive; 3]) -> Converted<Vec<Value>>
         )],
         "MISC_CHECK" => {
             let line = take(&["misc_path"]).ok_or_else(|| crate::note::undefined("misc_path"))?;
-            // The program gets the member's address and port as its third and fourth argument.
-            let words: Vec<_> =
-                command(line).split(' ').map(|it| it.replace(real.arg(0), "\"$3\"")).collect();
-            let words: Vec<_> =
-                words.iter().map(|it| if it == real.arg(1) { "\"$4\"" } else { it }).collect();
             vec![
-                json!({ "type": "external", "external": { "program": cx.node.program(&words.join(" ")) } }),
+                json!({ "type": "external", "external": { "program": program(cx, server, real, line) } }),
             ]
         }
         "HTTP_GET" | "SSL_GET" => check.all("url").map(|url| http(cx, check, url, host)).collect(),
@@ -119,6 +116,34 @@ fn specs(cx: &mut Context<'_>, blocks: [&Directive; 3]) -> Converted<Vec<Value>>
         fields
     };
     Ok(fields.into_iter().map(with_timing).collect())
+}
+
+/// The program for a `misc_path`. It gets the member's address and port as its third and fourth argument.
+fn program(cx: &mut Context<'_>, server: &Directive, real: &Directive, line: &Directive) -> String {
+    let general = |real: &Directive, line| {
+        let word = |it: &str| {
+            if it == real.arg(1) { "\"$4\"".to_owned() } else { it.replace(real.arg(0), "\"$3\"") }
+        };
+        command(line).split(' ').map(word).collect::<Vec<_>>().join(" ")
+    };
+    let commands = |real| -> Vec<_> {
+        Directive::all(real, "MISC_CHECK")
+            .filter_map(|it| Some(general(real, it.child("misc_path")?)))
+            .collect()
+    };
+    let mut all: Vec<_> = server.all("real_server").map(|it| (it, commands(it))).collect();
+    all.retain(|it| !it.1.is_empty());
+    cx.spend(20 * all.len());
+    if all.iter().all(|it| it.1 == all[0].1) {
+        return cx.node.program(&general(real, line));
+    }
+    let cases = all.iter().map(|(real, commands)| {
+        let port =
+            if real.arg(1).parse::<u16>().is_ok_and(|it| it > 0) { real.arg(1) } else { "*" };
+        format!("{}/{port}) {} ;; ", real.arg(0), commands.join(" && "))
+    });
+    let script = format!("case \"$3/$4\" in {}*) false ;; esac", cases.collect::<String>());
+    cx.node.named_program(command(line).split(' ').next().unwrap_or_default(), &script)
 }
 
 fn http(cx: &mut Context<'_>, check: &Directive, url: &Directive, host: Option<&str>) -> Value {

@@ -72,13 +72,16 @@ fn addresses(
         }
         _ => vec![(block.id, block.args())],
     };
-    let mut pairs = Vec::new();
+    let (mut pairs, mut why_empty) = (Vec::new(), bad_value(block.arg(1)));
     for (id, words) in lines {
         let (text, number) = (crate::directive::word(words, 0), crate::directive::word(words, 1));
         if text == "fwmark" {
-            return Err(note!(
+            let why = note!(
                 "Virtual servers do not match firewall marks. List the addresses and ports that the mark stands for."
-            ));
+            );
+            cx.unconverted(id, why.clone());
+            why_empty = why;
+            continue;
         }
         let number =
             if number.is_empty() || number == "0" { json!("1-65535") } else { port(number)? };
@@ -86,7 +89,7 @@ fn addresses(
         cx.converted(id);
         cx.spend(pairs.len());
     }
-    if pairs.is_empty() { Err(bad_value(block.arg(1))) } else { Ok(pairs) }
+    if pairs.is_empty() { Err(why_empty) } else { Ok(pairs) }
 }
 
 /// The addresses of `192.0.2.10` or `192.0.2.10-20`.
@@ -139,7 +142,7 @@ fn setting(
                 json!({ "type": "source", key: bits }),
             );
         }
-        "ops" => server["udp"]["responses"] = json!(1),
+        "ops" => cx.differs(line.id, note!("Datagrams from the same address and port go to the same member until the flow is idle.").visible().affects("member")),
         "quorum" if value == "0" || value == "1" => {}
         // An absent member keeps its connections, as one with weight 0 does.
         "inhibit_on_failure" | "sorry_server_inhibit" | "real_server" | "sorry_server" => {}
@@ -163,7 +166,7 @@ fn setting(
 
 fn algorithm(cx: &mut Context<'_>, line: &Directive, pool: &mut Value) {
     let (algorithm, is_same) = match line.arg(0) {
-        "rr" | "wrr" => return,
+        "rr" | "wrr" | "fo" => return,
         "lc" | "wlc" => ("least_connections", true),
         "sh" => ("source_hash", false),
         "mh" => ("consistent_hash", false),
@@ -198,12 +201,14 @@ fn timeouts(cx: &mut Context<'_>, top: &Directive, server: &mut Value) {
 /// Adds the members, and returns whether all have the virtual server's port.
 fn members(cx: &mut Context<'_>, block: &Directive, own_port: &Value, pool: &mut Value) -> bool {
     let lines: Vec<_> = block.all("real_server").chain(block.all("sorry_server")).collect();
-    let ignores_weights = block
-        .child("lb_algo")
-        .or(block.child("lvs_sched"))
-        .is_some_and(|it| is_in("rr lc", it.arg(0)));
+    let algorithm = block.child("lb_algo").or(block.child("lvs_sched")).map_or("", |it| it.arg(0));
+    let ignores_weights = is_in("rr lc fo", algorithm);
     let weight =
         |line: &&Directive| line.child("weight").and_then(|it| it.arg(0).parse().ok()).unwrap_or(1);
+    // `fo` sends everything to the available server with the highest weight, or to the last of several.
+    let mut ranking: Vec<_> = block.all("real_server").filter(|_| algorithm == "fo").collect();
+    ranking.sort_by_key(weight);
+    cx.spend(ranking.len().pow(2));
     let mut weights: Vec<u64> =
         lines.iter().map(weight).map(|it| if ignores_weights { it.min(1) } else { it }).collect();
     if !scale_weights(&mut weights) {
@@ -213,7 +218,11 @@ fn members(cx: &mut Context<'_>, block: &Directive, own_port: &Value, pool: &mut
     for (line, weight) in lines.into_iter().zip(weights) {
         let number = port(line.arg(1))
             .unwrap_or_else(|_| if own_port.is_string() { json!(80) } else { own_port.clone() });
+        if own_port.is_string() && port(line.arg(1)).is_err() {
+            cx.differs(line.id, note!("A member needs a port, so it gets 80, which only monitors use. Traffic keeps its port."));
+        }
         keeps_port &= number == *own_port;
+        let rank = ranking.iter().position(|it| it.id == line.id).map(|it| it + 1);
         let member = Member::new(cx, line.arg(0), number);
         let Some(mut member) = cx.settle(line.id, member) else { continue };
         let is_sorry = line.name() == "sorry_server";
@@ -221,7 +230,7 @@ fn members(cx: &mut Context<'_>, block: &Directive, own_port: &Value, pool: &mut
         crate::address::merge(
             &mut member.spec,
             json!({
-                "weight": (weight != 1).then_some(weight), "priority": (has_sorry && !is_sorry).then_some(1),
+                "weight": (weight != 1).then_some(weight), "priority": rank.or((has_sorry && !is_sorry).then_some(1)),
                 "connection_limit": line.child("uthreshold").and_then(|it| it.arg(0).parse::<u64>().ok()).filter(|it| *it > 0),
                 "opt_out": (!has_checks(line) && block.all("real_server").any(has_checks)).then_some(["monitors"]),
                 crate::output::ORIGIN: line.id.0,
@@ -239,6 +248,6 @@ fn members(cx: &mut Context<'_>, block: &Directive, own_port: &Value, pool: &mut
         }
         member.add_to(cx, pool, None);
     }
-    pool["priority_min_members"] = json!(has_sorry.then_some(1));
+    pool["priority_min_members"] = json!((has_sorry || algorithm == "fo").then_some(1));
     keeps_port
 }

@@ -1,1 +1,138 @@
 //! Behavior of the original that a conversion must keep, or report.
+
+use serde_json::{Value, json};
+
+use super::{convert, lines, resource};
+use crate::policy::regex::is_match;
+use crate::{Imported, Outcome, Product};
+
+/// Imports a frontend whose `rules` start on line 6. They can end with further sections.
+fn frontend(mode: &str, bind: &str, rules: &str) -> Imported {
+    let text = format!(
+        "defaults\nmode {mode}\nfrontend f\nbind :80 {bind}\ndefault_backend a\n{rules}\nbackend a\nserver s 192.0.2.1:80\n"
+    );
+    convert(Product::Haproxy, &text)
+}
+
+fn rules(imported: &Imported) -> &[Value] {
+    resource(imported, "policies", "f")["spec"]["rules"].as_array().unwrap()
+}
+
+#[test]
+fn an_acl_compares_each_value_of_a_header_or_raw_parameter() {
+    for (acl, matching, other) in [
+        ("hdr_reg(x) ^ba.*d$", "a, bad", "ba, d"),
+        ("req.hdr(x),lower -m str bad", "a,\tBAD", "not bad"),
+        ("hdr_ip(x) 10.0.0.0/8", "10.1.1.1, 192.0.2.1", "110.1.1.1"),
+        ("hdr_val(content-length) gt 1290", "1300", "1290"),
+        ("url_param(debug) 1", "a=1;debug=1", "nodebug=1"),
+        ("url_param(q) -m sub %27", "q=a%27", "q=a&r=%27"),
+    ] {
+        let imported = frontend("http", "", &format!("http-request deny if {{ {acl} }}"));
+        let when = rules(&imported).last().unwrap()["when"].as_object().unwrap();
+        let regex = when.values().find_map(|it| it["regex"].as_str()).unwrap();
+        assert!(is_match(regex, matching) && !is_match(regex, other), "{acl}: {regex}");
+    }
+}
+
+#[test]
+fn a_missing_header_is_not_an_empty_one() {
+    let imported = frontend("http", "", "http-request deny if { hdr(x) -m len 0 }");
+    assert_eq!(rules(&imported)[0]["when"]["all"][0], json!({ "header": { "name": "x" } }));
+}
+
+#[test]
+fn headers_are_copied_by_last_value_and_replaced_in_place() {
+    let imported = frontend(
+        "http",
+        "",
+        "http-request set-header A %[hdr(b)]\nhttp-request replace-header Cookie ^(.*)a=1$ \\1a=2",
+    );
+    let rules = rules(&imported);
+    let extract = rules[0]["variables"][0]["extract"].as_str().unwrap();
+    assert_eq!(crate::policy::regex::capture(extract, 1, "p, q").unwrap(), "q");
+    assert_eq!(rules.last().unwrap()["request_headers"]["replace"][0]["to"], "$1a=2");
+}
+
+#[test]
+fn set_src_affects_only_later_rules_and_reads_its_own_header() {
+    let text = "http-request deny unless { src 192.0.2.0/24 }\nhttp-request set-src hdr(cf-connecting-ip)\nhttp-request deny if { src 10.0.0.0/8 }";
+    let imported = frontend("http", "", text);
+    assert_eq!(rules(&imported)[0]["when"], json!({ "not": { "source": ["192.0.2.0/24"] } }));
+    assert!(
+        imported.yaml.contains("${header.cf-connecting-ip}")
+            && !imported.yaml.contains("trusted_proxies")
+    );
+}
+
+#[test]
+fn connection_rules_test_the_sender_of_a_proxy_protocol_header() {
+    let imported =
+        frontend("tcp", "accept-proxy", "tcp-request connection reject unless { src 192.0.2.9 }");
+    let spec = &resource(&imported, "virtual_servers", "f")["spec"];
+    assert_eq!(spec["accept_proxy_protocol"], json!({ "trusted_sources": ["192.0.2.9/32"] }));
+    assert!(spec["connection_rules"].is_null());
+}
+
+#[test]
+fn restrictions_in_responses_and_behind_lost_routes_still_refuse() {
+    let guarded = "use_backend b if { lua.x -m bool }\nbackend b\nserver s 192.0.2.1:80\n";
+    for (mode, text) in [
+        ("http", "http-response deny if { status 500 }".to_owned()),
+        ("http", format!("{guarded}http-request deny unless {{ src 10.0.0.0/8 }}")),
+        ("tcp", format!("{guarded}tcp-request content reject unless {{ src 10.0.0.0/8 }}")),
+    ] {
+        assert_eq!(lines(&frontend(mode, "", &text), Outcome::Denied), [6], "{text}");
+    }
+    let imported = frontend("tcp", "", "use_backend sink if { src 10.0.0.0/8 }\nbackend sink");
+    let rules = &resource(&imported, "virtual_servers", "f")["spec"]["connection_rules"];
+    assert_eq!(*rules, json!([{ "action": "deny", "sources": ["10.0.0.0/8"] }]));
+}
+
+#[test]
+fn requests_that_haproxy_answers_do_not_reach_members() {
+    for (text, expected) in [
+        ("stats uri /stats", "status: 404"),
+        ("monitor-uri /up", "no-cache"),
+        ("redirect location /login?to=%[path,url_enc]", "to=${var.sent_path}"),
+        ("http-request return lf-string %[src]", "status: 503"),
+        ("reqideny ^TRACE", "(?i)^TRACE$"),
+    ] {
+        let imported = frontend("http", "", text);
+        assert!(imported.yaml.contains(expected), "{}", imported.yaml);
+    }
+}
+
+#[test]
+fn a_rewrite_that_would_corrupt_the_query_is_reported() {
+    let imported = frontend("http", "", "http-request set-query %[query,regsub(token=[^&]*,)]");
+    assert_eq!(lines(&imported, Outcome::Unconverted), [6]);
+    let imported = frontend("http", "", "redirect prefix / append-slash");
+    assert_eq!(rules(&imported).last().unwrap()["action"]["redirect"]["path"]["set"], "${path}/");
+}
+
+#[test]
+fn a_server_is_never_judged_by_the_check_port_of_another() {
+    let pool = |first, second| {
+        let text = format!(
+            "backend b\ntimeout connect 1min\nserver x 192.0.2.1:1 check port {first}\nserver y 192.0.2.1:2 check port {second}"
+        );
+        convert(Product::Haproxy, &text)
+    };
+    assert!(resource(&pool(1, 2), "monitors", "b")["spec"]["port"].is_null());
+    assert_eq!(
+        resource(&pool(8, 9), "pools", "b")["spec"]["members"][1]["admin_state"],
+        "forced_offline"
+    );
+    assert_eq!(resource(&pool(8, 8), "pools", "b")["spec"]["connect_timeout_ms"], 60_000);
+}
+
+#[test]
+fn a_certificate_store_gives_the_files() {
+    let imported = frontend(
+        "http",
+        "ssl crt @web/site",
+        "crt-store web\ncrt-base /tls\nkey-base /keys\nload crt a.crt key a.key alias site",
+    );
+    assert!(imported.yaml.contains("/tls/a.crt") && imported.yaml.contains("/keys/a.key"));
+}

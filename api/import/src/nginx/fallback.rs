@@ -278,7 +278,7 @@ impl<'p, 'a> Lookup<'p, 'a> {
             let why = note!(
                 "WebSocket and gRPC requests, and methods other than GET and HEAD, go to the fallback even if the file exists."
             );
-            cx.differs(self.line, why.affects("upgrade").affects("status:405"));
+            cx.differs(self.line, why.visible().affects("file-fallback"));
         }
         content::forward(cx, rules, pass, line, &json!({ "filters": { "static_files": filter } }));
     }

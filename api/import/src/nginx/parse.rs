@@ -211,7 +211,9 @@ impl Parser<'_, '_, '_> {
         }
         pending.end = self.lexer.at;
         let id = self.finish(pending).id;
-        if word.starts_with('$') {
+        if word.contains('\u{a0}') {
+            self.cx.invalid(id, note!("This line has no-break spaces (U+00A0), as text from a web page often does. Replace them with spaces."));
+        } else if word.starts_with('$') {
             self.cx.unconverted(id, note!("A variable stands for whole directives here. Run envsubst on the file, and import the result."));
         } else {
             self.cx.invalid(id, note!("`{}` is not a directive. Look for a stray character, or a comment that does not start with #.", word));

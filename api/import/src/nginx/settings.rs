@@ -22,6 +22,8 @@ pub(super) fn describe_defaults(cx: &mut Context<'_>) {
         note!("Members are reached with HTTP/1.1 and keep-alive. Bodies are streamed, unless you set `http.buffering`."),
         note!("WebSockets work in every location. Other upgrades must be listed in `http.upgrades`.").visible().affects("upgrade"),
         note!("Redirects to a path have a relative Location header.").visible(),
+note!("In a regular expression, `$` does not match before a line feed (`%0A`) at the end of a path.").visible(),
+note!("An error page gets the response headers of the request's location, and not those of its own.").visible(),
 note!("TRACE requests reach the members, a path with a backslash gets 400, and chunked request bodies stay chunked.").visible(),
 note!("X-Accel-Redirect works only for `internal` locations that serve files. Other X-Accel-* headers have no effect, and reach the client.").visible(),
 note!("Members get the path as the client encoded it, even if `proxy_pass` has a path.").visible(),

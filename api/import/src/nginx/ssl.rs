@@ -131,7 +131,7 @@ pub(super) fn of_server(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
         if mode == "required" {
             cx.differs(
                 line.id,
-                note!("Without a valid client certificate, the handshake fails. nginx responds with 400.")
+                note!("Without a valid client certificate, the handshake fails. In `http`, nginx responds with 400.")
                     .visible()
                     .affects("handshake"),
             );

@@ -68,6 +68,7 @@ fn virtual_server<'a>(
         rules: Rules::default(),
         admission: Admission::default(),
         server: listener,
+        routed_rejects: Vec::new(),
     };
     // HAProxy switches to HTTP when a TCP frontend selects an HTTP backend.
     let targets = frontend.all("use_backend").chain(frontend.last("default_backend"));

@@ -20,6 +20,8 @@ pub(super) struct Flow<'f, 'a> {
     pub(super) admission: Admission,
     /// The fields of the virtual server.
     pub(super) server: Value,
+    /// The `tcp-request` rules that became routes.
+    pub(super) routed_rejects: Vec<Id>,
 }
 
 /// The requests that pass through one section.
@@ -108,6 +110,7 @@ impl<'f, 'a> Flow<'f, 'a> {
                             pass.active = pass.active.and(&plain.not());
                         }
                     }
+                    _ if self.routed_rejects.contains(&line.id) => {}
                     "reject" | "silent-drop" => {
                         self.reject(cx, pass, line, &alternatives, is_in_policy);
                     }

@@ -10,7 +10,7 @@ use crate::address::merge;
 use crate::context::Context;
 use crate::directive::{Directive, is_in};
 use crate::note::undefined;
-use crate::policy::{Cond, Edit, Field, Side, Step, StreamTest};
+use crate::policy::{Cond, Edit, Field, Side, Step, StreamTest, server_name};
 use crate::stream::Passthrough;
 
 /// A backend, and the traffic that it gets unless an earlier route takes it.
@@ -331,6 +331,9 @@ impl<'f, 'a> Flow<'f, 'a> {
     ) {
         let mut passthrough = Passthrough::default();
         let (is_plain, port) = (self.server["protocol"] == "tcp", self.default_port());
+        if is_plain {
+            self.refuse_names(cx, front, &mut passthrough);
+        }
         let (mut used, mut lost) = (Vec::new(), Vec::new());
         for (i, route) in routes.iter().enumerate() {
             let backend = route.backend;
@@ -386,6 +389,35 @@ impl<'f, 'a> Flow<'f, 'a> {
             && fields.get("non_tls_routes") == Some(&json!([]))
         {
             fields.retain(|key, _| key != "non_tls_routes" && key != "silent_pool");
+        }
+    }
+
+    /// Converts `reject` rules for TLS server names to routes to a pool without members.
+    fn refuse_names(
+        &mut self,
+        cx: &mut Context<'_>,
+        front: &Pass<'f, 'a>,
+        passthrough: &mut Passthrough,
+    ) {
+        let mut has_exceptions = false;
+        for line in self.frontend.all("tcp-request") {
+            has_exceptions |= line.arg(0) == "content" && line.arg(1) == "accept";
+            if line.arg(0) != "content" || !is_in("reject silent-drop", line.arg(1)) {
+                continue;
+            }
+            let cond = front.scope(false).condition(cx, split_condition(line.args()).1);
+            let names = cond.conjuncts().iter().find(|it| {
+                matches!(it, Cond::Match { subject, patterns, .. }
+                if subject.is(&Field::Sni) && patterns.iter().all(|it| server_name(it).is_some()))
+            });
+            let Some(names) = names else { continue };
+            let pool = cx.add_described("pools", "refused", line.id, "", json!({}));
+            passthrough.add(names, &pool);
+            self.routed_rejects.push(line.id);
+            cx.converted(line.id);
+            if has_exceptions || *names != cond {
+                cx.denied(line.id, note!("A route cannot have exceptions, so these server names are refused for all clients."));
+            }
         }
     }
 

@@ -136,3 +136,38 @@ fn a_certificate_store_gives_the_files() {
     );
     assert!(imported.yaml.contains("/tls/a.crt") && imported.yaml.contains("/keys/a.key"));
 }
+
+#[test]
+fn rejecting_a_server_name_leaves_the_other_names_open() {
+    let imported = frontend(
+        "tcp",
+        "",
+        "tcp-request content reject if { req.ssl_sni b.test } !{ src 10.0.0.1 }",
+    );
+    let spec = &resource(&imported, "virtual_servers", "f")["spec"];
+    assert_eq!(
+        spec["tls_passthrough"]["routes"],
+        json!([{ "server_names": ["b.test"], "pool": "refused" }])
+    );
+    assert!(spec["connection_rules"].is_null() && lines(&imported, Outcome::Denied) == [6]);
+}
+
+#[test]
+fn a_check_keeps_its_meaning_and_hides_its_password() {
+    let monitor = |rules| {
+        let imported =
+            convert(Product::Haproxy, &format!("backend b\n{rules}\nserver x 192.0.2.1:1 check"));
+        resource(&imported, "monitors", "b")["spec"].clone()
+    };
+    assert_eq!(
+        monitor("option httpchk\nhttp-check expect string up")["http"]["expect_status"],
+        json!(["200-599"])
+    );
+    let redis = monitor(
+        "option tcp-check\ntcp-check send AUTH\\ s3cret\\r\\n\ntcp-check expect string +OK",
+    );
+    assert_eq!(
+        [&redis["password"], &redis["tcp"]["steps"][0]["send"]],
+        ["s3cret", "AUTH ${password}\r\n"]
+    );
+}

@@ -25,6 +25,9 @@ use crate::writing::Wanted;
 use report::{Report, ReportCard};
 use sources::{Source, Sources};
 
+const PRODUCTS: [(&str, &str); 4] =
+    [("haproxy", "HAProxy"), ("nginx", "nginx"), ("keepalived", "keepalived"), ("bigip", "BIG-IP")];
+
 words! {
     /// The page's text.
     Words {
@@ -36,6 +39,7 @@ words! {
         intro: "Convert an HAProxy, nginx, keepalived or BIG-IP configuration. Nothing changes until you review and apply the result.", "转换 HAProxy、nginx、keepalived 或 BIG-IP 配置。在您检查并应用结果之前，不会有任何更改。";
         labels: "Labels", "标签";
         labels_hint: "Added to every resource, such as team=shop.", "添加到每个资源，例如 team=shop。";
+        next: "After you apply it, check the members on the overview and try some requests before you move any traffic.", "应用之后，请先在概览页检查成员状态并发送测试请求，再迁移流量。";
         not_for_you: "This page requires the editor role", "此页面需要编辑者角色";
         prefix: "Name prefix", "名称前缀";
         prefix_hint: "Keeps the new names apart from existing ones.", "用于避免与现有名称冲突。";
@@ -192,13 +196,8 @@ pub(crate) fn Import() -> impl IntoView {
 
 fn options(form: Form) -> AnyView {
     let words = Words::chosen();
-    let choices = vec![
-        (None, words.detect),
-        (Some("haproxy"), "HAProxy"),
-        (Some("nginx"), "nginx"),
-        (Some("keepalived"), "keepalived"),
-        (Some("bigip"), "BIG-IP"),
-    ];
+    let mut choices = vec![(None, words.detect)];
+    choices.extend(PRODUCTS.map(|(name, title)| (Some(name), title)));
     let variables = move || {
         let fields = form.variables.get().into_iter();
         let fields: Vec<_> =
@@ -249,7 +248,7 @@ fn result(imported: Imported, form: Form, wanted: RwSignal<Option<Wanted>>) -> A
                 <summary>{words.show}</summary>
                 <pre class="import-text" tabindex="0">{yaml}</pre>
             </details>
-            {(!is_complete).then(|| view! { <p class="quiet">{words.incomplete}</p> })}
+            <p class="quiet">{if is_complete { words.next } else { words.incomplete }}</p>
             <div class="button-row start">
                 <Button look=Look::Primary text=words.review press=review disabled />
                 <Button text=words.download press=download />

@@ -50,6 +50,7 @@ pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Erro
             parse::read(cx, &file, &mut all);
         }
     }
+    cx.sections.extend(all.iter().map(|it| it.id));
     for object in &all {
         let is_off = object.name() == "default-node-monitor"
             && object.child("rule").is_none_or(|it| it.arg(0) == "none");

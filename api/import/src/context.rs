@@ -285,8 +285,9 @@ fn masked(text: &str) -> String {
     let mut words = Vec::new();
     for word in text.split_whitespace().take(DIRECTIVE_MAX_CHARS) {
         words.push(word);
-        let is_stats = words.ends_with(&["stats", "auth"]);
-        if is_stats || is_secret(word.trim_matches(['"', '\'', ':', '\\'])) {
+        let is_login =
+            words.ends_with(&["stats", "auth"]) || word.trim_matches(['"', '\\']) == "AUTH";
+        if is_login || is_secret(word.trim_matches(['"', '\'', ':', '\\'])) {
             words.push("***");
             break;
         }

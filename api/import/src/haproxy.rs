@@ -49,6 +49,7 @@ struct Proxy<'a> {
 
 pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Error> {
     let sections = parse::sections(cx, files)?;
+    cx.sections.extend(sections.iter().map(|it| it.id));
     sections.iter().for_each(|section| keywords::classify(cx, section));
     let nothing = Directive { id: crate::context::Id(0), words: Vec::new(), block: None };
     let config = Config::new(cx, &sections, &nothing);

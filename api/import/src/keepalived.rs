@@ -16,6 +16,7 @@ const NOTIFICATIONS: &str =
 
 pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Error> {
     let blocks = parse::files(cx, files)?;
+    cx.sections.extend(blocks.iter().map(|it| it.id));
     let top = Directive { id: crate::context::Id(0), words: Vec::new(), block: Some(blocks) };
     for block in top.children() {
         match block.name() {

@@ -1,5 +1,7 @@
 //! The import report: a bar with the share of each outcome, and a table of the directives.
 
+use std::collections::{BTreeMap, HashMap};
+
 use leptos::prelude::*;
 use serde::Deserialize;
 
@@ -8,13 +10,15 @@ use crate::i18n::{either, say, words};
 
 /// Rows shown at first, and added by each click on "Show more".
 const PAGE_ROW_COUNT: usize = 100;
+/// Directives with the same notes share a row, which lists this many and folds the rest.
+const LISTED_COUNT: usize = 5;
+const FOLDED_MAX_COUNT: usize = 1_000;
 
 words! {
     /// The report's text.
     Words {
         defaults: "Defaults that differ", "不同的默认行为";
-        directive: "Directive", "指令";
-        line: "Line", "行";
+        directive: "Directives", "指令";
         missing: "These files are missing. Add them above", "缺少以下文件，请在上方添加";
         more: "Show more", "显示更多";
         node: "Add this to node.toml on each traffic node", "请将以下内容添加到每个流量节点的 node.toml";
@@ -33,6 +37,8 @@ pub(super) struct Report {
     missing_files: Vec<String>,
     pub(super) missing_variables: Vec<String>,
     node_settings: String,
+    product: String,
+    resource_counts: BTreeMap<String, usize>,
 }
 
 #[derive(Clone, Deserialize)]
@@ -42,9 +48,11 @@ struct Entry {
     line: usize,
     notes: Vec<Note>,
     outcome: String,
+    #[serde(default)]
+    within: String,
 }
 
-#[derive(Clone, Deserialize)]
+#[derive(Clone, Deserialize, PartialEq, Eq, Hash)]
 struct Note {
     clients_notice: bool,
     text: String,
@@ -53,7 +61,7 @@ struct Note {
 /// The outcomes in the report's order, each with its tone and label.
 fn outcomes() -> [(&'static str, Tone, &'static str); 6] {
     [
-        ("denied", Tone::Bad, either("Denied", "已拒绝")),
+        ("denied", Tone::Bad, either("Denied", "拒绝流量")),
         ("invalid", Tone::Bad, either("Error", "错误")),
         ("unconverted", Tone::Warning, either("Not converted", "未转换")),
         ("different", Tone::Accent, either("With a difference", "有差异")),
@@ -66,6 +74,7 @@ fn outcomes() -> [(&'static str, Tone, &'static str); 6] {
 #[component]
 pub(super) fn ReportCard(report: Report) -> impl IntoView {
     let words = Words::chosen();
+    let overview = overview(&report);
     let Report { defaults, entries, missing_files, node_settings, .. } = report;
     let counts =
         outcomes().map(|(name, ..)| entries.iter().filter(|it| it.outcome == name).count());
@@ -76,7 +85,7 @@ pub(super) fn ReportCard(report: Report) -> impl IntoView {
     let defaults = (!defaults.is_empty()).then(|| {
         let items = defaults.into_iter().map(|it| view! { <li>{note(it)}</li> }).collect_view();
         view! {
-            <details class="fold">
+            <details class="fold" open>
                 <summary>{words.defaults}</summary>
                 <ul class="import-list">{items}</ul>
             </details>
@@ -91,6 +100,7 @@ pub(super) fn ReportCard(report: Report) -> impl IntoView {
     view! {
         <section class="card stack">
             <h2>{words.title}</h2>
+            <p class="quiet">{overview}</p>
             {alerts(counts[0], counts[1], missing_files)}
             {shares(counts, shown)}
             {move || entries.with_value(|entries| table(entries, shown.get(), row_count))}
@@ -98,6 +108,18 @@ pub(super) fn ReportCard(report: Report) -> impl IntoView {
             {defaults}
         </section>
     }
+}
+
+fn overview(report: &Report) -> String {
+    let product = super::PRODUCTS.iter().find(|(name, _)| *name == report.product);
+    let product = product.map_or("", |(_, title)| title);
+    let count = |kind| report.resource_counts.get(kind).copied().unwrap_or(0);
+    let (servers, pools, groups) =
+        (count("virtual_servers"), count("pools"), count("traffic_groups"));
+    say!(
+        "Read as {product}. Virtual servers: {servers}, pools: {pools}, traffic groups: {groups}",
+        "已按 {product} 配置读取。虚拟服务器 {servers} 个，服务器池 {pools} 个，流量组 {groups} 个"
+    )
 }
 
 fn alerts(denied: usize, invalid: usize, missing: Vec<String>) -> AnyView {
@@ -160,19 +182,24 @@ fn shares(counts: [usize; 6], shown: RwSignal<[bool; 6]>) -> AnyView {
 
 fn table(entries: &[Entry], shown: [bool; 6], row_count: RwSignal<usize>) -> AnyView {
     let (words, outcomes) = (Words::chosen(), outcomes());
-    let mut selected = entries.iter().filter_map(|entry| {
-        let i = outcomes.iter().position(|(name, ..)| *name == entry.outcome)?;
-        shown[i].then(|| row(entry.clone(), outcomes[i].1, outcomes[i].2))
-    });
-    let rows: Vec<_> = selected.by_ref().take(row_count.get()).collect();
-    if rows.is_empty() {
+    let (mut groups, mut positions) = (Vec::<(usize, Vec<&Entry>)>::new(), HashMap::new());
+    for entry in entries {
+        let outcome = outcomes.iter().position(|(name, ..)| *name == entry.outcome);
+        let Some(i) = outcome.filter(|i| shown[*i]) else { continue };
+        let at = *positions.entry((i, &entry.notes)).or_insert(groups.len());
+        groups.resize(groups.len().max(at + 1), (i, Vec::new()));
+        groups[at].1.push(entry);
+    }
+    if groups.is_empty() {
         return view! { <p class="quiet">{words.nothing}</p> }.into_any();
     }
-    let more = selected.next().map(|_| {
+    let rows = groups.iter().take(row_count.get());
+    let rows: Vec<_> = rows.map(|(i, group)| row(group, outcomes[*i].1, outcomes[*i].2)).collect();
+    let more = (rows.len() < groups.len()).then(|| {
         let press = move || row_count.update(|count| *count += PAGE_ROW_COUNT);
         view! { <div class="button-row start"><Button text=words.more press /></div> }
     });
-    let heads = vec![(words.outcome, ""), (words.line, ""), (words.directive, "")];
+    let heads = vec![(words.outcome, ""), (words.directive, "")];
     view! {
         <div class="import-entries"><Table caption=words.title heads>{rows}</Table></div>
         {more}
@@ -180,19 +207,38 @@ fn table(entries: &[Entry], shown: [bool; 6], row_count: RwSignal<usize>) -> Any
     .into_any()
 }
 
-fn row(entry: Entry, tone: Tone, label: &'static str) -> AnyView {
-    let notes = entry.notes.into_iter().map(|it| view! { <p>{note(it)}</p> }).collect_view();
+fn row(group: &[&Entry], tone: Tone, label: &'static str) -> AnyView {
+    let notes = group.iter().take(1).flat_map(|entry| entry.notes.clone());
+    let notes = notes.map(|it| view! { <p>{note(it)}</p> }).collect_view();
+    let (listed, rest) = group.split_at(group.len().min(LISTED_COUNT));
+    let more = rest.len();
+    let rest = (more > 0).then(|| {
+        let summary = say!("and {more} more", "另有 {more} 个");
+        view! { <details class="fold"><summary>{summary}</summary>{places(rest)}</details> }
+    });
     view! {
         <tr>
             <td><Badge tone text=label /></td>
-            <td class="quiet">{format!("{}:{}", entry.file, entry.line)}</td>
-            <td><code>{entry.directive}</code> {notes}</td>
+            <td>{notes} {places(listed)} {rest}</td>
         </tr>
     }
     .into_any()
 }
 
+fn places(entries: &[&Entry]) -> AnyView {
+    let items = entries.iter().take(FOLDED_MAX_COUNT).map(|entry| {
+        let place = format!("{}:{} {}", entry.file, entry.line, entry.within);
+        view! { <li><code>{entry.directive.clone()}</code> <span class="quiet">{place}</span></li> }
+    });
+    view! { <ul class="import-places">{items.collect_view()}</ul> }.into_any()
+}
+
 fn note(note: Note) -> AnyView {
     let lead = note.clients_notice.then(|| view! { <strong>{Words::chosen().visible}</strong> });
-    view! { {lead} {note.text} }.into_any()
+    let pieces =
+        note.text.split('`').map(str::to_owned).enumerate().map(|(i, piece)| match i % 2 {
+            0 => piece.into_any(),
+            _ => view! { <code>{piece}</code> }.into_any(),
+        });
+    view! { {lead} {pieces.collect_view()} }.into_any()
 }

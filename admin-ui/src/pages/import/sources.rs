@@ -14,6 +14,7 @@ use crate::i18n::{say, words};
 /// The API's limits on all files together.
 const TOTAL_MAX_BYTES: f64 = 8.0 * 1_048_576.0;
 const FILE_MAX_COUNT: usize = 2_000;
+const ARCHIVES: [&str; 6] = [".gz", ".qkview", ".tar", ".tgz", ".ucs", ".zip"];
 /// More files than this are only counted.
 const LISTED_MAX_COUNT: usize = 24;
 
@@ -105,7 +106,14 @@ fn add(list: Option<FileList>, files: RwSignal<Vec<Source>>, error: RwSignal<Opt
         error.try_set(read.as_ref().err().cloned());
         if let Ok(new) = read {
             files.try_update(|all| {
-                all.retain(|old| new.iter().all(|it| it.name != old.name));
+                let is_new = |old: &Source| new.iter().any(|it| it.name == old.name);
+                if let Some(Source { name, .. }) = all.iter().find(|old| is_new(old)) {
+                    error.try_set(Some(say!(
+                        "Replaced the earlier {name}. To add files that have the same name, choose their directory",
+                        "已替换之前的 {name}。如需添加多个同名文件，请选择它们所在的目录"
+                    )));
+                }
+                all.retain(|old| !is_new(old));
                 all.extend(new);
             });
         }
@@ -113,6 +121,15 @@ fn add(list: Option<FileList>, files: RwSignal<Vec<Source>>, error: RwSignal<Opt
 }
 
 async fn read(chosen: Vec<File>) -> Result<Vec<Source>, String> {
+    if let [file] = &chosen[..]
+        && ARCHIVES.iter().any(|it| file.name().ends_with(it))
+    {
+        let name = file.name();
+        return Err(say!(
+            "{name} is an archive. Extract it, and choose the directory",
+            "{name} 是压缩包。请先解压，再选择解压后的目录"
+        ));
+    }
     let bytes: f64 = chosen.iter().map(|file| file.size()).sum();
     if chosen.len() > FILE_MAX_COUNT || bytes > TOTAL_MAX_BYTES {
         return Err(say!(

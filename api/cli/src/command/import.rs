@@ -3,6 +3,7 @@
 mod report;
 mod source;
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -87,6 +88,7 @@ impl Import {
         let disk = Disk { variables: self.environment.iter().cloned().collect() };
         let imported = ballast_import::import(product, &files, &disk, &options);
         let imported = imported.map_err(|error| Failure::Usage(error.to_string()))?;
+        self.protect_originals(&imported)?;
         self.print(context, &imported)?;
         let (report, summary) = (&imported.report, imported.report.summary);
         let open = summary.denied
@@ -105,6 +107,21 @@ impl Import {
             )))
         } else {
             Ok(())
+        }
+    }
+
+    fn protect_originals(&self, imported: &Imported) -> Result<(), Failure> {
+        let Some(target) = self.write.as_ref().and_then(|it| it.canonicalize().ok()) else {
+            return Ok(());
+        };
+        let read: BTreeSet<_> =
+            imported.report.entries.iter().map(|it| Path::new(&it.file)).collect();
+        match read.into_iter().find(|it| it.canonicalize().is_ok_and(|it| it == target)) {
+            Some(path) => Err(Failure::Usage(format!(
+                "{} is part of the original; write the result to another file",
+                path.display()
+            ))),
+            None => Ok(()),
         }
     }
 
@@ -135,6 +152,12 @@ fn save(path: &Path, text: &str, replaces: bool) -> Result<(), Failure> {
     if !replaces && path.exists() {
         return Err(Failure::Usage(format!(
             "{} exists, and may have your edits; use --force to replace it",
+            path.display()
+        )));
+    }
+    if path.symlink_metadata().is_ok_and(|it| !it.is_file()) {
+        return Err(Failure::Usage(format!(
+            "{} is not a regular file; choose another path, or omit --write to use standard output",
             path.display()
         )));
     }

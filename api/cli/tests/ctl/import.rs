@@ -23,6 +23,14 @@ async fn the_result_applies_and_then_plans_no_change() {
     assert!(plan.to_lowercase().contains("no changes"), "{plan}");
 
     assert!(cluster.fails(2, &import).await.contains("use --force"));
+    let link = format!("{result}.link");
+    std::os::unix::fs::symlink(&result, &link).unwrap();
+    for (target, expected) in
+        [(&original, "is part of the original"), (&link, "not a regular file")]
+    {
+        let error = cluster.fails(2, &[&import[..6], &[target, "--force"]].concat()).await;
+        assert!(error.contains(expected), "{error}");
+    }
     let strict = [&import[..], &["--force", "--strict"]].concat();
     assert!(cluster.fails(1, &strict).await.contains("(--strict)"));
     cluster.stop().await;

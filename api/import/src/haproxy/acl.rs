@@ -9,6 +9,9 @@ use crate::note::{Converted, Note, bad_value, undefined};
 use crate::policy::{Cond, Expr, Field, Pattern, StreamTest};
 use crate::units::number;
 
+/// HAProxy itself allows 64 words on a line.
+const WORD_MAX_COUNT: usize = 256;
+
 /// Bounds the time for one condition. HAProxy itself accepts 64 words on a line.
 const CONDITION_MAX_WORD_COUNT: usize = 512;
 
@@ -87,6 +90,10 @@ impl Scope<'_, '_> {
 
     pub(super) fn alternatives(self, cx: &mut Context<'_>, words: &[String]) -> Vec<Alternative> {
         let always = Alternative { cond: Cond::TRUE, special: None };
+        if words.len() > WORD_MAX_COUNT {
+            let why = note!("The condition is too long. Move its patterns to a file.");
+            return vec![Alternative { cond: why.into(), special: None }];
+        }
         let Some((keyword, mut rest)) = words.split_first() else { return vec![always] };
         if rest.len() > CONDITION_MAX_WORD_COUNT {
             return vec![Alternative { cond: bad_value(&rest.join(" ")).into(), special: None }];

@@ -36,8 +36,9 @@ impl Rules {
                 json!({ "not": self.flag(cx, step, &any) })
             }
             Cond::All(list) | Cond::Any(list) => {
-                let list: Vec<_> =
+                let mut list: Vec<_> =
                     list.iter().map(|it| self.nested(cx, step, it, depth + 1)).collect();
+                list.dedup();
                 json!({ if matches!(cond, Cond::All(_)) { "all" } else { "any" }: list })
             }
             Cond::Not(inner) => json!({ "not": self.nested(cx, step, inner, depth + 1) }),

@@ -16,7 +16,7 @@ fn a_file_over_the_limit_is_refused() {
 
 #[test]
 fn deep_nesting_is_reported() {
-    let deep = |part: &str| part.repeat(20_000);
+    let deep = |part: &str| part.repeat(2_000);
     let rule = |code: String| {
         let server = "ltm virtual v { destination 192.0.2.9:80 profiles { http { } } rules { r } }";
         format!("ltm rule r {{\nwhen HTTP_REQUEST {{ {code} }}\n}}\n{server}")

@@ -92,6 +92,15 @@ fn limit<'f, 'a>(
                 .iter()
                 .map(|it| flow.rules.key_part(cx, &step, it))
                 .collect::<Converted<Vec<_>>>()?;
+            if flow.frontend.all("bind").count() > 1 || after(action, "table").is_some() {
+                let why = note!(
+                    "Each rule of each virtual server counts separately, even if they shared a table."
+                );
+                cx.differs(
+                    step.id,
+                    why.visible().affects(format!("status:{}", status.unwrap_or(429))),
+                );
+            }
             let status = status.filter(|it| *it != 429 && *it >= 400);
             let limit =
                 json!({ "key": key, "requests": max, "interval_s": interval_s, "status": status });
@@ -101,12 +110,9 @@ fn limit<'f, 'a>(
                 json!({ "rate_limits": [limit] }),
             );
             let why = note!(
-                "The limit is a token bucket that all nodes share. Refused requests do not count, so a client that stays above it gets the allowed rate. HTTP and HTTPS ports count separately."
+                "The limit is a token bucket that all nodes share. Refused requests do not count, so a client that stays above it gets the allowed rate."
             );
-            cx.differs(
-                step.id,
-                why.visible().affects(format!("rate-limit:{}", status.unwrap_or(429))),
-            );
+            cx.differs(step.id, why.visible());
         }
         ("conn_cur" | "conn_rate" | "sess_rate", _) if max > 0 && key == [Field::Client.into()] => {
             let limits = &mut flow.server["source_limits"];

@@ -36,13 +36,13 @@ pub(crate) fn describe_compression(cx: &mut Context<'_>) {
 
 pub(crate) fn describe_cache(cx: &mut Context<'_>, id: Id) {
     let why = note!(
-        "The cache is in memory, with the size that node.toml sets. Responses get Cache-Status and Age headers. Requests with credentials bypass it, unless the response is public."
+        "The cache is in memory, with the size that node.toml sets. Responses get Cache-Status and Age headers. Requests with credentials bypass it, unless the response is public, and HEAD requests do not fill it."
     );
     cx.differs(
         id,
         why.visible()
             .affects("response-header:cache-status")
             .affects("response-header:age")
-            .affects("cache-authorization"),
+            .affects("cache"),
     );
 }

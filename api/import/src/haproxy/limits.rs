@@ -110,9 +110,12 @@ fn limit<'f, 'a>(
                 json!({ "rate_limits": [limit] }),
             );
             let why = note!(
-                "The limit is a token bucket that all nodes share. Refused requests do not count, so a client that stays above it gets the allowed rate."
+                "The limit is a token bucket that all nodes share. Refused requests do not count, so a client that stays above it gets the allowed rate. HTTP and HTTPS ports count separately."
             );
-            cx.differs(step.id, why.visible());
+            cx.differs(
+                step.id,
+                why.visible().affects(format!("rate-limit:{}", status.unwrap_or(429))),
+            );
         }
         ("conn_cur" | "conn_rate" | "sess_rate", _) if max > 0 && key == [Field::Client.into()] => {
             let limits = &mut flow.server["source_limits"];

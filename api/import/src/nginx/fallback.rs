@@ -274,12 +274,10 @@ impl<'p, 'a> Lookup<'p, 'a> {
             let why = note!("A directory's index script also gets the query of the fallback.");
             cx.differs(self.line, why.visible());
         }
-        if line.name() != "fastcgi_pass" {
-            let why = note!(
-                "WebSocket and gRPC requests, and methods other than GET and HEAD, go to the fallback even if the file exists."
-            );
-            cx.differs(self.line, why.visible().affects("file-fallback"));
-        }
+        let why = note!(
+            "WebSocket and gRPC requests, and methods other than GET and HEAD, go to the fallback even if the file exists."
+        );
+        cx.differs(self.line, why.visible().affects("file-fallback"));
         content::forward(cx, rules, pass, line, &json!({ "filters": { "static_files": filter } }));
     }
 

@@ -86,10 +86,14 @@ pub(super) fn try_paths(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Vec<String
 pub(super) fn settings(cx: &mut Context<'_>, pass: &Pass<'_, '_>, root: &str) -> Value {
     let scope = &pass.scope;
     allow_directory(cx, root);
+    let precompressed = scope.enabled(cx, "gzip_static").or(scope.enabled(cx, "brotli_static"));
+    if precompressed.is_some() {
+        crate::defaults::describe_compression(cx);
+    }
     let mut filter = json!({
         "root": root,
         "directory_listing": scope.enabled(cx, "autoindex").map(|_| true),
-        "precompressed": scope.enabled(cx, "gzip_static").or(scope.enabled(cx, "brotli_static")).map(|_| true),
+        "precompressed": precompressed.map(|_| true),
         "default_content_type": scope.take(cx, "default_type").map(|it| it.arg(0)).filter(|it| *it != "application/octet-stream"),
     });
     for line in scope.list(&["types"]).into_iter().flat_map(Directive::children).take(64) {

@@ -30,7 +30,7 @@ note!("Members get the path as the client encoded it, even if `proxy_pass` has a
     ]);
     if !cx.node.directories.is_empty() {
         let why = note!(
-            "Static files have Ballast's media types and ETags. Dotfiles and PHP source are never sent, and a directory without an index gets 404. So does a missing file, whatever the method."
+            "Static files have Ballast's media types and ETags. Dotfiles and PHP source are never sent, and a directory without an index gets 404. Methods other than GET and HEAD get 405 for a file or directory, and 404 for a missing one."
         );
         cx.defaults.push(why.visible().affects("static-files"));
     }
@@ -277,6 +277,8 @@ fn substitution(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
     }
     if let Some(line) = scope.enabled(cx, "charset") {
         filter["default_charset"] = json!(line.arg(0).to_ascii_lowercase());
+        let why = note!("The charset is also added to the Content-Type of redirects.");
+        cx.differs(line.id, why.affects("redirect-type"));
     }
     filter
 }

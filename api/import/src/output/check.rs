@@ -205,6 +205,12 @@ fn stand_in(value: &Value, pointer: &str, count: usize) -> Option<Value> {
         "address" | "addresses" => {
             json!(format!("198.18.{}.{}", count / 250 % 250, count % 250 + 1))
         }
+        // A replacement can refer to the pattern's groups.
+        "pattern" | "extract" => {
+            let text = value["$env"].as_str().unwrap_or_default();
+            let pieces = text.split("$$").map(|it| it.replace("${", "\\{"));
+            json!(pieces.collect::<Vec<_>>().join("$"))
+        }
         "private_key_pem" => json!(pem("PRIVATE KEY")),
         "crl_pem" => json!(pem("X509 CRL")),
         "chain_pem" | "ca_pem" => json!(pem("CERTIFICATE")),

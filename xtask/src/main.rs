@@ -12,6 +12,7 @@ use clap::{Parser, Subcommand};
 mod bench;
 mod build;
 mod check;
+mod compare;
 mod console;
 mod demo;
 mod fnv;
@@ -96,6 +97,15 @@ enum Task {
         /// Passed on to nextest, e.g. a filter.
         #[arg(last = true)]
         nextest: Vec<String>,
+    },
+    /// Compare the traffic of HAProxy or nginx with that of the imported configuration; as root.
+    Compare {
+        /// The product that the files are for.
+        #[arg(value_parser = ["haproxy", "nginx"])]
+        product: String,
+        /// The configurations. Separate the files of one configuration with commas.
+        #[arg(required = true)]
+        configurations: Vec<String>,
     },
     /// Test the Kubernetes controller against a real API server.
     Conformance {
@@ -211,6 +221,7 @@ fn perform(task: Task) -> Result<()> {
         }
         Task::Demo { check, loopback } => demo::run(check, loopback),
         Task::Test { nextest } => test::run(&nextest),
+        Task::Compare { product, configurations } => compare::run(&product, &configurations),
         Task::Conformance { gateway_api, cases } => kubernetes::conformance(&gateway_api, &cases),
         Task::Containers(options) => kubernetes::containers::run(options),
         Task::Vm { kernel } => vm::run(kernel.as_deref()),

@@ -17,6 +17,7 @@ mod generated_client;
 mod header_secrets;
 mod history;
 mod http3;
+mod import;
 mod key_change;
 mod kill;
 mod killed_stores;

@@ -7,7 +7,7 @@ use anyhow::Result;
 use crate::setup::python::MYPY;
 use crate::{process, workspace};
 
-const DIRECTORIES: [&str; 2] = ["tests/kubernetes", "tests/perf/src/autopilot"];
+const DIRECTORIES: [&str; 3] = ["tests/compare", "tests/kubernetes", "tests/perf/src/autopilot"];
 
 pub(super) fn check() -> Result<()> {
     MYPY.install()?;

@@ -18,6 +18,7 @@ const PURE_CRATES: &[(&str, &str)] = &[
     ("ballast-balance", "node/balance/src/"),
     ("ballast-cgi", "node/cgi/src/"),
     ("ballast-http", "node/http/src/"),
+    ("ballast-import", "api/import/src/"),
     ("ballast-kubernetes", "kubernetes/translate/src/"),
     ("ballast-l4-packet", "node/l4-packet/src/"),
     ("ballast-ldap", "api/ldap/src/"),

@@ -9,7 +9,7 @@ import { launchOptions } from "./support/chromium.js";
 export default defineConfig({
   testDir: ".",
   // Those that tell a whole story of each page take minutes more: `cargo xtask sweep` runs them.
-  testMatch: process.env.BALLAST_SWEEP ? "*.spec.ts" : ["autopilot.spec.ts", "chinese.spec.ts", "console.spec.ts", "domains.spec.ts", "global.spec.ts", "ha.spec.ts", "mesh.spec.ts", "policy.spec.ts"],
+  testMatch: process.env.BALLAST_SWEEP ? "*.spec.ts" : ["autopilot.spec.ts", "chinese.spec.ts", "console.spec.ts", "domains.spec.ts", "global.spec.ts", "ha.spec.ts", "import.spec.ts", "mesh.spec.ts", "policy.spec.ts"],
   outputDir: "test-results",
   workers: 1,
   fullyParallel: false,

@@ -486,7 +486,7 @@ pub(super) fn tls(cx: &mut Context<'_>, config: &Config<'_>, server: &Server<'_>
             let why = note!(
                 "With the system's CAs, Ballast also checks the name in a member's certificate. Set the pool's `tls.server_name`, or requests fail."
             );
-            cx.differs(id, why.visible().affects("status:502"));
+            cx.differs(id, why.visible().affects("status:502").affects("status:503"));
         } else if name.is_none() && sni.is_none() {
             tls["verify_name"] = json!(false);
         }

@@ -268,7 +268,7 @@ fn basic_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Co
     )
 }
 
-/// Null if the subrequest's location decides by itself.
+/// Null if the subrequest's location decides without a service.
 fn forward_auth(
     cx: &mut Context<'_>,
     rules: &mut Rules,
@@ -373,7 +373,7 @@ fn sign_in_url(cx: &mut Context<'_>, pass: &Pass<'_, '_>, page: &Directive) -> C
     };
     let why = || {
         note!(
-            "The sign-in URL must be fixed. Set the filter's `sign_in_url`, or use an endpoint that redirects by itself (docs/authentication.md)."
+            "The sign-in URL must be fixed. Set the filter's `sign_in_url`, or use an endpoint that sends the redirect (docs/authentication.md)."
         )
     };
     Ok(value.constant().ok_or_else(why)?.replace('\0', "${url}"))

@@ -1,4 +1,4 @@
-//! Reads nginx's blocks and includes. After a syntax error, it reports the line and goes on with the likely meaning.
+//! Reads nginx's blocks and includes. After a syntax error, it reports the line and continues with the likely meaning.
 
 use std::collections::HashSet;
 use std::rc::Rc;

@@ -29,7 +29,7 @@ struct Script<'r, 'p, 'a> {
     is_done: bool,
 }
 
-/// Runs the directives of a server or location, and goes on to the next phase.
+/// Runs the directives of a server or location, and continues to the next phase.
 pub(super) fn run(cx: &mut Context<'_>, rules: &mut Rules, mut pass: Pass<'_, '_>) {
     let lines = pass.scope.lines().to_vec();
     let limit = pass.scope.own("limit_except").next();

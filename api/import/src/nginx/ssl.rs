@@ -54,7 +54,7 @@ pub(super) fn listener(
     }
     let has_several = certificates.len() > 1;
     for (name, mut names) in certificates {
-        // nginx selects a certificate by the server's names, and Ballast by the certificate's, unless it is told otherwise.
+        // nginx selects a certificate by the server's names, and Ballast by the certificate's, unless names are listed.
         if let Some(certificate) =
             cx.resources.spec("certificates", &name).filter(|_| has_several && !names.is_empty())
         {

@@ -92,8 +92,7 @@ impl Product {
             Self::Nginx => lines.any(|it| {
                 it == "server"
                     || starts(it, "http stream upstream events map server")
-                        && it.contains('{')
-                        && !it.contains("${")
+                        && it.replace("${", "").contains('{')
             }),
             Self::Keepalived => {
                 lines.any(|it| starts(it, "vrrp_instance virtual_server global_defs vrrp_script"))

@@ -1,4 +1,4 @@
-//! Converts the configuration of another load balancer. Nothing is stored, and no file of the node is read.
+//! Converts the configuration of another load balancer. It stores nothing, and reads only the files in the request.
 
 use std::collections::BTreeMap;
 

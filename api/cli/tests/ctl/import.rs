@@ -15,7 +15,7 @@ async fn the_result_applies_and_then_plans_no_change() {
     let result = original.replace(".cfg", ".yaml");
     let import = ["import", "haproxy", &original, "--env", "ORIGIN=192.0.2.21", "--write", &result];
     let report = cluster.succeeds(&import).await;
-    assert!(report.starts_with("Denied") && report.contains("haproxy.cfg:6"), "{report}");
+    assert!(report.starts_with("DENIED") && report.contains("haproxy.cfg:6"), "{report}");
     assert_eq!(std::fs::metadata(&result).unwrap().permissions().mode() & 0o777, 0o600);
     cluster.succeeds(&["apply", "-f", &result]).await;
     assert!(cluster.succeeds(&["get", "pool", "blog"]).await.contains("192.0.2.21"));

@@ -88,54 +88,12 @@ fn limit<'f, 'a>(
     let step = step.and(&cond);
     match (name, period_s) {
         ("http_req_rate", Some(interval_s)) if max > 0 => {
-            let key = key
-                .iter()
-                .map(|it| flow.rules.key_part(cx, &step, it))
-                .collect::<Converted<Vec<_>>>()?;
-            if flow.frontend.all("bind").count() > 1 || after(action, "table").is_some() {
-                let why = note!(
-                    "Each rule of each virtual server counts separately, even if they shared a table."
-                );
-                cx.differs(
-                    step.id,
-                    why.visible().affects(format!("status:{}", status.unwrap_or(429))),
-                );
-            }
-            let status = status.filter(|it| *it != 429 && *it >= 400);
-            let limit =
-                json!({ "key": key, "requests": max, "interval_s": interval_s, "status": status });
-            flow.rules.push(
-                cx,
-                &Step { name: "rate-limit".to_owned(), ..step.clone() },
-                json!({ "rate_limits": [limit] }),
-            );
-            let why = note!(
-                "The limit is a token bucket that all nodes share. Refused requests do not count, so a client that stays above it gets the allowed rate. HTTP and HTTPS ports count separately."
-            );
-            cx.differs(
-                step.id,
-                why.visible().affects(format!("rate-limit:{}", status.unwrap_or(429))),
-            );
+            let is_shared =
+                flow.frontend.all("bind").count() > 1 || after(action, "table").is_some();
+            limit_requests(cx, flow, (&step, &key), (max, interval_s), (status, is_shared))?;
         }
         ("conn_cur" | "conn_rate" | "sess_rate", _) if max > 0 && key == [Field::Client.into()] => {
-            let limits = &mut flow.server["source_limits"];
-            if let Some(period_s) = period_s {
-                limits["connection_rate_per_s"] = json!(max.div_ceil(period_s));
-                limits["connection_burst_count"] = json!(max);
-            } else {
-                limits["connection_max_count"] = json!(max);
-            }
-            if status.is_some() {
-                limits["on_excess"] = json!("respond");
-            }
-            if let Some(limited) = crate::stream::addresses(&step.when) {
-                flow.admission.exempt(&limited.complement());
-            } else {
-                cx.differs(step.id, note!("The limit applies to all connections of the virtual server, regardless of the condition.").visible());
-            }
-            if period_s.is_some() {
-                cx.differs(step.id, note!("The limit is a token bucket on each node, with a whole number of connections per second.").visible());
-            }
+            limit_connections(cx, flow, &step, (max, period_s), status);
         }
         _ => {
             return Err(note!(
@@ -145,6 +103,62 @@ fn limit<'f, 'a>(
         }
     }
     Ok(())
+}
+
+/// `is_shared` says whether other virtual servers may count in the same table.
+fn limit_requests(
+    cx: &mut Context<'_>,
+    flow: &mut Flow<'_, '_>,
+    (step, key): (&Step, &[Expr]),
+    (max, interval_s): (u64, u64),
+    (status, is_shared): (Option<u16>, bool),
+) -> Converted {
+    let key = key.iter().map(|it| flow.rules.key_part(cx, step, it));
+    let key = key.collect::<Converted<Vec<_>>>()?;
+    let effect = format!("rate-limit:{}", status.unwrap_or(429));
+    if is_shared {
+        let why = note!(
+            "Each rule of each virtual server counts separately, even if they shared a table."
+        );
+        cx.differs(step.id, why.visible().affects(&effect));
+    }
+    let status = status.filter(|it| *it != 429 && *it >= 400);
+    let limit = json!({ "key": key, "requests": max, "interval_s": interval_s, "status": status });
+    let named = Step { name: "rate-limit".to_owned(), ..step.clone() };
+    flow.rules.push(cx, &named, json!({ "rate_limits": [limit] }));
+    let why = note!(
+        "The limit is a token bucket that all nodes share. Refused requests do not count, so a client that stays above it gets the allowed rate."
+    );
+    cx.differs(step.id, why.visible().affects(effect));
+    Ok(())
+}
+
+/// Limits each client's open connections, or its new ones per period.
+fn limit_connections(
+    cx: &mut Context<'_>,
+    flow: &mut Flow<'_, '_>,
+    step: &Step,
+    (max, period_s): (u64, Option<u64>),
+    status: Option<u16>,
+) {
+    let limits = &mut flow.server["source_limits"];
+    if let Some(period_s) = period_s {
+        limits["connection_rate_per_s"] = json!(max.div_ceil(period_s));
+        limits["connection_burst_count"] = json!(max);
+    } else {
+        limits["connection_max_count"] = json!(max);
+    }
+    if status.is_some() {
+        limits["on_excess"] = json!("respond");
+    }
+    if let Some(limited) = crate::stream::addresses(&step.when) {
+        flow.admission.exempt(&limited.complement());
+    } else {
+        cx.differs(step.id, note!("The limit applies to all connections of the virtual server, regardless of the condition.").visible());
+    }
+    if period_s.is_some() {
+        cx.differs(step.id, note!("The limit is a token bucket on each node, with a whole number of connections per second.").visible());
+    }
 }
 
 /// The parts of a tracked key.

@@ -33,16 +33,17 @@ test.afterAll(async () => {
 test("the Autopilot tab explains weights and answers questions", async ({ page }) => {
   test.setTimeout(240_000);
   const members = [];
-  for (const [index, serviceMs] of [150, 150, 150, 450].entries()) {
+  // With few workers, requests queue often enough to show the capacity, even if the test machine pauses the node.
+  for (const [index, serviceMs] of [150, 150, 150, 750].entries()) {
     const port = await freePort();
-    const origin = start("origin", `127.0.0.1:${port}`, "--workers=12", `--service-ms=${serviceMs}`, "--variation=0.3");
+    const origin = start("origin", `127.0.0.1:${port}`, "--workers=4", `--service-ms=${serviceMs}`, "--variation=0.3");
     await once(origin.stdout!, "data");
     members.push({ name: `web-${index + 1}`, address: "127.0.0.1", port });
   }
   const port = await freePort();
   await api.put("pools/web", { spec: { algorithm: "adaptive", adaptive: { mode: "advise" }, members } });
   await api.put("virtual-servers/shop", { spec: { protocol: "http", addresses: ["127.0.0.1"], ports: [port], pool: "web" } });
-  start("load", `127.0.0.1:${port}`, "--rate=190", "--seconds=240");
+  start("load", `127.0.0.1:${port}`, "--rate=60", "--seconds=240");
 
   await signIn(page, `${appliance.url}/pools/web?tab=autopilot`);
   await page.getByRole("button", { name: "Record timings" }).click();

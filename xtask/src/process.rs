@@ -82,15 +82,17 @@ pub(crate) fn status(command: &mut Command) -> Result<ExitStatus> {
     command.status().with_context(|| format!("starting `{}`", quoted(command)))
 }
 
-/// Like [`status`], and also passes each line of standard error to `on_line`.
-pub(crate) fn status_with_errors(
-    command: &mut Command,
+/// Like [`status`], and also passes each line of output to `on_line`.
+pub(crate) fn status_with_output(
+    mut command: Command,
     mut on_line: impl FnMut(&str),
 ) -> Result<ExitStatus> {
-    let spawned = command.stderr(Stdio::piped()).spawn();
-    let mut child = spawned.with_context(|| format!("starting `{}`", quoted(command)))?;
-    let errors = child.stderr.take().context("standard error is not piped")?;
-    for line in BufReader::new(errors).split(b'\n').map_while(Result::ok) {
+    let (reader, writer) = std::io::pipe()?;
+    let spawned = command.stdout(writer.try_clone()?).stderr(writer).spawn();
+    let mut child = spawned.with_context(|| format!("starting `{}`", quoted(&command)))?;
+    // It holds the pipe open.
+    drop(command);
+    for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
         eprintln!("{line}");
         on_line(&line);

@@ -31,7 +31,7 @@ struct Suite {
     name: &'static str,
     passed: bool,
     time: Duration,
-    /// nextest's report of the failures, if later suites have pushed it off the screen.
+    /// The report of the failures, if later suites have pushed it off the screen.
     failures: Vec<String>,
 }
 
@@ -75,7 +75,7 @@ fn all_suites() -> Result<Vec<Suite>> {
     };
     let failing_over = || early_suite("failover", listed_nextest(&listed, FAILOVER));
     let trying = || -> Result<[Option<Suite>; 3]> {
-        let browser = browser_command().map(|browser| suite("browser", browser)).transpose()?;
+        let browser = browser_command().map(|it| early_suite("browser", it)).transpose()?;
         let long = early_suite("long", listed_nextest(&listed, &format!("{LONG} - {FAILOVER}")))?;
         Ok([browser, Some(long), package_suite()])
     };
@@ -223,12 +223,13 @@ fn suite(name: &'static str, mut command: Command) -> Result<Suite> {
     Ok(finished(name, step, passed, Vec::new()))
 }
 
-/// Runs nextest, and keeps what it prints from its summary on: the failed tests and their output.
-fn early_suite(name: &'static str, mut command: Command) -> Result<Suite> {
+/// Runs nextest or Playwright, and keeps its summary: the failed tests and their output.
+fn early_suite(name: &'static str, command: Command) -> Result<Suite> {
     let step = Step::start(format!("suite: {name}"));
     let mut failures = Vec::new();
-    let status = process::status_with_errors(&mut command, |line| {
-        if !failures.is_empty() || line.trim_start().starts_with("Summary") {
+    let status = process::status_with_output(command, |line| {
+        let starts_summary = ["Summary", "1) "].iter().any(|it| line.trim_start().starts_with(it));
+        if !failures.is_empty() || starts_summary {
             failures.push(line.to_owned());
         }
     })?;
@@ -251,7 +252,7 @@ fn report(suites: &[Suite], total: Duration) -> Result<()> {
         for (number, line) in suite.failures.iter().enumerate() {
             let names_a_test =
                 ["FAIL", "TIMEOUT", "SIG"].iter().any(|it| line.trim().starts_with(it));
-            if number < FAILURE_MAX_LINES || names_a_test {
+            if number < FAILURE_MAX_LINES || names_a_test || line.contains('›') {
                 println!("{line}");
             }
         }

@@ -268,6 +268,7 @@ fn condition(value: &Value) -> String {
         "variable" => matched(&format!("${{var.{}}}=", text(&value["name"])), value),
         "scheme" => format!("{}://", text(value)),
         "port" => entries(value).iter().map(|it| format!(":{it}")).collect::<Vec<_>>().join(", "),
+        "pool_down" => format!("{} {}", text(&value["pool"]), either("is down", "不可用")),
         "sni" => format!("SNI {}", list(value)),
         "client_certificate" => matched(either("client certificate ", "客户端证书 "), value),
         _ => list(value),

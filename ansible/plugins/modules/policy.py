@@ -1812,6 +1812,25 @@ options:
                 description:
                   - Regular expression that the value must match (up to 1,024 bytes).
                 type: str
+          pool_down:
+            description:
+              - Matches while a pool has too few available members on the node that handles the request.
+              - >-
+                A test of a pool's members. A member is available if it is enabled, has a weight, passes its monitors
+                and is not ejected.
+            type: dict
+            suboptions:
+              min_members:
+                description:
+                  - >-
+                    The pool counts as down while fewer members than this are available (1 to 10,000). If omitted, it
+                    is down when none is.
+                type: int
+              pool:
+                description:
+                  - Name of the pool.
+                type: str
+                required: true
           all:
             description:
               - Matches if all of these conditions match (AND). An empty list always matches.

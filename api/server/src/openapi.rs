@@ -44,7 +44,7 @@ use ballast_model::sign_in::{
 use ballast_model::simulation::{
     Prediction, Recommendations, Scorecard, SimulationReport, SimulationRequest, TuneRequest,
 };
-use ballast_model::spec::policy::{CertificateMatch, FieldMatch, PathMatch, UriMatch};
+use ballast_model::spec::policy::{CertificateMatch, FieldMatch, PathMatch, PoolDown, UriMatch};
 use ballast_model::status::{ClusterStatus, NodeStatus};
 use ballast_model::{
     AcmeAccountSpec, BgpPeerSpec, CertificateSpec, CredentialSetSpec, Declaration, DnsZoneSpec,
@@ -155,6 +155,7 @@ pub(crate) use text::DocumentText;
     Page<Resource<VirtualServerSpec>>,
     PasswordChange,
     PathMatch,
+    PoolDown,
     UriMatch,
     CertificateMatch,
     Plan,

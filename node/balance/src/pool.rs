@@ -228,6 +228,14 @@ impl Pool {
         self.failback.as_ref()
     }
 
+    /// Whether at least `count` members can take new clients. Fail open and the panic threshold do not count.
+    pub fn has_available(&self, count: usize, now_ms: u64) -> bool {
+        let is_available = |it: &&Arc<Member>| {
+            it.weight > 0 && it.state.admin.takes_new() && it.state.is_available(now_ms)
+        };
+        self.members.iter().filter(is_available).take(count).count() == count
+    }
+
     /// How many of its members take traffic, in percent, rounded down: those that are up or
     /// unmonitored among those that should be. None where no member counts.
     pub fn up_percent(&self) -> Option<u8> {

@@ -238,13 +238,13 @@ impl CompiledPolicy {
 }
 
 #[derive(Default)]
-struct Pools {
+pub(crate) struct Pools {
     names: Vec<Box<str>>,
     by_name: FxHashMap<Box<str>, PoolIndex>,
 }
 
 impl Pools {
-    fn index(&mut self, name: &str) -> PoolIndex {
+    pub(crate) fn index(&mut self, name: &str) -> PoolIndex {
         if let Some(index) = self.by_name.get(name) {
             return *index;
         }
@@ -263,7 +263,8 @@ impl Rule {
         regions: &Regions,
         pools: &mut Pools,
     ) -> Result<Self, CompileError> {
-        let when = rule.when.as_ref().map(|when| Condition::compile(when, regions)).transpose()?;
+        let when =
+            rule.when.as_ref().map(|when| Condition::compile(when, regions, pools)).transpose()?;
         let action = match &rule.action {
             Action::Continue => RuleAction::Continue,
             Action::Close => RuleAction::Close,

@@ -5,7 +5,7 @@ use regex::bytes::Regex;
 use rustc_hash::FxHashSet;
 
 use crate::cidr::AddressSet;
-use crate::compile::{self, CompileError, Region, Regions};
+use crate::compile::{self, CompileError, PoolIndex, Pools, Region, Regions};
 use crate::media::MediaRanges;
 use crate::normalize;
 use crate::request::{RequestView, Subject};
@@ -44,6 +44,11 @@ pub(crate) enum Condition {
         name: Box<str>,
         value: Value,
     },
+    PoolDown {
+        name: Box<str>,
+        pool: PoolIndex,
+        min_members: u16,
+    },
     /// A header, cookie or query condition that exactly this many occurrences satisfy.
     Count(Box<Condition>, u16),
     All(Vec<Condition>),
@@ -76,10 +81,11 @@ impl Condition {
     pub(crate) fn compile(
         condition: &spec::Condition,
         regions: &Regions,
+        pools: &mut Pools,
     ) -> Result<Self, CompileError> {
         use spec::Condition as Spec;
-        let list = |list: &[Spec]| -> Result<Vec<_>, _> {
-            list.iter().map(|inner| Self::compile(inner, regions)).collect()
+        let mut list = |list: &[Spec]| -> Result<Vec<_>, _> {
+            list.iter().map(|inner| Self::compile(inner, regions, pools)).collect()
         };
         let field = |field: &spec::FieldMatch| -> Result<_, CompileError> {
             Ok((field.name.as_str().into(), Value::compile(field)?))
@@ -98,13 +104,18 @@ impl Condition {
             Spec::Region(names) => Self::Region(regions.find(names)?),
             Spec::All(inner) => Self::All(list(inner)?),
             Spec::Any(inner) => Self::Any(list(inner)?),
-            Spec::Not(inner) => Self::Not(Box::new(Self::compile(inner, regions)?)),
+            Spec::Not(inner) => Self::Not(Box::new(Self::compile(inner, regions, pools)?)),
             Spec::Scheme(scheme) => Self::Scheme(*scheme),
             Spec::Port(ports) => Self::Port(ports.as_slice().into()),
             Spec::Sni(names) => Self::Sni(HostSet::new(names)),
             Spec::ClientCertificate(it) => {
                 Self::Certificate { field: it.field, value: Value::compile(&it.as_field_match())? }
             }
+            Spec::PoolDown(test) => Self::PoolDown {
+                name: test.pool.as_str().into(),
+                pool: pools.index(&test.pool),
+                min_members: test.min_members.unwrap_or(1),
+            },
             Spec::Uri(uri) => Self::Uri(compile::regex(&uri.regex)?),
             Spec::Variable(spec) => {
                 field(spec).map(|(name, value)| Self::Variable { name, value })?
@@ -189,6 +200,9 @@ impl Condition {
             Self::Variable { name, value } => {
                 let found = subject.variables.get(name.as_bytes(), u32::MAX).text;
                 !found.is_empty() && value.matches(found)
+            }
+            Self::PoolDown { pool, min_members, .. } => {
+                !subject.request.has_members(*pool, *min_members)
             }
             Self::Count(inner, count) => inner.count(subject, decoded) == usize::from(*count),
             Self::All(list) => list.iter().all(|inner| inner.matches(subject, decoded)),

@@ -366,6 +366,12 @@ fn leaf_text<R: RequestView>(leaf: &Condition, subject: &Subject<'_, R>) -> Stri
                 found => value_text("variable", name, value, Some(found)),
             }
         }
+        Condition::PoolDown { name, min_members: 1, .. } => {
+            format!("pool {name} has an available member")
+        }
+        Condition::PoolDown { name, min_members, .. } => {
+            format!("pool {name} has at least {min_members} available members")
+        }
         Condition::Count(inner, wanted) => {
             format!("{} occurrences match, not {wanted}", inner.count(subject, &mut Vec::new()))
         }

@@ -125,6 +125,10 @@ impl<R: RequestView> RequestView for WithPath<'_, R> {
     fn now_s(&self) -> u64 {
         self.request.now_s()
     }
+
+    fn has_members(&self, pool: crate::PoolIndex, count: u16) -> bool {
+        self.request.has_members(pool, count)
+    }
 }
 
 #[cfg(test)]

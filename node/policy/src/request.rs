@@ -7,6 +7,7 @@ use std::ptr;
 use ballast_model::spec::policy::CertificateField;
 pub use ballast_model::spec::policy::Scheme;
 
+use crate::compile::PoolIndex;
 use crate::jwt::Claims;
 use crate::normalize;
 use crate::variables::Variables;
@@ -54,6 +55,11 @@ pub trait RequestView {
     /// The Unix time, in seconds.
     fn now_s(&self) -> u64 {
         0
+    }
+
+    /// Whether a pool has at least `count` available members.
+    fn has_members(&self, _pool: PoolIndex, _count: u16) -> bool {
+        true
     }
 }
 

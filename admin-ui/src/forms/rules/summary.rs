@@ -114,6 +114,16 @@ impl Line {
             "uri" => self.say("Path and query", "路径和查询字符串").comparison(value),
             "variable" => self.say("Variable ", "变量 ").value(&value["name"]).comparison(value),
             "client_certificate" => self.certificate(value),
+            "pool_down" => {
+                self.say("Pool ", "服务器池 ").value(&value["pool"]);
+                match value["min_members"].as_u64().filter(|it| *it > 1) {
+                    Some(min) => self.text(say!(
+                        " has fewer than {min} available members",
+                        " 的可用成员少于 {min} 个"
+                    )),
+                    None => self.say(" is down", " 不可用"),
+                }
+            }
             _ => self.value(when),
         }
     }

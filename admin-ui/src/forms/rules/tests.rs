@@ -199,3 +199,12 @@ fn only_earlier_policies_shadow_a_rule() {
     assert_eq!(found.keys().collect::<Vec<_>>(), [&2]);
     assert_eq!(found[&2].labels(), ["Unreachable on a, e, f and 1 more: shadowed by edge/api"]);
 }
+
+#[test]
+fn pool_conditions_are_summarized() {
+    let any = json!([{ "pool_down": { "pool": "a" } }, { "pool_down": { "pool": "b", "min_members": 2 } }]);
+    assert_eq!(
+        text(condition(&json!({ "when": { "any": any } }))),
+        "Pool a is down OR Pool b has fewer than 2 available members"
+    );
+}

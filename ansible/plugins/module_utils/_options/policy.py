@@ -603,6 +603,10 @@ OPTIONS = {
                             "regex": {"type": "str"},
                         },
                     },
+                    "pool_down": {
+                        "type": "dict",
+                        "options": {"min_members": {"type": "int"}, "pool": {"type": "str", "required": True}},
+                    },
                     "all": {"type": "list", "elements": "dict", "recursive": True},
                     "any": {"type": "list", "elements": "dict", "recursive": True},
                     "not": {"type": "dict", "recursive": True},

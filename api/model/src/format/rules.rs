@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use crate::spec::policy::{Piece, Template, Variable};
 
-const CONDITIONS: [&str; 6] = ["scheme", "port", "sni", "client_certificate", "uri", "variable"];
+const CONDITIONS: [&str; 7] =
+    ["scheme", "port", "sni", "client_certificate", "uri", "variable", "pool_down"];
 /// Settings that an old process can ignore without admitting a request that it should reject.
 const OPTIONAL: [&str; 2] = ["access_log", "keep_alive"];
 
@@ -111,9 +112,10 @@ mod tests {
     }
 
     #[test]
-    fn stop_content_types_and_ports_need_new_nodes() {
+    fn new_actions_conditions_and_edits_need_new_nodes() {
         for rule in [
             json!({ "action": "stop" }),
+            json!({ "when": { "not": { "pool_down": { "pool": "web" } } } }),
             json!({ "response_headers": { "content_types": ["text/html"] } }),
             json!({ "response_headers": { "except_content_types": ["text/html"] } }),
             json!({ "rewrite": { "host": "a.test:8080" } }),

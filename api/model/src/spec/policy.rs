@@ -37,7 +37,7 @@ pub mod variables;
 pub(crate) use action::validate_content_type;
 pub use action::{Action, Respond, Split, SplitPool, StableBy};
 pub use cidr::{Cidr, RegionSpec, TemporaryNetwork};
-pub use condition::{Condition, FieldMatch, PathMatch, UriMatch, ValueMatch};
+pub use condition::{Condition, FieldMatch, PathMatch, PoolDown, UriMatch, ValueMatch};
 pub use connection::{CertificateField, CertificateMatch};
 pub use headers::HeaderReplacement;
 pub use modify::{
@@ -278,6 +278,13 @@ impl PolicyRule {
     fn visit_references(&self, visit: &mut impl FnMut(&str, Kind, &str)) {
         for (place, region) in self.regions() {
             visit(&place, Kind::Region, region);
+        }
+        if let Some(when) = &self.when {
+            when.visit("/when", &mut |pointer, condition| {
+                if let Condition::PoolDown(test) = condition {
+                    visit(&format!("{pointer}/pool_down/pool"), Kind::Pool, &test.pool);
+                }
+            });
         }
         if let Some(require_jwt) = &self.require_jwt {
             visit("/require_jwt/provider", Kind::JwtProvider, &require_jwt.provider);

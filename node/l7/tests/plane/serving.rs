@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use ballast_balance::HealthReport;
-use ballast_model::MemberSpec;
+use ballast_model::explain::ExplainRequest;
 use ballast_model::status::Health;
+use ballast_model::{AdminState, MemberSpec};
 use ballast_telemetry::FailureReason;
 
 use crate::harness::*;
@@ -160,4 +161,31 @@ async fn tunnels_streams_and_waiting_requests_leave_a_member_that_goes_down() {
     assert_eq!(get.message().await.unwrap().text(), "backup", "it is safe to retry");
     assert_eq!(post.message().await.unwrap().status(), 502);
     site.failed(FailureReason::MemberDown, 3).await;
+}
+
+#[tokio::test]
+async fn rules_follow_the_number_of_available_members() {
+    let origins = numbered(3).await;
+    let mut site = Site::start(&addresses(&origins)).await;
+    crate::policy::declare(
+        &mut site,
+        r#"[{"name": "none", "when": {"pool_down": {"pool": "origin"}}, "action": {"respond": {"status": 521}}},
+            {"name": "few", "when": {"pool_down": {"pool": "origin", "min_members": 2}},
+             "action": {"respond": {"status": 522}}}]"#,
+    );
+    site.server.policies = vec!["rules".to_owned()];
+    site.pool.fail_open = true;
+    site.pool.members[2].admin_state = AdminState::Disabled;
+    site.apply().await;
+    let mut client = site.connect().await;
+    let mut status = async || client.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status();
+    let explain = async || site.explain(ExplainRequest::new("site", "a", "/")).await.unwrap();
+    assert_eq!(status().await, 200);
+    assert!(format!("{:?}", explain().await.steps).contains("has at least 2 available members"));
+    set_health(&site, 0, Health::Down);
+    assert_eq!(status().await, 522);
+    set_health(&site, 1, Health::Down);
+    assert_eq!((status().await, explain().await.status), (521, Some(521)));
+    set_health(&site, 0, Health::Up);
+    assert_eq!(status().await, 522);
 }

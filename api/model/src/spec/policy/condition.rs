@@ -59,6 +59,8 @@ pub enum Condition {
     Uri(UriMatch),
     /// Matches a variable that an earlier rule set. An empty variable counts as not set.
     Variable(FieldMatch),
+    /// Matches while a pool has too few available members on the node that handles the request.
+    PoolDown(PoolDown),
     /// Matches if all of these conditions match (AND). An empty list always matches.
     All(Vec<Condition>),
     /// Matches if any of these conditions matches (OR). An empty list never matches.
@@ -92,6 +94,21 @@ pub enum PathMatch {
 pub struct UriMatch {
     /// Regular expression to search for (up to 1,024 bytes). The query string is not decoded.
     pub regex: String,
+}
+
+/// A test of a pool's members. A member is available if it is enabled, has a weight, passes its monitors and is not
+/// ejected.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PoolDown {
+    /// Name of the pool.
+    pub pool: String,
+    /// The pool counts as down while fewer members than this are available (1 to 10,000). If omitted, it is down when
+    /// none is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_members: Option<u16>,
 }
 
 /// A match on a header, cookie, query parameter or variable. Set at most one of `equals`, `prefix` and `regex`; with
@@ -328,6 +345,10 @@ impl Condition {
                 errors.require(field.count.is_none(), "count", "not_allowed", || {
                     message!("policy.count_of_variable", "is not allowed for a variable")
                 });
+            }),
+            Self::PoolDown(test) => errors.within("pool_down", |errors| {
+                validate::name(errors, "pool", &test.pool);
+                errors.range("min_members", test.min_members.unwrap_or(1), 1, 10_000);
             }),
             Self::Scheme(_) | Self::All(_) | Self::Any(_) | Self::Not(_) => {}
         }

@@ -158,6 +158,9 @@ impl Analysis {
                 self.subset(narrow, wide, |a, b| a == b)
             }
             (Condition::Scheme(_) | Condition::Uri(_), _) => narrow == wide,
+            (Condition::PoolDown(narrow), Condition::PoolDown(wide)) => {
+                narrow.pool == wide.pool && narrow.min_members <= wide.min_members
+            }
             (Condition::ClientCertificate(narrow), Condition::ClientCertificate(wide)) => {
                 *wide == CertificateMatch::default()
                     || (narrow.field == wide.field

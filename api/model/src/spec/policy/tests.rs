@@ -321,3 +321,12 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_pool_condition_is_validated_and_refers_to_its_pool() {
+    let down = |min_members| Condition::PoolDown(PoolDown { pool: "web".to_owned(), min_members });
+    assert_eq!(faults_when(down(Some(0))), ["/rules/0/when/pool_down/min_members out_of_range"]);
+    let policy = PolicySpec::new(vec![PolicyRule::new("a", Some(down(None).negated()))]);
+    let expected = Reference::new("/spec/rules/0/when/not/pool_down/pool", Kind::Pool, "web");
+    assert_eq!(policy.references(), [expected]);
+}

@@ -4,8 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use ballast_http::{Field, HeadersRef, RequestHead};
 use ballast_model::spec::policy::Scheme;
-use ballast_policy::{RequestView, SeenFields};
-use ballast_virtual_servers::VirtualServer;
+use ballast_policy::{PoolIndex, RequestView, SeenFields};
+use ballast_virtual_servers::{PolicySet, VirtualServer};
 
 use crate::codec::head::is_client_identity;
 use crate::codec::request::ParsedRequest;
@@ -80,6 +80,7 @@ pub(crate) struct HeadView<'r> {
     identity: &'r [u8],
     /// Set if authentication filters have identity headers, whose values from the client are hidden.
     reserved: Option<&'r SeenFields>,
+    policies: Option<&'r PolicySet>,
 }
 
 impl<'r> HeadView<'r> {
@@ -93,6 +94,7 @@ impl<'r> HeadView<'r> {
         let seen = server.policies.as_ref().map(|policies| policies.policy().fields());
         Self {
             reserved: seen.filter(|seen| seen.has_reserved()),
+            policies: server.policies.as_deref(),
             raw,
             head,
             fields,
@@ -139,6 +141,11 @@ impl RequestView for HeadView<'_> {
 
     fn now_s(&self) -> u64 {
         self.lazy.now_ms() / 1_000
+    }
+
+    fn has_members(&self, pool: PoolIndex, count: u16) -> bool {
+        let slot = self.policies.and_then(|it| it.pool(pool));
+        slot.is_some_and(|it| it.current().load().has_available(count.into(), self.lazy.now_ms()))
     }
 
     fn port(&self) -> u16 {

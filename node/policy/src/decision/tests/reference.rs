@@ -106,6 +106,7 @@ fn holds(condition: &Condition, seen: &Seen<'_>) -> bool {
         | Condition::Sni(_)
         | Condition::ClientCertificate(_)
         | Condition::Uri(_)
+        | Condition::PoolDown(_)
         | Condition::Variable(_) => unreachable!("not generated"),
         Condition::All(list) => !list.iter().any(|inner| !holds(inner, seen)),
         Condition::Any(list) => list.iter().any(|inner| holds(inner, seen)),

@@ -86,6 +86,18 @@ pub(crate) fn merge(into: &mut Value, from: Value) {
     }
 }
 
+/// The ports outside these ranges. All ranges are inclusive.
+pub(crate) fn free_ports(mut taken: Vec<(u16, u16)>) -> Vec<(u16, u16)> {
+    let (mut ranges, mut next) = (Vec::new(), Some(1));
+    taken.sort_unstable();
+    for (first, last) in taken {
+        ranges.extend(next.filter(|it| *it < first).map(|it| (it, first - 1)));
+        next = next.zip(last.checked_add(1)).map(|(a, b)| a.max(b));
+    }
+    ranges.extend(next.map(|it| (it, u16::MAX)));
+    ranges
+}
+
 /// A member, before it is added to a pool.
 pub(crate) struct Member {
     /// The list of the pool that it belongs in.

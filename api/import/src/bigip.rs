@@ -6,6 +6,7 @@ mod effects;
 mod filestore;
 mod irule;
 mod listeners;
+mod messages;
 mod modules;
 mod monitors;
 mod names;
@@ -14,6 +15,7 @@ mod policies;
 mod pools;
 mod profiles;
 mod responses;
+mod selection;
 mod ssl;
 mod target;
 mod tcl;
@@ -44,7 +46,7 @@ pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Erro
     let mut all = Vec::new();
     for path in files {
         let Some(file) = cx.main_file(path)?.filter(|it| cx.start_parsing(it)) else { continue };
-        if file.text.trim_start().starts_with(['{', '[']) {
+        if file.text.trim_start_matches(|c: char| c.is_whitespace() || c == '[').starts_with('{') {
             as3::read(cx, &file, &mut all);
         } else {
             parse::read(cx, &file, &mut all);
@@ -54,7 +56,11 @@ pub(crate) fn convert(cx: &mut Context<'_>, files: &[String]) -> Result<(), Erro
     for object in &all {
         let is_off = object.name() == "default-node-monitor"
             && object.child("rule").is_none_or(|it| it.arg(0) == "none");
-        if is_in(modules::KINDS, object.name()) || is_off {
+        // These only update the device's own databases.
+        if is_in(modules::KINDS, object.name())
+            || is_off
+            || is_in("classification tacdb", object.name())
+        {
             continue;
         }
         if !is_in(HANDLED, object.name()) {
@@ -100,16 +106,34 @@ fn properties(object: &Directive) -> impl Iterator<Item = &Directive> {
 }
 
 /// The keys and data of a data group.
-fn records(group: &Directive) -> Converted<Vec<(String, &str)>> {
+fn records(
+    cx: &mut Context<'_>,
+    objects: &Objects<'_>,
+    group: &Directive,
+) -> Converted<Vec<(String, String)>> {
     if group.arg(0) == "external" {
-        return Err(note!(
+        let line = group.child("external-file-name").ok_or_else(|| note!(
             "The records of an external data group are in a file. Make it an internal one, and export again."
-        ));
+        ))?;
+        let path = filestore::path(cx, objects, line);
+        return Ok(cx.read(&path)?.text.lines().filter_map(external_record).collect());
     }
     let records = group.child("records").map_or(&[][..], Directive::children).iter();
     Ok(records
-        .map(|it| (it.name().replace("\\*", "*"), it.child("data").map_or("", |it| it.arg(0))))
+        .map(|it| {
+            (it.name().replace("\\*", "*"), it.child("data").map_or("", |it| it.arg(0)).to_owned())
+        })
         .collect())
+}
+
+/// A line such as `"key" := "data",` or `network 10.0.0.0 prefixlen 8,`.
+fn external_record(line: &str) -> Option<(String, String)> {
+    let line = line.trim().trim_end_matches(',');
+    let (key, data) = line.split_once(":=").unwrap_or((line, ""));
+    let address = key.strip_prefix("host ").or(key.strip_prefix("network "));
+    let address = address.map(|it| it.trim().replace(" prefixlen ", "/"));
+    let key = address.unwrap_or_else(|| tcl::inner(key.trim()).to_owned());
+    (!line.is_empty()).then(|| (key, tcl::inner(data.trim()).to_owned()))
 }
 
 /// An object's `description`, or its comment.

@@ -125,6 +125,19 @@ impl<'a> Files<'a> {
         })
     }
 
+    /// The absolute paths that were found only by their file names, each with the file that was read.
+    pub(crate) fn guesses(&self) -> BTreeMap<String, String> {
+        let is_guess = |(copy, path): &(&String, &String)| {
+            file_name(parent(copy)) != file_name(parent(path))
+                && !HOMES.contains(&&*join(parent(path), ""))
+        };
+        self.copies
+            .iter()
+            .filter(is_guess)
+            .map(|(copy, path)| (path.clone(), copy.clone()))
+            .collect()
+    }
+
     /// The files that match a shell pattern, in alphabetical order; `None` if their directory is missing.
     pub(crate) fn matching(&mut self, pattern: &str) -> Option<Vec<Rc<File>>> {
         let paths = self.candidates(pattern, 2).into_iter().find_map(|it| self.expand(&it))?;

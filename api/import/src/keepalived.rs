@@ -48,6 +48,7 @@ fn globals(cx: &mut Context<'_>, block: &Directive) {
         match line.name() {
             name if is_in(NOTIFICATIONS, name) => leftover(cx, line),
             "lvs_timeouts" => {}
+            "vrrp_strict" => cx.differs(line.id, note!("keepalived may drop traffic to local services on the floating addresses. Ballast does not, so use the node's firewall.").visible()),
             "vrrp_mcast_group4" | "vrrp_mcast_group6" => cx.differs(line.id, note!("Advertisements go to VRRP's standard multicast group, where the ID must be unique.")),
             "vrrp_version" | "lvs_sync_daemon" => cx.converted(line.id),
             _ => cx.mark_all(line, Outcome::NotNeeded, Some(&tuning())),

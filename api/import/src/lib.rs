@@ -33,6 +33,7 @@ mod report;
 mod stream;
 mod tls;
 mod units;
+mod x509;
 
 use std::collections::BTreeMap;
 
@@ -98,10 +99,42 @@ impl Product {
                 lines.any(|it| starts(it, "vrrp_instance virtual_server global_defs vrrp_script"))
             }
             Self::Bigip => {
-                text.contains("\"Tenant\"")
-                    || lines.any(|it| starts(it, "ltm tmsh") || it.starts_with("create ltm "))
+                ["\"Tenant\"", "\"Application\""]
+                    .iter()
+                    .any(|it| text.contains(it) && text.contains("\"class\""))
+                    || lines.any(|it| {
+                        starts(it, "ltm tmsh") || it.replacen("/", "", 1).starts_with("create ltm ")
+                    })
+                    || text.starts_with("#TMSH-VERSION")
             }
         }
+    }
+
+    /// Chooses the main files among pairs of a path and its text, and puts them in order.
+    pub fn main_files<'a>(self, files: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
+        let is_named = |path: &str, names| directive::is_in(names, files::file_name(path));
+        let files = files.filter(|it| self.recognizes(it.1) || is_named(it.0, "bigip_base.conf"));
+        let mut main: Vec<_> = files.map(|it| it.0.to_owned()).collect();
+        main.sort_by_key(|it| !is_named(it, "nginx.conf keepalived.conf"));
+        let mut prefer = |is_wanted: &dyn Fn(&str) -> bool| {
+            if main.iter().any(|it| is_wanted(it)) {
+                main.retain(|it| is_wanted(it));
+            }
+        };
+        prefer(&|it| {
+            !is_named(
+                it,
+                "*.bak *.old *.orig *.save *~ *.dpkg-old *.dpkg-dist *.rpmnew *.rpmsave *.default",
+            ) && !it.contains(".diffVersions/")
+        });
+        // Debian's layout keeps disabled sites beside the enabled ones, and a UCS archive has F5's own files.
+        if main.iter().any(|it| it.contains("sites-enabled/")) {
+            main.retain(|it| !it.contains("sites-available/"));
+        }
+        if main.iter().any(|it| it.ends_with("/bigip.conf")) {
+            main.retain(|it| is_named(it, "bigip.conf bigip_base.conf"));
+        }
+        main
     }
 }
 

@@ -31,17 +31,28 @@ fn ones(bits: u32) -> u128 {
     u128::MAX.checked_shr(128 - bits).unwrap_or(0)
 }
 
+/// The index of a network's family, and its first and last address.
+fn bounds(cidr: Cidr) -> (usize, u128, u128) {
+    let (family, start) = match cidr.address() {
+        IpAddr::V4(address) => (0, u128::from(address.to_bits())),
+        IpAddr::V6(address) => (1, address.to_bits()),
+    };
+    (family, start, start | ones(BITS[family].saturating_sub(cidr.prefix_length().into())))
+}
+
 impl Networks {
+    /// Reads networks, and ranges such as `10.0.0.1-10.0.0.9`.
     pub(crate) fn parse<S: AsRef<str>>(list: impl IntoIterator<Item = S>) -> Converted<Self> {
         let mut set = Self::default();
         for text in list {
-            let cidr = network(text.as_ref())?;
-            let (family, start) = match cidr.address() {
-                IpAddr::V4(address) => (0, u128::from(address.to_bits())),
-                IpAddr::V6(address) => (1, address.to_bits()),
-            };
-            let host_bits = BITS[family].saturating_sub(cidr.prefix_length().into());
-            set.0[family].push((start, start | ones(host_bits)));
+            let text = text.as_ref();
+            let (first, last) = text.split_once('-').unwrap_or((text, text));
+            let bounds = |it| network(it).map(bounds).map_err(|_| bad_value(text));
+            let ((family, start, _), (other, _, end)) = (bounds(first)?, bounds(last)?);
+            if family != other || end < start {
+                return Err(bad_value(text));
+            }
+            set.0[family].push((start, end));
         }
         Ok(set.normalized())
     }

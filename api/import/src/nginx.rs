@@ -4,6 +4,7 @@ mod access;
 mod cache;
 mod client;
 mod content;
+mod expires;
 mod fallback;
 mod files;
 mod headers;

@@ -148,3 +148,8 @@ pub(crate) fn other_hash() -> Note {
     note!("The hash function differs, so clients move to another member once, at the cutover.")
         .affects("member")
 }
+
+/// The difference of everything that handles a failure to reach a member.
+pub(crate) fn only_while_down() -> Note {
+    note!("This applies once health checks have marked all members down. Until then, a failed connection gets 502.").visible()
+}

@@ -121,6 +121,7 @@ pub(crate) fn finish(mut cx: Context<'_>, options: &Options) -> Result<Imported,
     });
     refer_to_variables(&cx, &mut document);
     check::repair(&mut cx, &mut document);
+    crate::x509::report_uncovered_names(&mut cx, &document);
     cx.within_limits()?;
     let resources = document.as_object_mut().into_iter().flat_map(|lists| lists.values_mut());
     for resource in
@@ -191,6 +192,13 @@ fn report(mut cx: Context<'_>, document: &Value, language: Language) -> Report {
         sections.map(|it| ((it.file.clone(), it.line), it.text.clone())).collect();
     let lists = document.as_object().into_iter().flatten();
     let counts = lists.map(|(kind, list)| (kind.clone(), list.as_array().map_or(0, Vec::len)));
+    for (path, copy) in cx.files.guesses() {
+        cx.defaults.push(note!(
+            "{} does not exist, so {} is used. Check that it is the same file.",
+            path,
+            copy
+        ));
+    }
     cx.missing_files.append(&mut cx.files.dangling);
     let remark = |note: &Note| Remark {
         text: cx.unmarked(&note.text(language)),

@@ -14,9 +14,10 @@ pub(crate) mod regex;
 mod request;
 mod rules;
 
-pub(crate) use actions::{Edit, Side, Url, edit_header};
+pub(crate) use actions::{Edit, Side, Url, describe_escaping, edit_header};
 pub(crate) use cond::{Cond, Pattern, StreamTest};
 pub(crate) use expr::{Expr, Field, Part, without_query};
 pub(crate) use lower::server_name;
+pub(crate) use paths::{has_parameters, on_sent_path};
 pub(crate) use request::Request;
 pub(crate) use rules::{Rules, Step, denial};

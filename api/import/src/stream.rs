@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::address::push;
 use crate::context::{Context, Id};
 use crate::networks::Networks;
-use crate::policy::{Cond, Field, StreamTest, server_name};
+use crate::policy::{Cond, Field, Pattern, StreamTest, server_name};
 
 /// Longer lists of networks become regions.
 const INLINE_NETWORK_MAX_COUNT: usize = 32;
@@ -48,10 +48,38 @@ fn on_addresses(cond: &Cond) -> Cond {
     }
 }
 
+/// The condition of a decision on a connection, which cannot depend on the state of a pool.
+pub(crate) fn without_pool_state(cx: &mut Context<'_>, id: Id, cond: &Cond) -> Cond {
+    if !cond.tests_pools() {
+        return cond.clone();
+    }
+    cx.unconverted(id, note!("Only HTTP rules can test the state of a pool, so its members are assumed to be up. For a failover, use priority groups (docs/balancing.md).").visible());
+    cond.while_healthy()
+}
+
+/// The condition with each suffix of a server name, such as `example.com`, read as that name and its subdomains.
+pub(crate) fn with_whole_labels(cx: &mut Context<'_>, id: Id, cond: &Cond) -> Cond {
+    match cond {
+        Cond::All(list) => Cond::all(list.iter().map(|it| with_whole_labels(cx, id, it))),
+        Cond::Any(list) => Cond::any(list.iter().map(|it| with_whole_labels(cx, id, it))),
+        Cond::Match { subject, patterns, ignore_case } if subject.is(&Field::Sni) => {
+            let patterns = patterns.iter().flat_map(|it| match it {
+                Pattern::Suffix(name) if name.find('.').is_some_and(|at| at > 0) => {
+                    cx.differs(id, note!("This matches `{}` and its subdomains, but not other names that end with it.", name).visible().affects("member"));
+                    vec![Pattern::Exact(name.clone()), Pattern::Suffix(format!(".{name}"))]
+                }
+                _ => vec![it.clone()],
+            });
+            Cond::matches(subject, patterns.collect(), *ignore_case)
+        }
+        _ => cond.clone(),
+    }
+}
+
 impl Admission {
     /// Adds a rule with the action `allow`, `deny` or `drop`.
     pub(crate) fn add(&mut self, cx: &mut Context<'_>, id: Id, cond: &Cond, action: &str) {
-        let cond = on_addresses(cond);
+        let cond = on_addresses(&without_pool_state(cx, id, cond));
         match cond.unknown() {
             Some(why) if action == "allow" => cx.unconverted(id, why.clone()),
             Some(why) => cx.denied(id, why.clone()),

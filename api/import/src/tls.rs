@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::context::{Context, Id};
+use crate::directive::is_in;
 use crate::files::{parent, stem};
 
 /// The TLS 1.2 suites of Ballast: the OpenSSL name, the IANA name, and the OpenSSL keywords that select it.
@@ -38,6 +39,14 @@ const SUITES: [(&str, &str, &str); 6] = [
 const COMMON: &str = "ALL DEFAULT HIGH TLSv1.2 ECDH ECDHE EECDH kEECDH kECDHE PROFILE=SYSTEM";
 const TLS13_SUITES: [&str; 3] =
     ["TLS_AES_256_GCM_SHA384", "TLS_AES_128_GCM_SHA256", "TLS_CHACHA20_POLY1305_SHA256"];
+
+/// Whether this is the operating system's bundle of CAs, which Ballast trusts by default.
+pub(crate) fn is_system_bundle(path: &str) -> bool {
+    is_in(
+        "@system-ca */ca-certificates.crt */ca-bundle.crt */tls-ca-bundle.pem /etc/ssl/cert.pem",
+        path,
+    )
+}
 
 /// Sets `cipher_suites` from an OpenSSL cipher list for TLS 1.2, or a list of TLS 1.3 suites.
 pub(crate) fn ciphers(cx: &mut Context<'_>, id: Id, list: &str, is_tls13: bool, tls: &mut Value) {

@@ -78,15 +78,8 @@ async fn import(call: &Call) -> Answer {
 fn convert(request: ImportRequest) -> Answer {
     let ImportRequest { files, product, variables, prefix, labels, language } = request;
     let product = product.or_else(|| files.iter().find_map(|it| Product::detect(&it.content)));
-    let main = files.iter().filter(|file| product.is_some_and(|it| it.recognizes(&file.content)));
-    let mut main: Vec<_> = main.map(|it| it.name.clone()).collect();
-    main.sort_by_key(|name| {
-        !["nginx.conf", "keepalived.conf"].contains(&name.rsplit('/').next().unwrap_or(name))
-    });
-    // Debian's layout keeps disabled sites beside the enabled ones.
-    if main.iter().any(|it| it.contains("sites-enabled/")) {
-        main.retain(|it| !it.contains("sites-available/"));
-    }
+    let texts = files.iter().map(|it| (it.name.as_str(), it.content.as_str()));
+    let main = product.map(|it| it.main_files(texts)).unwrap_or_default();
     let Some(product) = product.filter(|_| !main.is_empty()) else {
         return Err(invalid(
             "/files",

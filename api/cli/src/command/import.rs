@@ -25,7 +25,7 @@ Examples:
 
 Exit codes:
   0  the configuration was converted; read the report
-  1  the original has errors, or --strict found something to resolve; the result is written anyway
+  1  the original has errors, the result is empty, or --strict found something to resolve; it is written anyway
   2  invalid arguments, or a file cannot be read";
 
 /// Convert an HAProxy, nginx, keepalived or BIG-IP configuration offline, and report on each directive
@@ -100,6 +100,8 @@ impl Import {
             Err(Failure::Unfinished(format!(
                 "the original has {errors}; check the result, or fix the original and import it again"
             )))
+        } else if report.resource_counts.values().all(|it| *it == 0) {
+            Err(Failure::Unfinished("nothing could be converted; read the report".to_owned()))
         } else if self.strict && open > 0 {
             Err(Failure::Unfinished(format!(
                 "{} to be resolved (--strict)",

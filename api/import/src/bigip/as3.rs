@@ -1,5 +1,6 @@
 //! Reads an AS3 declaration into the objects that it would create.
 
+mod policy;
 mod service;
 
 use std::collections::HashMap;
@@ -16,8 +17,11 @@ use crate::files::File;
 use crate::note::{no_equivalent, suggests_restriction};
 
 /// Properties that have a tmsh counterpart with a plain value: the class, the property, and the counterpart.
-const PLAIN: [(&str, &str, &str); 35] = [
+const PLAIN: &[(&str, &str, &str)] = &[
     ("*", "remark", "description"),
+    ("Service_Address", "virtualAddress", "address"),
+    ("Service_Address", "routeAdvertisement", "route-advertisement"),
+    ("Service_Address", "trafficGroup", "traffic-group"),
     ("Service_*", "pool", "pool"),
     ("Service_*", "maxConnections", "connection-limit"),
     ("Service_*", "translateServerAddress", "translate-address"),
@@ -27,6 +31,10 @@ const PLAIN: [(&str, &str, &str); 35] = [
     ("Service_*", "policyIAM", "waf-policy"),
     ("Service_*", "profileAccess", "waf-policy"),
     ("Service_*", "policyFirewallEnforced", "fw-enforced-policy"),
+    ("Service_*", "policyPerRequestAccess", "per-flow-request-access-policy"),
+    ("Service_*", "profileBotDefense", "waf-policy"),
+    ("Service_*", "profileApiProtection", "waf-policy"),
+    ("Service_*", "ipIntelligencePolicy", "ip-intelligence-policy"),
     ("Service_*", "securityLogProfiles", "security-log-profiles"),
     ("Service_*", "sourceAddress", "source-address-list"),
     ("Service_*", "policyIPIntelligence", "ip-intelligence-policy"),
@@ -47,14 +55,18 @@ const PLAIN: [(&str, &str, &str); 35] = [
     ("Persist", "addressMask", "mask"),
     ("*_Profile", "idleTimeout", "idle-timeout"),
     ("HTTP_Profile", "xForwardedFor", "insert-xforwarded-for"),
+    ("HTTP_Profile", "fallbackRedirect", "fallback-host"),
     ("HTTP_Profile", "rewriteRedirects", "redirect-rewrite"),
     ("TLS_*", "ciphers", "ciphers"),
     ("TLS_Server", "authenticationMode", "peer-cert-mode"),
-    ("TLS_Server", "authenticationTrustCA", "ca-file"),
+    ("TLS_Server", "crlFile", "crl-file"),
+    ("TLS_Server", "nonSslConnectionsEnabled", "allow-non-ssl"),
     ("TLS_Client", "serverName", "server-name"),
+    ("TLS_Client", "sendSNI", "server-name"),
+    ("HTTP_Profile", "whiteOutHeader", "header-erase"),
 ];
 /// The kind and subtype of the object for each class.
-const CLASSES: [(&str, &str, &str); 18] = [
+const CLASSES: &[(&str, &str, &str)] = &[
     ("Service_Address", "virtual-address", ""),
     ("Service_*", "virtual", ""),
     ("Net_Address_List", "address-list", ""),
@@ -72,6 +84,10 @@ const CLASSES: [(&str, &str, &str); 18] = [
     ("TCP_Profile", "profile", "tcp"),
     ("UDP_Profile", "profile", "udp"),
     ("L4_Profile", "profile", "fastl4"),
+    ("HTTP2_Profile", "profile", "http2"),
+    ("HTTP_Acceleration_Profile", "profile", "web-acceleration"),
+    ("Analytics_*Profile", "profile", "analytics"),
+    ("Traffic_Log_Profile", "profile", "request-log"),
     ("Multiplex_Profile", "profile", "one-connect"),
 ];
 
@@ -260,7 +276,7 @@ impl Reader<'_, '_> {
             field("monitorType"),
             field("persistenceMethod").replace("source-address", "source-addr")
         );
-        let mut children = Vec::new();
+        let mut children = combined(id, class, fields);
         for (key, value) in fields.iter().filter(|it| {
             !is_in("class label monitorType persistenceMethod shareAddresses storageType", it.0)
         }) {
@@ -305,14 +321,37 @@ impl Reader<'_, '_> {
                     .collect(),
             ),
             ("TLS_Client", "clientCertificate") => return pair(value),
+            ("TLS_Server", "authenticationTrustCA") | ("TLS_Client", "trustCA") => {
+                let bundle = siblings.get(&text(value)).map_or(value, |it| &it["bundle"]);
+                line(id, &["ca-file", &text(bundle).replace("generic", "none")])
+            }
+            // `combined` reads these.
+            ("HTTP_Profile", _) if key.starts_with("hsts") => return self.settled(id),
+            ("TLS_Server" | "TLS_Client", _)
+                if is_in("tls1_*Enabled ssl3Enabled dtls*Enabled", key) =>
+            {
+                return self.settled(id);
+            }
             ("TLS_Client", "validateCertificate") => {
                 line(id, &["peer-cert-mode", if *value == true { "require" } else { "ignore" }])
             }
             ("Endpoint_Policy", "strategy") => line(id, &["strategy", &text(value)]),
             ("Endpoint_Policy", "rules") => {
-                block(id, "rules", items(value).iter().map(|it| policy_rule(id, it)).collect())
+                block(id, "rules", items(value).iter().map(|it| policy::rule(id, it)).collect())
+            }
+            ("Pool", "members") => {
+                for member in items(value) {
+                    let is_off = |it: &Value| *it == -1 || *it == "static" || *it == "fqdn";
+                    for key in ["addressDiscovery", "rateLimit", "monitors"] {
+                        if member.get(key).is_some_and(|it| !is_off(it)) {
+                            self.cx.unconverted(id, no_equivalent(key));
+                        }
+                    }
+                }
+                counterpart(id, (class, key), value)
             }
             ("iRule", "iRule") => return self.code(id, value),
+            (_, "virtualType") if *value == "internal" => line(id, &["internal"]),
             // `service` reads these.
             _ if class.starts_with("Service_")
                 && is_in("virtual* redirect80 snat serverTLS clientTLS profile* enable", key)
@@ -324,8 +363,13 @@ impl Reader<'_, '_> {
         }]
     }
 
+    fn settled(&mut self, id: Id) -> Vec<Directive> {
+        self.cx.converted(id);
+        Vec::new()
+    }
+
     fn code(&mut self, id: Id, value: &Value) -> Vec<Directive> {
-        if let Some(url) = value.get("url") {
+        if let Some(url) = value.get("url").or(value.get("copyFrom")).or(value.get("bigip")) {
             let url = url["url"].as_str().map_or_else(|| text(url), str::to_owned);
             let name = self.path.last().map_or("", String::as_str);
             let restricts = [name, &url].into_iter().any(|it| suggests_restriction(it).is_some());
@@ -338,8 +382,66 @@ impl Reader<'_, '_> {
             line: self.cx.records[id.0].line,
             counts_lines: false,
         };
-        tcl::script(self.cx, &origin, &text(value).replace("\r\n", "\n"), 0)
+        // In backticks, `*name` stands for the path of an object. Other expansions become a command that is unknown.
+        let code = text(value).replace("\r\n", "\n");
+        let pieces = code.split('`').enumerate().map(|(i, it)| match it.strip_prefix('*') {
+            _ if i % 2 == 0 => it,
+            Some(name) => crate::files::file_name(name),
+            None if it.len() == 1 || it.starts_with(['=', '+', '~', '!']) => "[AS3::expansion]",
+            None => it,
+        });
+        tcl::script(self.cx, &origin, &pieces.collect::<String>(), 0)
     }
+}
+
+/// The lines that are made of several properties, and those for defaults that differ from tmsh's.
+fn combined(id: Id, class: &str, fields: &Fields) -> Vec<Directive> {
+    const DEFAULTS: [(&str, &str, [&str; 2]); 3] = [
+        ("HTTP_Profile", "xForwardedFor", ["insert-xforwarded-for", "enabled"]),
+        ("Pool", "minimumMembersActive", ["min-active-members", "1"]),
+        ("Endpoint_Policy", "strategy", ["strategy", "best-match"]),
+    ];
+    let has_priorities = || {
+        fields
+            .get("members")
+            .is_some_and(|it| items(it).iter().any(|it| it["priorityGroup"].is_u64()))
+    };
+    let defaults = DEFAULTS.iter().filter(|it| {
+        it.0 == class && !fields.contains_key(it.1) && (class != "Pool" || has_priorities())
+    });
+    let mut lines: Vec<_> = defaults.map(|it| line(id, &it.2)).collect();
+    let present = |keys: &[(&str, &str)]| -> Vec<_> {
+        keys.iter()
+            .filter_map(|(key, name)| Some(line(id, &[name, &text(fields.get(*key)?)])))
+            .collect()
+    };
+    if fields.get("hstsInsert").is_some_and(|it| *it == true) {
+        let keys = [
+            ("hstsInsert", "mode"),
+            ("hstsPeriod", "maximum-age"),
+            ("hstsIncludeSubdomains", "include-subdomains"),
+            ("hstsPreload", "preload"),
+        ];
+        let period = line(id, &["maximum-age", "7862400"]);
+        lines.push(block(id, "hsts", [period].into_iter().chain(present(&keys)).collect()));
+    }
+    let versions = [
+        ("tls1_0Enabled", "no-tlsv1"),
+        ("tls1_1Enabled", "no-tlsv1.1"),
+        ("tls1_2Enabled", "no-tlsv1.2"),
+        ("tls1_3Enabled", "no-tlsv1.3"),
+    ];
+    let mut options = present(&versions);
+    options.retain(|it| it.arg(0) == "disabled");
+    lines.extend((!options.is_empty()).then(|| block(id, "options", options)));
+    lines
+}
+
+/// A name in camel case as tmsh would spell it.
+fn dashed(name: &str) -> String {
+    let spell =
+        |c: char| c.is_ascii_uppercase().then_some('-').into_iter().chain([c.to_ascii_lowercase()]);
+    name.chars().flat_map(spell).collect()
 }
 
 /// The line for a property that depends on no other object.
@@ -371,7 +473,20 @@ fn counterpart(id: Id, (class, key): (&str, &str), value: &Value) -> Directive {
                 })
                 .collect(),
         ),
-        ("Service_Address", "virtualAddress") => line(id, &["address", &text(value)]),
+        ("HTTP_Profile", "insertHeader") => line(
+            id,
+            &["header-insert", &format!("{}: {}", text(&value["name"]), text(&value["value"]))],
+        ),
+        ("HTTP_Profile", "maxHeaderCount" | "maxHeaderSize") => {
+            block(id, "enforcement", vec![line(id, &[&dashed(key), &text(value)])])
+        }
+        ("HTTP_Acceleration_Profile", "maximumAge") => line(id, &["cache-max-age", &text(value)]),
+        ("HTTP_Acceleration_Profile", "uriIncludeList" | "uriExcludeList") => {
+            names(id, &format!("cache-{}", dashed(key.trim_end_matches("List"))), value)
+        }
+        ("HTTP_Compress", _) if is_in("*Includes *Excludes", key) => {
+            names(id, dashed(key).trim_end_matches('s'), value)
+        }
         ("SNAT_Pool", "snatAddresses") => names(id, "members", value),
         ("Monitor", "targetPort") => line(id, &["destination", &format!("*:{}", text(value))]),
         ("Pool", "monitors") => Directive {
@@ -394,6 +509,7 @@ fn counterpart(id: Id, (class, key): (&str, &str), value: &Value) -> Directive {
                 })
                 .collect(),
         ),
+        _ if value.is_array() => names(id, key, value),
         _ => line(id, &[key, &text(value)]),
     }
 }
@@ -420,58 +536,4 @@ fn members(id: Id, member: &Value) -> Vec<Directive> {
     hosts
         .map(|it| block(id, &destination(&text(it), &text(&member["servicePort"])), common.clone()))
         .collect()
-}
-
-/// A rule of an endpoint policy, in the words of tmsh.
-fn policy_rule(id: Id, rule: &Value) -> Directive {
-    let dashed = |name: &str| {
-        name.chars()
-            .flat_map(|c| {
-                c.is_ascii_uppercase().then_some('-').into_iter().chain([c.to_ascii_lowercase()])
-            })
-            .collect::<String>()
-    };
-    let item = |value: &Value| {
-        let kind = dashed(&text(&value["type"]))
-            .replace("http-redirect", "http-reply")
-            .replace("drop", "shutdown")
-            .replace("waf", "asm");
-        let mut words = vec![line(id, &[&kind])];
-        let mut pending: Vec<_> =
-            value.as_object().into_iter().flatten().filter(|it| it.0 != "type").collect();
-        while let Some((key, inner)) = pending.pop() {
-            match (key.as_str(), inner) {
-                ("values", _) => words.push(names(id, "values", inner)),
-                ("operand", _) => {
-                    let operand = text(inner);
-                    let positive = operand.strip_prefix("does-not-").map(|it| {
-                        it.replace("start", "starts")
-                            .replace("end-", "ends-")
-                            .replace("contain", "contains")
-                            .replace("exist", "exists")
-                    });
-                    words.extend(
-                        positive
-                            .is_some()
-                            .then(|| line(id, &["not"]))
-                            .into_iter()
-                            .chain([line(id, &[&positive.unwrap_or(operand)])]),
-                    );
-                }
-                ("event", _) => {
-                    words.extend((*inner == "response").then(|| line(id, &["response"])));
-                }
-                (_, Value::Bool(is_set)) => words.extend(is_set.then(|| line(id, &[&dashed(key)]))),
-                (_, Value::Object(fields)) if text(inner).is_empty() => {
-                    words.push(line(id, &[&dashed(key)]));
-                    pending.extend(fields);
-                }
-                _ => words.extend([line(id, &[&dashed(key)]), line(id, &[&text(inner)])]),
-            }
-        }
-        block(id, "0", words)
-    };
-    let lists = ["conditions", "actions"]
-        .map(|key| block(id, key, items(&rule[key]).iter().map(item).collect()));
-    block(id, &text(&rule["name"]), lists.to_vec())
 }

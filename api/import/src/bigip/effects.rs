@@ -21,8 +21,27 @@ pub(super) fn may_refuse(command: &Directive) -> bool {
             || it.starts_with("ACCESS::")
             || it.starts_with("AUTH::")
     };
+    let has = |first, second| words.windows(2).any(|it| it[0] == first && is_in(second, it[1]));
     words.iter().any(refuses)
-        || words.windows(2).any(|it| it[0] == "HTTP::respond" && is_in("401 403 404", it[1]))
+        || has("HTTP::respond", "401 403 404")
+        || has("SSL::cert", "mode")
+        || command.descendants().iter().any(|it| it.name() == "virtual")
+}
+
+/// Whether it calls a procedure.
+pub(super) fn calls(command: &Directive) -> bool {
+    all_tokens(command).contains(&"call")
+}
+
+/// The headers whose values from the client it may remove or replace.
+pub(super) fn cleared_headers(command: &Directive) -> Vec<&str> {
+    let words = all_tokens(command);
+    let edits =
+        words.windows(3).filter(|it| it[0] == "HTTP::header" && is_in("remove replace", it[1]));
+    let is_standard = |it: &str| {
+        is_in("host cookie authorization accept* content-* user-agent", &it.to_ascii_lowercase())
+    };
+    edits.map(|it| it[2].trim_matches('"')).filter(|it| !is_standard(it)).collect()
 }
 
 /// Whether it may keep a response out of the cache, or from other clients.

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::cases::excluding;
-use super::effects::{may_limit_cache, may_refuse, written};
+use super::effects::{calls, cleared_headers, may_limit_cache, may_refuse, written};
 use super::responses::{EVERY_COOKIE, replacement};
 use super::values::{Evaluator, Text, compare, folded_key, unsupported};
 use super::{Objects, pools, tcl};
@@ -11,12 +11,13 @@ use crate::Outcome;
 use crate::context::Context;
 use crate::directive::{Directive, after, is_in};
 use crate::note::{Converted, Note, code, logging};
-use crate::policy::{Cond, Edit, Expr, Request, Rules, Side, Step, edit_header};
+use crate::policy::{Cond, Edit, Expr, Request, Rules, Side, Step};
 use crate::stream::Admission;
 use crate::units::number;
 
 /// The events that are run.
-const EVENTS: &str = "RULE_INIT CLIENT_ACCEPTED HTTP_REQUEST HTTP_RESPONSE HTTP_RESPONSE_RELEASE";
+const EVENTS: &str =
+    "RULE_INIT CLIENT_ACCEPTED HTTP_REQUEST LB_FAILED HTTP_RESPONSE HTTP_RESPONSE_RELEASE";
 
 /// The conversion of one virtual server's iRules and policies.
 pub(super) struct Flow<'f, 'a> {
@@ -27,6 +28,8 @@ pub(super) struct Flow<'f, 'a> {
     pub(super) request: Request,
     /// The pools that were selected. The last one whose condition holds applies.
     pub(super) selections: Vec<(Step, String)>,
+    /// The requests for which `SSL::disable serverside` has turned off TLS to the members.
+    pub(super) unencrypted: Cond,
     /// The events that `event disable` has turned off, and for which requests.
     pub(super) disabled: Vec<(&'a str, Cond)>,
 }
@@ -72,7 +75,13 @@ fn report_first_match(cx: &mut Context<'_>, command: &Directive) {
 
 impl<'a> Flow<'_, 'a> {
     /// Runs the events of these iRules that `names` lists, by priority.
-    pub(super) fn events(&mut self, cx: &mut Context<'_>, rules: &[&'a Directive], names: &str) {
+    pub(super) fn events(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &[&'a Directive],
+        names: &str,
+        cond: &Cond,
+    ) {
         let mut events = Vec::new();
         for rule in rules {
             let mut default = 500;
@@ -93,8 +102,21 @@ impl<'a> Flow<'_, 'a> {
             let disabled = self.disabled.iter().filter(|it| it.0 == "all" || it.0 == event.name);
             disabled.for_each(|it| event.exits.add(&it.1));
             cx.converted(when.id);
-            self.block(cx, &mut event, when.children(), &Cond::TRUE);
+            self.block(cx, &mut event, when.children(), cond);
         }
+    }
+
+    /// An evaluator for all requests, in which names are relative to `owner`.
+    pub(super) fn evaluator_of(&self, owner: &'a Directive) -> Evaluator<'_, 'a> {
+        self.evaluator(
+            &Event { rule: owner, name: "HTTP_REQUEST", exits: Exits::default() },
+            &Cond::TRUE,
+        )
+    }
+
+    /// The value of a profile's text, which can contain Tcl commands.
+    pub(super) fn expand(&self, cx: &mut Context<'_>, owner: &'a Directive, text: &str) -> Expr {
+        self.evaluator_of(owner).word(cx, &format!("\"{text}\"")).exact()
     }
 
     /// Makes the global variables unknown that other connections may write.
@@ -103,6 +125,21 @@ impl<'a> Flow<'_, 'a> {
             rules.iter().flat_map(|it| it.all("when")).filter(|it| it.arg(0) != "RULE_INIT");
         for command in events.flat_map(Directive::descendants) {
             self.forget(cx, command, &Cond::TRUE, |name| name.contains("::"));
+        }
+    }
+
+    /// Makes the variables of a connection unknown that its earlier requests may have changed.
+    pub(super) fn assume_earlier_requests(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &[&'a Directive],
+    ) {
+        let known: Vec<_> = self.request.variables.keys().cloned().collect();
+        let events =
+            rules.iter().flat_map(|it| it.all("when")).filter(|it| is_in("HTTP_*", it.arg(0)));
+        for command in events.flat_map(Directive::descendants) {
+            cx.spend(known.len() / 8);
+            self.forget(cx, command, &Cond::TRUE, |name| known.iter().any(|it| it == name));
         }
     }
 
@@ -152,7 +189,10 @@ impl<'a> Flow<'_, 'a> {
             let only_logs = command.children().iter().all(|it| is_in("log HSL::*", it.name()));
             if cx.is_settled(command.id)
                 && command.name() == "when"
-                && cx.records[command.id.0].outcome == Some(Outcome::Converted)
+                && matches!(
+                    cx.records[command.id.0].outcome,
+                    Some(Outcome::Converted | Outcome::Different)
+                )
             {
             } else if command.name() == "when" && only_logs
                 || is_in(
@@ -163,7 +203,7 @@ impl<'a> Flow<'_, 'a> {
                 cx.mark_all(command, Outcome::NotNeeded, Some(&logging()));
             } else {
                 cx.mark_all(command, Outcome::Unconverted, Some(&code()));
-                if may_refuse(command) {
+                if command.arg(0) != "LB_FAILED" && self.may_refuse(command) {
                     self.admission.add(cx, command.id, &code().into(), "deny");
                 }
             }
@@ -173,6 +213,7 @@ impl<'a> Flow<'_, 'a> {
     fn evaluator<'e>(&'e self, event: &Event<'a>, when: &'e Cond) -> Evaluator<'e, 'a> {
         Evaluator {
             objects: self.objects,
+            usage: self.usage,
             rule: event.rule,
             request: &self.request,
             when,
@@ -244,11 +285,23 @@ impl<'a> Flow<'_, 'a> {
         if may_limit_cache(command) {
             self.disable(cx, step, "cache");
         }
+        // Members may trust these headers, so a client must not be able to supply them.
+        for name in cleared_headers(command).into_iter().filter(|_| event.name == "HTTP_REQUEST") {
+            let step = Step { when: step.when.assuming(true), ..step.clone() };
+            self.rules.header(cx, &step, (Side::Request, name, &Edit::Remove)).ok();
+            self.request.set_header(&step.when, name, why.clone().into());
+        }
         let answers =
             event.name == "HTTP_REQUEST" && is_in("HTTP::respond HTTP::redirect", command.name());
-        if may_refuse(command) || answers && step.when.unknown().is_none() {
+        if self.may_refuse(command) || answers && step.when.unknown().is_none() {
             self.refuse(cx, event, &step.and(&why.into()));
         }
+    }
+
+    /// Whether a command, or a procedure that it may call, may refuse a client.
+    fn may_refuse(&self, command: &Directive) -> bool {
+        let mut procedures = self.objects.of_kind("rule").flat_map(|it| it.all("proc"));
+        may_refuse(command) || calls(command) && procedures.any(may_refuse)
     }
 
     /// Runs a `foreach` over a fixed list, or over the cookies of a response.
@@ -269,7 +322,7 @@ impl<'a> Flow<'_, 'a> {
             return Err(code());
         }
         for (_, item) in tcl::commands(&list).concat() {
-            self.request.set_variable(&Cond::TRUE, name, tcl::inner(item).into());
+            self.request.set_variable(&Cond::TRUE, name, tcl::element(item).as_str().into());
             self.block(cx, event, command.children(), cond);
         }
         Ok(false)
@@ -303,7 +356,8 @@ impl<'a> Flow<'_, 'a> {
             _ if branch.name() == "else" || branch.has("default") => Cond::TRUE,
             _ => {
                 cx.spend(subject.value.size());
-                let texts: Vec<_> = branch.args().iter().map(|it| tcl::inner(it)).collect();
+                let texts: Vec<_> = branch.args().iter().map(|it| tcl::element(it)).collect();
+                let texts: Vec<_> = texts.iter().map(String::as_str).collect();
                 compare(&subject, operator, &texts, None).unwrap_or_else(Cond::from)
             }
         };
@@ -341,8 +395,14 @@ impl<'a> Flow<'_, 'a> {
         let evaluator = self.evaluator(event, &step.when);
         let texts: Vec<_> =
             command.args().iter().take(64).map(|it| evaluator.word(cx, it)).collect();
-        let values: Vec<_> = texts.iter().map(|it| it.clone().exact()).collect();
-        let is_request = event.name == "HTTP_REQUEST";
+        let mut values: Vec<_> = texts.iter().map(|it| it.clone().exact()).collect();
+        if let ("HTTP::redirect", [text]) = (command.name(), &texts[..])
+            && text.value != values[0]
+        {
+            values[0] = text.value.clone();
+            cx.differs(command.id, note!("The URL is not converted to lowercase.").visible());
+        }
+        let is_request = is_in("HTTP_REQUEST LB_FAILED", event.name);
         let side = if evaluator.is_response { Side::Response } else { Side::Request };
         match (command.name(), &values[..]) {
             ("set", [name, _]) => self.set(cx, command, step, name.start(), &texts[1])?,
@@ -357,10 +417,29 @@ impl<'a> Flow<'_, 'a> {
                 return Ok(true);
             }
             ("HTTP::close", _) => self.rules.push(cx, step, json!({ "keep_alive": false })),
+            ("persist", [_]) if command.arg(0) == "none" && is_request => {
+                self.rules.push(cx, step, json!({ "persistence": { "type": "none" } }));
+            }
+            ("SSL::disable", [_])
+                if command.arg(0) == "serverside" && event.name == "HTTP_REQUEST" =>
+            {
+                self.unencrypted = self.unencrypted.or(&step.when.assuming(false));
+                step.when.unknown().cloned().map_or(Ok(()), Err)?;
+            }
+            ("snat", [_]) if command.arg(0) == "automap" => {}
+            ("virtual", [name]) if side == Side::Request => {
+                self.hand_over(cx, step, event.rule, name)?;
+            }
             ("CACHE::disable", []) => self.disable(cx, step, "cache"),
             ("COMPRESS::disable", []) => self.disable(cx, step, "compression"),
             ("pool", [name]) if side == Side::Request => self.select(cx, step, event.rule, name)?,
-            ("HTTP::redirect", [target]) if is_request => {
+            ("LB::reselect", [_, name]) if command.arg(0) == "pool" => {
+                self.select(cx, step, event.rule, name)?;
+            }
+            ("HTTP::redirect" | "HTTP::fallback", [target])
+                if is_request
+                    && (command.name() == "HTTP::redirect" || event.name == "LB_FAILED") =>
+            {
                 self.rules.redirect(cx, step, (&self.request, 302), target, &json!({}))?;
             }
             ("HTTP::respond", [status, rest @ ..]) if is_request => {
@@ -371,6 +450,17 @@ impl<'a> Flow<'_, 'a> {
                     step
                 };
                 self.respond(cx, step, status, rest)?;
+            }
+            ("HTTP::uri" | "HTTP::path", [_])
+                if is_request
+                    && step.when == Cond::TRUE
+                    && command.arg(0) == format!("[string tolower [{}]]", command.name()) =>
+            {
+                self.request.variables.insert(folded_key("HTTP::path"), "1".into());
+                cx.unconverted(
+                    command.id,
+                    note!("The URL is not converted to lowercase.").visible(),
+                );
             }
             ("HTTP::uri" | "HTTP::path", [value]) if is_request => {
                 self.set_target(cx, step, value, command.name() == "HTTP::uri")?;
@@ -417,114 +507,5 @@ impl<'a> Flow<'_, 'a> {
             self.request.variables.remove(&folded_key(name));
         }
         text.value.unknown().cloned().map_or(Ok(()), Err)
-    }
-
-    fn edit(
-        &mut self,
-        cx: &mut Context<'_>,
-        step: &Step,
-        (side, verb): (Side, &str),
-        arguments: &[Expr],
-    ) -> Converted {
-        let edit = match (verb, arguments) {
-            ("remove", [name]) => {
-                return self.header(cx, step, (side, name.start(), &Edit::Remove));
-            }
-            ("insert", [_, _, ..]) => Edit::Add,
-            ("replace", [_, _, ..]) => Edit::Set,
-            _ => return Err(unsupported(&format!("HTTP::header {verb}"))),
-        };
-        arguments.as_chunks().0.iter().try_for_each(|[name, value]| {
-            self.header(cx, step, (side, name.start(), &edit(value.clone())))
-        })
-    }
-
-    /// Selects the pool with this name.
-    pub(super) fn select(
-        &mut self,
-        cx: &mut Context<'_>,
-        step: &Step,
-        from: &Directive,
-        name: &Expr,
-    ) -> Converted {
-        for (cond, name) in name
-            .cases(1_000)
-            .ok_or_else(code)?
-            .into_iter()
-            .rev()
-            .filter(|it| !it.1.parts().is_empty())
-        {
-            let pool = self.objects.find("pool", name.constant().ok_or_else(code)?, from)?;
-            let pool = pools::add(cx, self.objects, pool, self.usage);
-            self.selections.push((Step { name: pool.clone(), ..step.and(&cond) }, pool));
-        }
-        Ok(())
-    }
-
-    pub(super) fn header(
-        &mut self,
-        cx: &mut Context<'_>,
-        step: &Step,
-        (side, name, edit): (Side, &str, &Edit),
-    ) -> Converted {
-        let value = if let Edit::Set(value) | Edit::Add(value) = edit {
-            value.clone()
-        } else {
-            Expr::default()
-        };
-        let is_host = side == Side::Request && name.eq_ignore_ascii_case("host");
-        if is_host {
-            value.unknown().or(step.when.unknown()).cloned().map_or(Ok(()), Err)?;
-        } else {
-            self.rules.header(cx, step, (side, name, edit))?;
-        }
-        if side == Side::Request {
-            self.request.set_header(&step.when, name, value);
-        }
-        Ok(())
-    }
-
-    fn respond(
-        &mut self,
-        cx: &mut Context<'_>,
-        step: &Step,
-        status: u16,
-        arguments: &[Expr],
-    ) -> Converted {
-        let arguments: Vec<_> =
-            arguments.iter().filter(|it| !is_in("noserver -reset", it.start())).collect();
-        let (mut body, mut respond, mut location) = (json!({}), json!({ "status": status }), None);
-        for [name, value] in arguments.as_chunks().0 {
-            match name.start().to_ascii_lowercase().as_str() {
-                "content" => {
-                    respond["body"] = json!(value.constant().ok_or_else(|| note!(
-                        "The body of a fixed response cannot contain variables."
-                    ))?);
-                }
-                "content-type" => respond["content_type"] = json!(value.constant()),
-                "location" => location = Some(*value),
-                "-version" => {}
-                _ => edit_header(
-                    cx,
-                    &mut self.rules,
-                    step,
-                    &mut body,
-                    (Side::Response, name.start(), &Edit::Add(Expr::clone(value))),
-                )?,
-            }
-        }
-        if let Some(target) = location {
-            return self.rules.redirect(cx, step, (&self.request, status), target, &body);
-        }
-        if respond["body"].is_string() && respond["content_type"].is_null() {
-            respond["content_type"] = json!("text/html");
-        }
-        body["action"] = json!({ "respond": respond });
-        if (400..500).contains(&status) {
-            self.rules.restrict(cx, step, body);
-        } else {
-            self.rules.push(cx, step, body);
-        }
-        Ok(())
     }
 }

@@ -163,16 +163,8 @@ impl<'a> Listener<'a> {
         let mut spec = json!({ "addresses": self.addresses });
         let mut ranges = self.ports.clone();
         if !self.has_own_ports() {
-            let mut taken: Vec<_> =
-                neighbors.iter().flat_map(|it| &it.ports).filter(|it| **it != ANY_PORT).collect();
-            taken.sort();
-            let mut next = Some(1);
-            ranges.clear();
-            for (first, last) in taken {
-                ranges.extend(next.filter(|it| it < first).map(|it| (it, first - 1)));
-                next = next.zip(last.checked_add(1)).map(|(a, b)| a.max(b));
-            }
-            ranges.extend(next.map(|it| (it, u16::MAX)));
+            let taken = neighbors.iter().flat_map(|it| &it.ports).filter(|it| **it != ANY_PORT);
+            ranges = crate::address::free_ports(taken.copied().collect());
         }
         for (first, last) in ranges {
             match first == last {
@@ -181,6 +173,24 @@ impl<'a> Listener<'a> {
             }
         }
         spec
+    }
+}
+
+/// Reports the settings of a `virtual-address`.
+pub(super) fn report_address(cx: &mut Context<'_>, object: &Directive) {
+    cx.mark_all(object, Outcome::Converted, None);
+    for line in object.children().iter().filter(|it| !is_in("0 disabled", it.arg(0))) {
+        match line.name() {
+            "connection-limit" => cx.unconverted(
+                line.id,
+                note!("Connections can be limited only per client address or per virtual server."),
+            ),
+            "route-advertisement" => cx.unconverted(
+                line.id,
+                note!("Set up BGP, and advertise the traffic group (docs/bgp.md)."),
+            ),
+            _ => {}
+        }
     }
 }
 

@@ -8,7 +8,10 @@ use crate::directive::{Directive, is_in};
 use crate::files::file_name;
 
 /// The kinds of objects that [`object`] returns.
-pub(super) const KINDS: &str = "file address-list port-list security firewall";
+pub(super) const KINDS: &str = "file key-file address-list port-list security firewall";
+
+/// Commands of tmsh and of the shell around it.
+const COMMANDS: &str = "save load cd submit publish list show run quit exit echo printf set sleep";
 
 fn names(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| c.is_whitespace() || "{}\"".contains(c)).filter(|it| !it.is_empty())
@@ -38,6 +41,7 @@ pub(super) fn object(cx: &mut Context<'_>, id: Id, text: &str) -> Option<Directi
         Some(pairs.collect())
     };
     let filters = has("packet-filter") && is_set("action", &|it| is_in("discard reject", it))
+        || has("global-policy") && is_set("ip-intelligence-policy", &|it| it != "none")
         || has("global-rules route-domain")
             && is_set("enforced-policy fw-enforced-policy", &|it| it != "none");
     match module {
@@ -48,7 +52,7 @@ pub(super) fn object(cx: &mut Context<'_>, id: Id, text: &str) -> Option<Directi
         "security" | "net" if has("port-list") => {
             return Some(line(&["port-list", "", name], lines()));
         }
-        "security" | "asm" | "apm" | "afm" => {
+        "security" | "asm" | "apm" | "afm" | "api-protection" | "saas" => {
             let scope = if has("global-* device-config") && names(body).next().is_some() {
                 "global"
             } else {
@@ -64,12 +68,17 @@ pub(super) fn object(cx: &mut Context<'_>, id: Id, text: &str) -> Option<Directi
         "net" if has("packet-filter") => {
             cx.unconverted(id, note!("Filter packets with the node's firewall."));
         }
-        _ if is_in("net sys cm auth cli analytics wom pem ilx save load cd submit", module) => {
+        _ if is_in(COMMANDS, module) || module.contains(['=', '@']) => {
+            cx.not_needed(id, note!("This command changes no object."));
+        }
+        _ if is_in("net sys cm auth cli analytics wom wam pem ilx mgmt vcmp util", module) => {
             cx.not_needed(id, note!("This configures the device or its network, which the node's operating system does."));
         }
         _ => cx.invalid(id, crate::note::bad_value(module)),
     }
-    (module == "sys" && has("ssl-cert ssl-key ssl-crl")).then(|| line(&["file", "", name], lines()))
+    let kind = head.iter().find(|it| is_in("ssl-cert ssl-key ssl-crl data-group", it));
+    kind.filter(|_| module == "sys")
+        .map(|it| line(&[if *it == "ssl-key" { "key-file" } else { "file" }, it, name], lines()))
 }
 
 /// Reports the security objects that apply to all traffic, or that a virtual server leads to. The others are unused.

@@ -13,7 +13,7 @@ use crate::note::{Converted, no_equivalent, tuning, undefined};
 use crate::policy::regex::{Regex, is_match};
 use crate::probe;
 
-const BUILT_IN: &str = "http https http2 http_head_f5 https_443 https_head_f5 tcp tcp_half_open tcp_echo udp icmp gateway_icmp smtp ldap";
+const BUILT_IN: &str = "http https http2 http2_head_f5 http_head_f5 https_443 https_head_f5 tcp tcp_half_open tcp_echo udp icmp gateway_icmp smtp ldap";
 const OVER_UDP: &str = "radius* dns sip snmp wap tftp";
 
 /// Adds the monitors of a pool's `monitor` line, and returns their names.

@@ -1,12 +1,13 @@
 //! Reads `bigip.conf`, the output of `tmsh list`, and tmsh commands.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::rc::Rc;
 
 use super::{modules, short, tcl};
 use crate::context::{Context, Id};
 use crate::directive::{Comments, DEPTH_MAX, Directive, is_in};
-use crate::files::File;
+use crate::files::{File, file_name};
 
 /// Kinds whose name is preceded by a subtype.
 const WITH_SUBTYPE: &str = "monitor profile persistence data-group auth";
@@ -14,6 +15,8 @@ const WITH_SUBTYPE: &str = "monitor profile persistence data-group auth";
 const LISTS: &str = "members profiles rules vlans persist records policies cert-key-chain options conditions actions values \
     controls requires addresses ports known-methods auth *-include *-includes *-exclude *-profiles";
 const FLAGS: &str = "disabled enabled vlans-enabled vlans-disabled ip-forward l2-forward internal reject stateless dhcp-relay legacy";
+/// Ends a command, but not its line.
+const SEPARATOR: char = '\x0c';
 const OPERATIONS: &str = "add replace-all-with modify delete";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,10 +53,11 @@ struct Parser<'c, 'a, 't> {
 }
 
 pub(super) fn read(cx: &mut Context<'_>, file: &File, objects: &mut Vec<Directive>) {
+    let text: String = file.text.split_inclusive('\n').map(unwrapped).collect();
     let mut parser = Parser {
         cx,
         file: file.path.as_str().into(),
-        text: &file.text,
+        text: &text,
         at: 0,
         line: 1,
         comments: Comments::default(),
@@ -70,6 +74,14 @@ pub(super) fn read(cx: &mut Context<'_>, file: &File, objects: &mut Vec<Directiv
                 cx.converted(object.id);
                 positions.remove(&key(&object)).inspect(|at| objects[*at].words.clear());
             }
+            None if file_name(object.arg(1)) == "all" && cx.spend(objects.len()) => {
+                cx.converted(object.id);
+                for old in
+                    objects.iter_mut().filter(|it| it.words.get(..2) == object.words.get(..2))
+                {
+                    modify(cx, old, object.clone());
+                }
+            }
             Some(at) if !is_in(modules::KINDS, object.name()) => {
                 cx.converted(object.id);
                 modify(cx, &mut objects[at], object);
@@ -81,6 +93,24 @@ pub(super) fn read(cx: &mut Context<'_>, file: &File, objects: &mut Vec<Directiv
         }
     }
     objects.retain(|it| !it.words.is_empty());
+}
+
+/// A line without the quotes of `tmsh -c "COMMAND; COMMAND"`.
+fn unwrapped(line: &str) -> Cow<'_, str> {
+    let quoted = line.trim().strip_prefix("tmsh ").and_then(|it| it.split_once("-c "));
+    let inner =
+        quoted.filter(|it| is_in("-q", it.0.trim()) || it.0.is_empty()).and_then(|(_, it)| {
+            ['"', '\'']
+                .into_iter()
+                .find_map(|quote| it.trim().strip_prefix(quote)?.strip_suffix(quote))
+        });
+    let Some(inner) = inner else { return line.into() };
+    let mut is_quoted = false;
+    let separate = |c| {
+        is_quoted ^= c == '"';
+        if c == ';' && !is_quoted { SEPARATOR } else { c }
+    };
+    inner.replace("\\\"", "\"").chars().map(separate).chain(['\n']).collect()
 }
 
 /// Changes an object or list entry that was read before.
@@ -134,7 +164,7 @@ impl Parser<'_, '_, '_> {
         loop {
             let rest = &self.text[self.at..];
             let length = match rest.chars().next() {
-                Some('\n') if stays => return,
+                Some('\n' | SEPARATOR) if stays => return,
                 Some('\\') if rest.starts_with("\\\n") => 2,
                 Some('#') => {
                     let comment = rest.split('\n').next().unwrap_or(rest);
@@ -168,7 +198,7 @@ impl Parser<'_, '_, '_> {
     /// The first character of the next token, if that is on the same line.
     fn peek_in_line(&mut self) -> Option<char> {
         self.skip_blank(true);
-        self.text[self.at..].chars().next().filter(|c| *c != '\n')
+        self.text[self.at..].chars().next().filter(|c| *c != '\n' && *c != SEPARATOR)
     }
 
     fn word_in_line(&mut self) -> Option<Token> {
@@ -203,7 +233,7 @@ impl Parser<'_, '_, '_> {
     fn object(&mut self, first: &Token) -> Option<(Directive, bool)> {
         let (mut module, mut start) = (first.text.trim_start_matches('/').to_owned(), first.start);
         let mut is_deleted = false;
-        while is_in("tmsh create modify delete -c", &module) {
+        while is_in("tmsh create modify mod delete -c -q", &module) {
             is_deleted |= module == "delete";
             let word = self.word_in_line();
             start = word.as_ref().map_or(start, |it| it.start);
@@ -341,7 +371,12 @@ impl Parser<'_, '_, '_> {
         if inner == Shape::Words {
             // A number alone says nothing in the report. Later words can be secrets.
             let start: Vec<_> = block.iter().take(3).map(Directive::name).collect();
-            let text = format!("{} {{ {}", key.text, start.join(" "));
+            let text = format!(
+                "{} {{ {}{} }}",
+                key.text,
+                start.join(" "),
+                if block.len() > 3 { " …" } else { "" }
+            );
             self.cx.records[id.0].text = crate::note::shortened(&text, 80);
         }
         Directive { id, words, block: Some(block) }

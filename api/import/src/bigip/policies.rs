@@ -48,6 +48,7 @@ impl<'a> Flow<'_, 'a> {
         for rule in rules {
             let evaluator = Evaluator {
                 objects: self.objects,
+                usage: self.usage,
                 rule: policy,
                 request: &original,
                 when: &Cond::TRUE,
@@ -106,6 +107,13 @@ impl<'a> Flow<'_, 'a> {
                 let name: Expr = value("pool")?;
                 self.select(cx, step, evaluator.rule, &name)
             }
+            "forward" if has("virtual") => {
+                let name: Expr = value("virtual")?;
+                self.hand_over(cx, step, evaluator.rule, &name).or_else(|why| {
+                    self.rules.deny(cx, step, why);
+                    Ok(())
+                })
+            }
             _ if refuses(words) => {
                 self.rules.restrict(cx, step, json!({ "action": "close" }));
                 Ok(())
@@ -117,12 +125,16 @@ impl<'a> Flow<'_, 'a> {
                 );
                 self.rules.redirect(cx, step, (&self.request, status), &target, &json!({}))
             }
-            "http-uri" => {
+            "http-uri" if !has("query-string") => {
                 let target = value(if has("path") { "path" } else { "value" })?;
                 self.set_target(cx, step, &target, !has("path"))
             }
             kind @ ("cache" | "compress") if has("disable") => {
                 self.disable(cx, step, if kind == "cache" { kind } else { "compression" });
+                Ok(())
+            }
+            "persist" if has("disable") => {
+                self.rules.push(cx, step, json!({ "persistence": { "type": "none" } }));
                 Ok(())
             }
             "http-host" => {
@@ -148,7 +160,7 @@ impl<'a> Flow<'_, 'a> {
                 cx.not_needed(step.id, logging());
                 Ok(())
             }
-            other => Err(no_equivalent(other)),
+            _ => Err(no_equivalent(&words[..words.len().min(3)].join(" "))),
         }
     }
 }
@@ -164,6 +176,7 @@ fn condition(
     let value = match crate::directive::word(&words, 0) {
         _ if has("response") => return Err(unsupported("response")),
         "http-uri" if has("path") => request.path.clone(),
+        "http-uri" if has("scheme") => request.scheme.into(),
         "http-uri" if has("extension") => request.path.capture(r"\.([^./]*)$", 1),
         "http-uri" if has("query-string") => request.query.clone(),
         "http-uri" if has("query-parameter") => Field::Parameter(name).into(),
@@ -173,15 +186,20 @@ fn condition(
             request.path.capture(&format!("^(?:/[^/]*){{{skipped}}}/([^/]*)"), 1)
         }
         "http-uri" | "http-host" if has("host") => Field::Host.into(),
-        "http-uri" if !has("scheme") && !has("port") => request.target(),
+        "http-uri" if !has("port") => request.target(),
         "http-host" if !has("port") => request.header("host"),
         "http-method" => Field::Method.into(),
         "http-header" => request.header(&name),
-        "http-referer" if !has("host") && !has("path") => request.header("referer"),
+        "http-referer" if has("host") => request.header("referer").capture("^[^/]*//([^/:?]*)", 1),
+        "http-referer" if has("path") => {
+            request.header("referer").capture("^[^/]*//[^/]*([^?]*)", 1)
+        }
+        "http-referer" if !has("scheme") && !has("port") => request.header("referer"),
         "http-cookie" => Field::Cookie(name).into(),
+        "tcp" if has("port") && has("local") => request.port.clone(),
         "ssl-extension" if has("server-name") => Field::Sni.into(),
         "tcp" if has("address") && !has("local") => Field::Client.into(),
-        other => return Err(unsupported(other)),
+        _ => return Err(unsupported(&words[..words.len().min(2)].join(" "))),
     };
     let operator = words
         .iter()
@@ -189,9 +207,11 @@ fn condition(
         .map_or("equals", String::as_str);
     let mut texts: Vec<_> =
         items(item, "values").iter().map(|it| it.name().replace("\\*", "*")).collect();
-    if let Some(name) = after(&words, "datagroup") {
+    if after(&words, "datagroup").is_some_and(|it| super::short(it) == "private_net") {
+        texts = super::values::PRIVATE_NETWORKS.map(str::to_owned).to_vec();
+    } else if let Some(name) = after(&words, "datagroup") {
         let group = evaluator.objects.find("data-group", name, evaluator.rule)?;
-        texts = super::records(group)?.into_iter().map(|it| it.0).collect();
+        texts = super::records(cx, evaluator.objects, group)?.into_iter().map(|it| it.0).collect();
         cx.mark_all(group, Outcome::Converted, None);
     }
     texts.iter_mut().filter(|_| !has("case-sensitive")).for_each(|it| it.make_ascii_lowercase());

@@ -13,7 +13,7 @@ use crate::note::{Converted, no_equivalent, tuning};
 use crate::units::{number, scale_weights};
 
 /// What a virtual server adds to the pools that it uses.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Usage {
     pub(super) fields: Value,
     /// The port of members that accept any port.
@@ -56,11 +56,12 @@ pub(super) fn add<'a>(
     if let Some(line) = shared.or(pool.child("monitor")) {
         spec["monitors"] = monitors::add_all(cx, objects, (pool, usage), line);
     }
-    let uses_ratios = pool
-        .child("load-balancing-mode")
-        .is_some_and(|it| it.arg(0).contains("ratio") || it.arg(0).starts_with("weighted"));
-    let ratio = |line: &Directive| {
-        line.child("ratio")
+    let mode = pool.child("load-balancing-mode").map_or("", |it| it.arg(0));
+    let uses_ratios = mode.contains("ratio") || mode.starts_with("weighted");
+    let ratio = |line: &'a Directive| {
+        let node = || objects.find("node", split_destination(line.name()).ok()?.0, pool).ok();
+        (if mode.ends_with("-node") { node() } else { Some(line) })
+            .and_then(|it| it.child("ratio"))
             .filter(|_| uses_ratios)
             .and_then(|it| it.arg(0).parse().ok())
             .unwrap_or(1)
@@ -122,6 +123,9 @@ fn setting(cx: &mut Context<'_>, line: &Directive, spec: &mut Value) -> Converte
         }
         "queue-time-limit" => {
             spec["queue"]["timeout_ms"] = json!(Some(number::<u32>(value)?).filter(|it| *it > 0));
+        }
+        "min-up-members-checking" if value == "enabled" => {
+            return Err(note!("Let the traffic group track the pool (docs/high-availability.md)."));
         }
         name if is_in(
             "allow-*nat reselect-tries queue-on-connection-limit ip-tos-* link-qos-* min-up-* ignore-persisted-weight",

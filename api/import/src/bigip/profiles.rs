@@ -37,6 +37,12 @@ const OTHER_BUILT_IN: &str =
     "ftp ntlm ipother dns sip rtsp radiusLB diameter sctp smtps tftp xml html rewrite";
 const CLIENT_SSL_BUILT_IN: &str =
     "clientssl clientssl-insecure-compatible clientssl-secure clientssl-quic *-default-clientssl";
+/// The properties of profiles that change what clients or members see.
+const BEHAVIOR: &str = "fallback-* encrypt-cookies basic-auth-realm proxy-type via-request via-response *-permitted \
+    ssl-forward-proxy ssl-c3d allow-non-ssl proxy-ssl content-type-exclude selective";
+const AS3_TUNING: &str = "*Chunking multiplexTransformations pipelineAction *Timeout *Size renegotiat* secureRenegotiation \
+    *Dh* sessionTickets insertEmptyFragmentsEnabled retainCertificateEnabled authenticationFrequency authenticationDepth \
+    authenticationInviteCA gzip* cpuSaver* allowHTTP10 preferMethod varyHeader keepAcceptEncoding serverHeaderValue truncatedRedirects";
 const KNOWN_METHODS: &str = "CONNECT DELETE GET HEAD LOCK OPTIONS POST PROPFIND PUT TRACE UNLOCK";
 
 /// What the profiles of a virtual server amount to.
@@ -48,11 +54,13 @@ pub(super) struct Settings {
     pub(super) is_fast: bool,
     pub(super) idle_ms: Option<u64>,
     pub(super) edits: Vec<(Id, Side, String, Edit)>,
+    /// The URL that clients are sent to while their pool is down.
+    pub(super) fallback: Option<(Id, String)>,
     /// The restrictions that are not converted.
     pub(super) restrictions: Vec<(Id, Note)>,
-    /// The requests that are refused, and those that bypass the cache.
+    /// The requests that are refused, and those that bypass a filter.
     pub(super) refused: Vec<(Id, Cond)>,
-    pub(super) uncached: Vec<(Id, Cond)>,
+    pub(super) exclusions: Vec<(Id, &'static str, Cond)>,
     /// The line, server name and settings of each client SSL profile. The default one is first.
     pub(super) handshakes: Vec<(Id, Option<String>, Value)>,
 }
@@ -69,6 +77,27 @@ pub(super) fn take<'a>(
     line.filter(|it| !is_in("none disabled", it.arg(0)))
 }
 
+pub(super) fn is_built_in(name: &str) -> bool {
+    KINDS.iter().any(|it| is_in(it.1, file_name(name)))
+}
+
+/// Reports a property of a profile that no setting was made from.
+fn report_other(cx: &mut Context<'_>, kind: &str, line: &Directive) {
+    let name = line.name();
+    let is_off = match &line.block {
+        Some(block) => block.is_empty(),
+        None => is_in("none disabled preserve reverse", line.arg(0)),
+    };
+    // AS3's properties keep their own spelling if they have no counterpart.
+    let is_unknown = name.contains(|c: char| c.is_ascii_uppercase())
+        && is_in("http *-ssl http-compression", kind)
+        && !is_in(AS3_TUNING, name);
+    match (is_in(BEHAVIOR, name) || is_unknown) && !is_off {
+        true => cx.mark_all(line, Outcome::Unconverted, Some(&no_equivalent(name))),
+        false => cx.mark_all(line, Outcome::NotNeeded, Some(&tuning())),
+    }
+}
+
 impl Settings {
     /// Applies the profile that `line` names.
     pub(super) fn add<'a>(
@@ -78,6 +107,11 @@ impl Settings {
         owner: &Directive,
         line: &'a Directive,
     ) -> Converted {
+        if objects.find("security", line.name(), owner).is_ok() {
+            cx.mark_all(line, Outcome::Converted, None);
+            self.restrictions.push((line.id, security_module()));
+            return Ok(());
+        }
         let (lineage, root) = objects.lineage("profile", line.name(), owner);
         let guessed = KINDS.iter().find(|it| is_in(it.1, file_name(root))).map(|it| it.0);
         let other = is_in(OTHER_BUILT_IN, root).then_some(root);
@@ -117,16 +151,7 @@ impl Settings {
                 return Err(why);
             }
         }
-        for (name, line) in lines {
-            let is_behavior = is_in(
-                "fallback-* encrypt-cookies basic-auth-realm explicit-proxy ssl-forward-proxy ssl-c3d allow-non-ssl proxy-ssl *-permitted",
-                name,
-            );
-            match is_behavior && !is_in("none disabled", line.arg(0)) {
-                true => cx.mark_all(line, Outcome::Unconverted, Some(&no_equivalent(name))),
-                false => cx.mark_all(line, Outcome::NotNeeded, Some(&tuning())),
-            }
-        }
+        lines.into_values().for_each(|line| report_other(cx, kind, line));
         Ok(())
     }
 
@@ -141,11 +166,12 @@ impl Settings {
     ) {
         let may_be_tls = line.child("context").is_some_and(|it| it.arg(0) == "clientside")
             && !["tcp", "udp", "classification"].iter().any(|it| root.contains(it));
-        let is_known = KINDS.iter().any(|it| is_in(it.1, file_name(root)));
         if kind.map_or(may_be_tls, |it| it == "client-ssl") && !lines.contains_key("peer-cert-mode")
         {
             self.restrictions.push((line.id, note!("`{}` is not defined in these files, and may require client certificates. Import the file that defines it too.", root)));
-        } else if !is_known && kind.is_some_and(|it| is_in("http tcp *-ssl web-acceleration", it)) {
+        } else if !is_built_in(root)
+            && kind.is_some_and(|it| is_in("http tcp *-ssl web-acceleration", it))
+        {
             cx.unconverted(line.id, undefined(root));
         }
     }
@@ -155,16 +181,20 @@ impl Settings {
             take(cx, lines, "content-type-include").map(Directive::children).unwrap_or_default();
         let types: Vec<_> = types
             .iter()
-            .map(Directive::name)
-            .filter(|it| !it.contains('('))
-            .map(|it| if it.ends_with('/') { format!("{it}*") } else { it.to_owned() })
+            .flat_map(|it| {
+                let (start, list) = it.name().split_once('(').unwrap_or(("", it.name()));
+                list.trim_end_matches(')').split('|').map(move |end| format!("{start}{end}"))
+            })
+            .map(|it| if it.ends_with('/') { format!("{it}*") } else { it })
             .collect();
+        self.exclude(cx, lines, "uri", "compression");
         self.server["http"]["filters"]["compression"] = json!({ "algorithms": ["gzip", "deflate"], "content_types": (!types.is_empty()).then_some(types) });
         crate::defaults::describe_compression(cx);
     }
 
     fn http(&mut self, cx: &mut Context<'_>, lines: &mut Lines<'_>) {
         self.is_http = true;
+        self.fallback = take(cx, lines, "fallback-host").map(|it| (it.id, it.arg(0).to_owned()));
         if let Some(line) = take(cx, lines, "header-erase") {
             self.edits.push((
                 line.id,
@@ -191,7 +221,11 @@ impl Settings {
                 Edit::Add(Field::Client.into()),
             ));
         }
-        if take(cx, lines, "redirect-rewrite").is_some() {
+        if let Some(line) = take(cx, lines, "redirect-rewrite") {
+            cx.differs(
+                line.id,
+                note!("Only redirects to the request's own host are rewritten.").visible(),
+            );
             self.server["http"]["filters"]["url_mapping"] = json!({});
         }
         if let Some(hsts) = take(cx, lines, "hsts")
@@ -226,16 +260,27 @@ impl Settings {
         self.server["http"]["filters"]["cache"] =
             json!({ "default_ttl": [{ "statuses": ["200"], "ttl_s": ttl_s }] });
         crate::defaults::describe_cache(cx, id);
+        self.exclude(cx, lines, "cache-uri", "cache");
+    }
+
+    /// Limits a filter by the lists of URIs whose names start with `key`.
+    fn exclude(
+        &mut self,
+        cx: &mut Context<'_>,
+        lines: &mut Lines<'_>,
+        key: &str,
+        filter: &'static str,
+    ) {
         let target = Expr::concat([Field::Path.into(), Field::QuerySuffix.into()]);
-        for (key, is_included) in [("cache-uri-include", true), ("cache-uri-exclude", false)] {
-            let Some(line) = take(cx, lines, key) else { continue };
+        for (suffix, is_included) in [("include", true), ("exclude", false)] {
+            let Some(line) = take(cx, lines, &format!("{key}-{suffix}")) else { continue };
             let matches = line.children().iter().map(|it| {
                 let text = it.name().replace("\\*", "*");
                 let regex = Regex::from_pcre(&text, !is_included)
                     .or_else(|_| Regex::from_pcre(&from_glob(&text), false));
                 regex.map_or_else(Cond::from, |it| target.matches_regex(&it.pattern))
             });
-            self.uncached.push((line.id, Cond::any(matches).negated_if(is_included)));
+            self.exclusions.push((line.id, filter, Cond::any(matches).negated_if(is_included)));
         }
     }
 
@@ -244,14 +289,22 @@ impl Settings {
         let blocks: Vec<_> = lineage.iter().flat_map(|it| it.all("enforcement")).collect();
         blocks.iter().for_each(|it| cx.mark_all(it, Outcome::Converted, None));
         let line = |name| blocks.iter().find_map(|it| it.child(name));
-        let value = |name| line(name).and_then(|it| it.arg(0).parse::<u64>().ok());
-        let fields = json!({ "header_max_count": value("max-header-count").map(|it| it.clamp(8, 1_024)), "header_max_bytes": value("max-header-size").map(|it| it.clamp(16_384, 1 << 20)) });
+        let mut value = |name, default, (min, max)| match line(name) {
+            Some(it) => cx.clamp(it.id, it.arg(0).parse().unwrap_or(default), min, max),
+            None => default,
+        };
+        let fields = json!({ "header_max_count": value("max-header-count", 64, (8, 1_024)), "header_max_bytes": value("max-header-size", 32_768, (16_384, 1 << 20)) });
         merge(&mut self.server["http"], fields);
         if let Some(action) = line("unknown-method").filter(|it| it.arg(0) == "reject") {
-            let known: Vec<_> = match line("known-methods") {
-                Some(list) => list.children().iter().map(Directive::name).collect(),
-                None => KNOWN_METHODS.split(' ').collect(),
-            };
+            let mut known: Vec<_> = KNOWN_METHODS.split(' ').collect();
+            for list in blocks.iter().rev().flat_map(|it| it.all("known-methods")) {
+                let names = list.children().iter().map(Directive::name);
+                match list.arg(0) {
+                    "add" => known.extend(names),
+                    "delete" => known.retain(|it| list.child(it).is_none()),
+                    _ => known = names.collect(),
+                }
+            }
             let known = known.into_iter().map(|it| Pattern::Exact(it.to_owned())).collect();
             self.refused
                 .push((action.id, Cond::matches(&Field::Method.into(), known, false).not()));
@@ -282,7 +335,8 @@ pub(super) fn persistence<'a>(
                     .visible()
                     .affects("response-header:set-cookie"),
             );
-            let is_own = take(cx, &mut lines, "method").is_some_and(|it| it.arg(0) == "hash");
+            let is_own =
+                take(cx, &mut lines, "method").is_some_and(|it| is_in("hash passive", it.arg(0)));
             let parts = take(cx, &mut lines, "expiration")
                 .into_iter()
                 .flat_map(|it| it.arg(0).rsplit(':'))

@@ -93,6 +93,7 @@ impl Flow<'_, '_> {
             {
                 let evaluator = Evaluator {
                     objects: self.objects,
+                    usage: self.usage,
                     rule,
                     request: &self.request,
                     when: &step.when,

@@ -39,7 +39,10 @@ impl Flow<'_, '_> {
         value: &Expr,
         has_query: bool,
     ) -> Converted {
-        value.unknown().or(step.when.unknown()).cloned().map_or(Ok(()), Err)?;
+        if let Some(why) = value.unknown().or(step.when.unknown()) {
+            self.request.forget_target(&step.when, why);
+            return Err(why.clone());
+        }
         let cases = match split(value) {
             Some(_) => vec![(crate::policy::Cond::TRUE, value.clone())],
             None => value.cases(1_000).ok_or_else(code)?,

@@ -93,6 +93,28 @@ pub(super) fn inner(word: &str) -> &str {
     stripped.or(word.strip_prefix('"').and_then(|it| it.strip_suffix('"'))).unwrap_or(word)
 }
 
+/// The value of an element of a list, in which only backslashes are substituted.
+pub(super) fn element(word: &str) -> String {
+    if word.starts_with('{') {
+        return inner(word).to_owned();
+    }
+    let (mut text, mut chars) = (String::new(), inner(word).chars());
+    while let Some(c) = chars.next() {
+        text.push(if c == '\\' { chars.next().map_or(c, unescaped) } else { c });
+    }
+    text
+}
+
+/// The character that a backslash and `c` stand for.
+pub(super) fn unescaped(c: char) -> char {
+    match c {
+        'n' => '\n',
+        'r' => '\r',
+        't' => '\t',
+        _ => c,
+    }
+}
+
 struct Reader<'r, 'a> {
     cx: &'r mut Context<'a>,
     origin: &'r Origin<'r>,

@@ -2,7 +2,7 @@
 
 use super::cases::{given, is_disjoint, pruned};
 use super::names::without_route_domain;
-use super::{Objects, target, tcl};
+use super::{Objects, pools, target, tcl};
 use crate::context::Context;
 use crate::directive::{DEPTH_MAX, Directive, is_in, word};
 use crate::networks::Networks;
@@ -13,7 +13,10 @@ use crate::policy::{Cond, Expr, Field, Pattern, Request};
 /// Longer commands in brackets are not evaluated.
 const COMMAND_MAX_BYTES: usize = 32 * 1024;
 /// The records of the built-in data group `private_net`.
-const PRIVATE_NETWORKS: [&str; 3] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"];
+pub(super) const PRIVATE_NETWORKS: [&str; 3] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"];
+
+/// The variable with the name of the selected pool.
+pub(super) const POOL: &str = "#pool";
 
 /// A value, and whether it was converted to lowercase. Comparisons ignore case instead.
 #[derive(Clone, Default)]
@@ -25,6 +28,7 @@ pub(super) struct Text {
 #[derive(Clone, Copy)]
 pub(super) struct Evaluator<'e, 'a> {
     pub(super) objects: &'e Objects<'a>,
+    pub(super) usage: &'e pools::Usage,
     pub(super) rule: &'a Directive,
     pub(super) request: &'e Request,
     /// Holds for all requests that are evaluated.
@@ -94,6 +98,11 @@ pub(super) fn compare(
     name: Option<&str>,
 ) -> Converted<Cond> {
     let Text { value, is_folded } = subject;
+    if let ("<" | "<=" | ">" | ">=", [bound]) = (operator, texts) {
+        let bound: u64 = crate::units::number(bound)?;
+        let min = bound.saturating_add(is_in("<= >", operator).into());
+        return Ok(value.at_least(min).negated_if(operator.starts_with('<')));
+    }
     if value.is(&Field::Client) && is_in("eq equals == ne != matches", operator) {
         return in_networks(value, texts, name);
     }
@@ -168,12 +177,8 @@ impl Evaluator<'_, '_> {
     /// The value of the escape, variable or command at the start, and its length.
     fn substitution(self, cx: &mut Context<'_>, text: &str) -> (Text, usize) {
         if let Some(rest) = text.strip_prefix('\\') {
-            let c = rest.chars().next().map(String::from).unwrap_or_default();
-            let value = [("n", "\n"), ("r", "\r"), ("t", "\t")]
-                .iter()
-                .find(|it| it.0 == c)
-                .map_or(&*c, |it| it.1);
-            return (Expr::from(value).into(), 1 + c.len());
+            let c: String = rest.chars().take(1).map(tcl::unescaped).collect();
+            return (Expr::from(c.as_str()).into(), 1 + c.len());
         }
         if let Some(rest) = text.strip_prefix('$') {
             let end = rest
@@ -184,6 +189,9 @@ impl Evaluator<'_, '_> {
             } else {
                 rest[..end].trim_end_matches(':').len()
             };
+            if length == 0 {
+                return (Expr::from("$").into(), 1);
+            }
             let name = tcl::inner(&rest[..length]);
             let value = self
                 .request
@@ -227,6 +235,12 @@ impl Evaluator<'_, '_> {
         cx.spend(request.path.size() + request.query.size());
         let value = match (word(words, 0), word(words, 1), words.len()) {
             ("IP::client_addr" | "IP::remote_addr", _, 1) => Field::Client.into(),
+            ("SSL::mode", _, 1) | ("PROFILE::exists", "clientssl", 2) => {
+                flag(&Cond::Const(request.is_tls()))
+            }
+            ("SSL::cert", "count", 2) => {
+                flag(&Expr::from(Field::Certificate("fingerprint")).matches(Pattern::Present))
+            }
             ("TCP::local_port", ..) => request.port.clone(),
             ("string", ..) => return self.string(cx, words),
             ("getfield", _, 4)
@@ -243,6 +257,32 @@ impl Evaluator<'_, '_> {
             {
                 Field::Host.into()
             }
+            ("LB::server", "pool", 2) => {
+                request.variables.get(POOL).map(current).unwrap_or_default()
+            }
+            ("active_members", _, 2) => {
+                let name = self.word(cx, last).value;
+                self.active_members(cx, &name)?
+            }
+            ("list", ..) => {
+                let items = words[1..].iter().map(|it| Ok(format!("{{{}}}", self.fixed(cx, it)?)));
+                items.collect::<Converted<Vec<_>>>()?.join(" ").as_str().into()
+            }
+            ("regexp", _, 3) | ("regexp", "-nocase" | "--", 4) => {
+                let flags = if words[1] == "-nocase" { "(?i)" } else { "" };
+                let pattern = flags.to_owned() + &self.fixed(cx, &words[words.len() - 2])?;
+                flag(&compare(&self.word(cx, last), "matches_regex", &[&pattern], None)?)
+            }
+            ("URI::basename" | "URI::path", _, 2) => {
+                let Text { value, is_folded } = self.word(cx, last);
+                let path = target::split(&value).map_or(value, |it| it.0);
+                let pattern = if words[0] == "URI::path" { "^(.*/)" } else { "([^/]*)$" };
+                return Ok(Text { value: path.capture(pattern, 1), is_folded });
+            }
+            ("IP::addr", _, 6) if words[2] == "mask" => {
+                let network = format!("{}/{}", self.fixed(cx, last)?, self.fixed(cx, &words[3])?);
+                flag(&in_networks(&self.word(cx, &words[1]).value, &[&network], None)?)
+            }
             ("IP::addr", _, 4) => flag(&self.address(cx, &words[1], last)?),
             ("class", "match", 5..) | ("class", "lookup", 4) | ("matchclass", _, 4) => {
                 return self.class_match(cx, words);
@@ -256,10 +296,10 @@ impl Evaluator<'_, '_> {
             ("HTTP::uri", _, 1) => {
                 let mut now = Request::new(false, &serde_json::Value::Null);
                 (now.path, now.query) = (current(&request.path), current(&request.query));
-                now.target()
+                return Ok(self.target(now.target()));
             }
-            ("HTTP::path", _, 1) => current(&request.path),
-            ("HTTP::query", _, 1) => current(&request.query),
+            ("HTTP::path", _, 1) => return Ok(self.target(current(&request.path))),
+            ("HTTP::query", _, 1) => current(&request.seen(current(&request.query))),
             // No rule follows a response.
             ("HTTP::has_responded", _, 1) => "0".into(),
             ("HTTP::host", _, 1) => request.header("host"),
@@ -271,15 +311,20 @@ impl Evaluator<'_, '_> {
                 request.header(&self.fixed(cx, last)?)
             }
             ("HTTP::cookie", "exists", 3) => {
-                flag(&Expr::from(Field::Cookie(self.fixed(cx, last)?)).matches(Pattern::Present))
+                flag(&request.cookie(&self.fixed(cx, last)?).matches(Pattern::Present))
             }
             ("HTTP::cookie", _, 2) | ("HTTP::cookie", "value", 3) => {
-                Field::Cookie(self.fixed(cx, last)?).into()
+                request.cookie(&self.fixed(cx, last)?)
             }
-            ("URI::query", "[HTTP::uri]", 3) => Field::Parameter(self.fixed(cx, last)?).into(),
+            ("URI::query", "[HTTP::uri]", 3) => request.parameter(&self.fixed(cx, last)?),
             _ => return Err(unsupported(&words.join(" "))),
         };
         Ok(value.into())
+    }
+
+    fn target(self, value: Expr) -> Text {
+        let is_folded = self.request.variables.contains_key(&folded_key("HTTP::path"));
+        Text { value: given(&self.request.seen(value), self.when), is_folded }
     }
 
     fn string(self, cx: &mut Context<'_>, words: &[String]) -> Converted<Text> {
@@ -297,16 +342,29 @@ impl Evaluator<'_, '_> {
                 let glob = self.fixed(cx, &words[3])?.to_ascii_lowercase();
                 flag(&compare(&subject, "matches_glob", &[&glob], None)?)
             }
+            ("equal", _, 4) | ("equal", "-nocase", 5) => {
+                let (mut subject, mut other) =
+                    (self.word(cx, &words[words.len() - 2]), self.word(cx, last));
+                if subject.value.constant().is_some() {
+                    std::mem::swap(&mut subject, &mut other);
+                }
+                let text = other.value.constant().ok_or_else(|| unsupported("string equal"))?;
+                subject.is_folded |= words.len() == 5;
+                let text =
+                    if words.len() == 5 { text.to_ascii_lowercase() } else { text.to_owned() };
+                flag(&compare(&subject, "eq", &[&text], None)?)
+            }
             ("range", value, 5) if last == "end" => {
                 let skipped: u8 = crate::units::number(&self.fixed(cx, &words[3])?)?;
                 let pattern = format!("^.{{{skipped}}}(.*)$");
                 target::map_path(&self.word(cx, value).exact(), |it| it.capture(&pattern, 1))
             }
             ("map", pairs, 4) => {
-                let pairs = tcl::commands(tcl::inner(pairs)).concat();
+                let pairs = self.fixed(cx, pairs)?;
+                let pairs = tcl::commands(&pairs).concat();
                 let [from, to] = pairs[..] else { return Err(unsupported("string map")) };
-                let (from, to, subject) =
-                    (tcl::inner(from.1), tcl::inner(to.1), self.word(cx, last).exact());
+                let (from, to) = (&*tcl::element(from.1), &*tcl::element(to.1));
+                let subject = self.word(cx, last).exact();
                 if target::split(&subject).is_some()
                     && (from.contains(['?', '=']) || to.contains('?'))
                 {
@@ -325,6 +383,25 @@ impl Evaluator<'_, '_> {
             (name, ..) => return Err(unsupported(&format!("string {name}"))),
         };
         Ok(value.into())
+    }
+
+    /// The number of available members of the pool with this name.
+    pub(super) fn active_members(self, cx: &mut Context<'_>, name: &Expr) -> Converted<Expr> {
+        let mut arms = Vec::new();
+        for (cond, name) in name.cases(256).ok_or_else(|| unsupported("active_members"))? {
+            let count = match name.constant().ok_or_else(|| unsupported("active_members"))? {
+                "" => "0".into(),
+                name => {
+                    let pool = self.objects.find("pool", name, self.rule)?;
+                    let members = pool.child("members").map_or(&[][..], Directive::children);
+                    let has_names = members.iter().any(|it| it.child("fqdn").is_some());
+                    let name = pools::add(cx, self.objects, pool, self.usage);
+                    Expr::available_members(&name, if has_names { 256 } else { members.len() })
+                }
+            };
+            arms.push((cond, count));
+        }
+        Ok(Expr::choice("members", arms, Expr::default()))
     }
 
     /// `IP::addr LEFT equals RIGHT`. Either side can be the network, and either can have the mask.
@@ -348,9 +425,14 @@ impl Evaluator<'_, '_> {
             Err(_) if super::short(name) == "private_net" => {
                 return Ok(flag(&in_networks(&subject.value, &PRIVATE_NETWORKS, None)?).into());
             }
+            Err(_) if super::short(name) == "images" => {
+                return Ok(
+                    flag(&compare(&subject, operator, &[".bmp", ".gif", ".jpg"], None)?).into()
+                );
+            }
             group => group?,
         };
-        let mut records = super::records(group)?;
+        let mut records = super::records(cx, self.objects, group)?;
         cx.spend(records.len() * (10 + subject.value.size()));
         cx.mark_all(group, crate::Outcome::Converted, None);
         let has_addresses = group.child("type").is_some_and(|it| it.arg(0) == "ip");
@@ -367,7 +449,8 @@ impl Evaluator<'_, '_> {
             false => key.len(),
         };
         records.sort_by_key(|it| std::cmp::Reverse(length(&it.0)));
-        let arms = records.iter().map(|(key, data)| Ok((test(&[key], None)?, (*data).into())));
+        let arms =
+            records.iter().map(|(key, data)| Ok((test(&[key], None)?, data.as_str().into())));
         Ok(Expr::choice(super::label(group), arms.collect::<Converted<_>>()?, Expr::default())
             .into())
     }
@@ -376,11 +459,11 @@ impl Evaluator<'_, '_> {
     pub(super) fn condition(self, cx: &mut Context<'_>, text: &str) -> Cond {
         let (mut tokens, mut rest) = (Vec::new(), tcl::inner(text).trim_start());
         while !rest.is_empty() {
-            let symbol = ["&&", "||", "==", "!=", ">=", "<=", "!", "(", ")", "\\\n"]
+            let symbol = ["&&", "||", "==", "!=", ">=", "<=", "<", ">", "!", "(", ")", "\\\n"]
                 .into_iter()
                 .find(|it| rest.starts_with(it));
             let (token, tail) =
-                rest.split_at(symbol.map_or_else(|| tcl::word_length(rest, "()&|=!"), str::len));
+                rest.split_at(symbol.map_or_else(|| tcl::word_length(rest, "()&|=!<>"), str::len));
             tokens.extend((token != "\\\n").then_some(token));
             rest = tail.trim_start();
         }
@@ -410,6 +493,23 @@ impl Evaluator<'_, '_> {
             [value] => {
                 let value = self.word(cx, value).value;
                 value.is_set().and(&value.equals("0").not()).and(&value.equals("false").not())
+            }
+            [left, operator @ ("<" | "<=" | ">" | ">="), right]
+                if left.starts_with("[string length ") =>
+            {
+                let subject = self
+                    .word(cx, left["[string length ".len()..].strip_suffix(']').unwrap_or(left))
+                    .value;
+                let min = self.fixed(cx, right).and_then(|it| crate::units::number::<u16>(&it));
+                let pattern = min.and_then(|it| {
+                    Regex::from_pcre(
+                        &format!("^.{{{}}}", u32::from(it) + u32::from(is_in("<= >", operator))),
+                        false,
+                    )
+                });
+                pattern
+                    .map_or_else(Cond::from, |it| subject.matches_regex(&it.pattern))
+                    .negated_if(operator.starts_with('<'))
             }
             [left, operator, right] | ["(", left, ")", operator, right] => {
                 let subject = self.word(cx, left);

@@ -11,6 +11,7 @@ use super::names::without_route_domain;
 use super::pools::{self, Usage};
 use super::profiles::{self, Settings};
 use super::responses::session_cookie;
+use super::values::POOL;
 use super::{Objects, description, label, properties};
 use crate::Outcome;
 use crate::address::{merge, push};
@@ -18,8 +19,8 @@ use crate::context::{Context, Id};
 use crate::directive::{Directive, is_in};
 use crate::files::file_name;
 use crate::note::{Converted, Note, no_equivalent, suggests_restriction, tuning};
-use crate::policy::{Cond, Expr, Field, Request, Rules, Step};
-use crate::stream::Admission;
+use crate::policy::{Cond, Edit, Expr, Field, Request, Rules, Step};
+use crate::stream::{Admission, without_pool_state};
 
 const RESTRICTIONS: &str =
     "fw-enforced-policy per-flow-request-access-policy ip-intelligence-policy waf-policy auth";
@@ -32,6 +33,24 @@ pub(super) fn security_module() -> Note {
     note!(
         "Firewall, WAF and access policies are not converted. Set up connection rules, the WAF or authentication, and then remove the rule that denies all traffic."
     )
+}
+
+/// The pool of a virtual server that has no rules, restrictions or TLS of its own.
+pub(super) fn only_pool(object: &Directive) -> Option<&str> {
+    let is_plain = |line: &Directive| match line.name() {
+        "profiles" => line
+            .children()
+            .iter()
+            .all(|it| is_in("http tcp* f5-tcp-* fastL4 oneconnect", file_name(it.name()))),
+        "source" => line.arg(0).ends_with("/0"),
+        name => {
+            !is_in(
+                "rules policies reject disabled source-address-list traffic-matching-criteria",
+                name,
+            ) && !is_in(RESTRICTIONS, name)
+        }
+    };
+    object.child("pool").filter(|_| properties(object).all(is_plain)).map(|it| it.arg(0))
 }
 
 pub(super) fn convert(cx: &mut Context<'_>, objects: &Objects<'_>) {
@@ -127,6 +146,13 @@ fn virtual_server<'a>(
         cx.settle(line.id, result);
     }
     settings.finish_tls(cx);
+    settings.is_http |= has_http_events(objects, object);
+    if settings.is_fast
+        && object.child("ip-protocol").is_none()
+        && object.child("destination").is_some()
+    {
+        cx.differs(object.id, only_tcp());
+    }
     let is_tls = !settings.server["certificates"].is_null();
     let protocol = match (transport, settings.is_http, is_tls) {
         ("udp", ..) => "udp",
@@ -154,6 +180,7 @@ fn virtual_server<'a>(
         admission: admission(cx, listener, beside),
         request: Request::new(is_tls, &spec),
         selections: Vec::new(),
+        unencrypted: Cond::FALSE,
         disabled: Vec::new(),
     };
     for line in properties(object) {
@@ -164,9 +191,23 @@ fn virtual_server<'a>(
     }
     timeouts(&settings, &mut spec);
     run(cx, &mut flow, object, &settings, &mut spec)?;
-    listener.named.inspect(|it| cx.mark_all(it, Outcome::Converted, None));
+    listener.named.inspect(|it| super::listeners::report_address(cx, it));
     finish(cx, flow, object, spec);
     Ok(snat)
+}
+
+fn only_tcp() -> Note {
+    note!("Only TCP is forwarded. Add another virtual server for UDP.").visible()
+}
+
+/// Whether its iRules show that it has an HTTP profile, which may be missing from the files.
+fn has_http_events(objects: &Objects<'_>, object: &Directive) -> bool {
+    let names = object.child("rules").map_or(&[][..], Directive::children).iter();
+    let rules = names.filter_map(|it| objects.find("rule", it.name(), object).ok());
+    let mut profiles = object.child("profiles").map_or(&[][..], Directive::children).iter();
+    profiles.any(|it| {
+        objects.find("profile", it.name(), object).is_err() && !profiles::is_built_in(it.name())
+    }) && rules.flat_map(|it| it.all("when")).any(|it| it.arg(0) == "HTTP_REQUEST")
 }
 
 /// Turns connection rules into the regions of a kernel mode. Only the last rule can be without a list.
@@ -278,7 +319,7 @@ fn forwarding(
         }
     } else if !addresses.is_empty() {
         pool["source_addresses"] = json!(addresses);
-        cx.differs(block.unwrap_or(object).id, note!("Each node uses the first of these addresses that it holds, so health checks fail on a standby. Add an address of each node to the pool's `source_addresses`."));
+        cx.differs(block.unwrap_or(object).id, note!("Each node uses the first of these addresses that it holds, so connections fail on a standby, and while the traffic group is disabled. Add an address of each node to the pool's `source_addresses`."));
     } else if kind == "none" && object.child("pool").is_some() {
         cx.differs(object.id, note!("Members see the node's address, not the client's. Use X-Forwarded-For or the PROXY protocol."));
     }
@@ -297,6 +338,7 @@ fn setting<'a>(
         _ if value == "none" => {}
         "pool" => {
             let pool = flow.objects.find("pool", value, object)?;
+            flow.request.variables.insert(POOL.to_owned(), pool.arg(1).into());
             spec["pool"] = json!(pools::add(cx, flow.objects, pool, flow.usage));
             if (spec["port_ranges"].is_array() || spec["ports"][1].is_u64())
                 && !is_in("http https", spec["protocol"].as_str().unwrap_or_default())
@@ -335,10 +377,7 @@ fn setting<'a>(
             );
             cx.mark_all(line, Outcome::Different, Some(&why.visible()));
         }
-        "ip-protocol" if value == "any" => cx.differs(
-            line.id,
-            note!("Only TCP is forwarded. Add another virtual server for UDP.").visible(),
-        ),
+        "ip-protocol" if value == "any" => cx.differs(line.id, only_tcp()),
         name if is_in(RESTRICTIONS, name) => {
             cx.mark_all(line, Outcome::Converted, None);
             restrictions.push((line.id, security_module()));
@@ -382,9 +421,11 @@ fn run<'a>(
         let persistence = settings.is_http.then(|| session_cookie(cx, rule)).flatten();
         persistence.map(|it| spec["persistence"] = it).is_none()
     });
-    flow.events(cx, &rules, "RULE_INIT");
+    let initialized = with_libraries(cx, flow.objects, &rules);
+    flow.events(cx, &initialized, "RULE_INIT", &Cond::TRUE);
     flow.assume_other_clients(cx, &rules);
-    flow.events(cx, &rules, "CLIENT_ACCEPTED");
+    flow.events(cx, &rules, "CLIENT_ACCEPTED", &Cond::TRUE);
+    flow.assume_earlier_requests(cx, &rules);
     flow.assume_other_events(cx, &rules);
     for (id, why) in denials {
         match settings.is_http {
@@ -396,9 +437,10 @@ fn run<'a>(
         http_rules(cx, flow, object, settings, (&rules, &policies));
     } else {
         for (step, pool) in std::mem::take(&mut flow.selections) {
-            match step.when == Cond::TRUE {
-                true => spec["pool"] = json!(pool),
-                false => cx.unconverted(step.id, note!("TCP connections can be routed only by TLS server name, ALPN or their first bytes, and only without TLS termination. Use separate ports.")),
+            match without_pool_state(cx, step.id, &step.when) {
+ Cond::Const(false) => {}
+                Cond::Const(true) => spec["pool"] = json!(pool),
+                _ => cx.unconverted(step.id, note!("TCP connections can be routed only by TLS server name, ALPN or their first bytes, and only without TLS termination. Use separate ports.")),
             }
         }
         for (id, _) in &settings.refused {
@@ -422,10 +464,26 @@ fn run<'a>(
     Ok(())
 }
 
+/// The iRules, after the others that only set global variables.
+fn with_libraries<'a>(
+    cx: &mut Context<'_>,
+    objects: &Objects<'a>,
+    rules: &[&'a Directive],
+) -> Vec<&'a Directive> {
+    cx.spend(objects.all.len() / 8);
+    let is_library = |rule: &&Directive| {
+        rule.child("when").is_some()
+            && rule.all("when").all(|it| it.arg(0) == "RULE_INIT")
+            && rules.iter().all(|it| it.id != rule.id)
+    };
+    let libraries = objects.of_kind("rule").filter(|_| !rules.is_empty()).filter(is_library);
+    libraries.chain(rules.iter().copied()).collect()
+}
+
 fn http_rules<'a>(
     cx: &mut Context<'_>,
     flow: &mut Flow<'_, 'a>,
-    object: &Directive,
+    object: &'a Directive,
     settings: &Settings,
     (rules, policies): (&[&'a Directive], &[&'a Directive]),
 ) {
@@ -433,9 +491,9 @@ fn http_rules<'a>(
     for (id, cond) in &settings.refused {
         flow.rules.restrict(cx, &step(*id, "profile").and(cond), json!({ "action": "close" }));
     }
-    for (id, cond) in &settings.uncached {
+    for (id, filter, cond) in &settings.exclusions {
         cond.unknown().inspect(|why| cx.unconverted(*id, (*why).clone()));
-        flow.disable(cx, &step(*id, "cache").and(cond), "cache");
+        flow.disable(cx, &step(*id, filter).and(cond), filter);
     }
     for line in object
         .child("rules")
@@ -454,14 +512,22 @@ fn http_rules<'a>(
         cx.settle(line.id, result);
     }
     for (id, side, name, edit) in &settings.edits {
+        let edit = match edit {
+            Edit::Add(text) if text.start().contains('[') => {
+                &Edit::Add(flow.expand(cx, object, text.start()))
+            }
+            _ => edit,
+        };
         let result = flow.header(cx, &step(*id, "headers"), (*side, name, edit));
         cx.settle(*id, result);
     }
     policies.iter().for_each(|policy| flow.policy(cx, policy));
-    flow.events(cx, rules, "HTTP_REQUEST");
-    flow.events(cx, rules, "HTTP_RESPONSE HTTP_RESPONSE_RELEASE");
+    flow.events(cx, rules, "HTTP_REQUEST", &Cond::TRUE);
+    flow.outage(cx, (object, rules), settings.fallback.as_ref());
+    flow.events(cx, rules, "HTTP_RESPONSE HTTP_RESPONSE_RELEASE", &Cond::TRUE);
     let result = flow.rewrite(cx, &step(object.id, "rewrite"));
     cx.settle(object.id, result);
+    flow.select_unencrypted(cx, object);
     // The last selection counts. Those that exclude each other keep their order.
     let mut selections = std::mem::take(&mut flow.selections);
     let is_exclusive = selections.len() < 256

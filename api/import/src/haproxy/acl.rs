@@ -68,6 +68,11 @@ impl Alternative {
     }
 }
 
+/// The variable that is set once all requests have been checked against this list of users.
+pub(super) fn authenticated(userlist: &str) -> String {
+    format!("#authenticated {userlist}")
+}
+
 /// Splits a rule into its action and its condition, which starts with `if` or `unless`.
 pub(super) fn split_condition(words: &[String]) -> (&[String], &[String]) {
     words.split_at(words.iter().position(|it| it == "if" || it == "unless").unwrap_or(words.len()))
@@ -160,6 +165,13 @@ impl Scope<'_, '_> {
         let (criterion, rest) = words.split_first().ok_or_else(|| bad_value("{ }"))?;
         let mut calls = calls(criterion);
         let mut values = values(cx, rest)?;
+        if let [source, table] = &calls[..]
+            && source.name == "src"
+            && table.name.starts_with("table_")
+        {
+            calls =
+                vec![Call { name: table.name.replace("table_", "src_"), args: table.args.clone() }];
+        }
         let suffix = calls[0].name.rsplit_once('_').filter(|(fetch, method)| {
             is_in("beg end sub reg dir dom len ip val", method)
                 && is_in(
@@ -173,6 +185,11 @@ impl Scope<'_, '_> {
         {
             calls[0].name = fetch;
             values.method.get_or_insert(method.replace("val", "int"));
+        }
+        if calls[0].name == "http_auth"
+            && self.request.variables.contains_key(&authenticated(calls[0].arg(0)))
+        {
+            return Ok(Test::Plain(Cond::TRUE));
         }
         if let Some(special) = self.special(&calls[0], &values)? {
             return Ok(Test::Special(special));
@@ -231,7 +248,7 @@ impl Scope<'_, '_> {
             name if name.contains("_inc_gpc") => Cond::TRUE,
             "ssl_fc" if is_bare && patterns.is_empty() => Cond::Const(self.request.is_tls()),
             "ssl_fc_has_sni" => Expr::from(Field::Sni).is_set(),
-            "ssl_c_used" | "ssl_fc_has_crt" if patterns.is_empty() => {
+            "ssl_c_used" | "ssl_fc_has_crt" if values.method.is_none() => {
                 Expr::from(Field::Certificate("fingerprint")).matches(Pattern::Present)
             }
             "src" if is_bare => {
@@ -270,6 +287,7 @@ impl Scope<'_, '_> {
                 let (test, name) = (integers(patterns)?, call.arg(0).to_ascii_lowercase());
                 let exactly = |count| match count {
                     0 => self.request.header(&name).matches(Pattern::Present).not(),
+                    _ if self.request.has_changed(&name) => unsupported(&call.name).into(),
                     _ => Cond::HeaderCount(name.clone(), count),
                 };
                 let holds_above = test(1 << 20);

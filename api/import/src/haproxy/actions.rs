@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::acl::{Alternative, Special, split_condition};
+use super::acl::{Alternative, Special, authenticated, split_condition};
 use super::phases::{Flow, Pass};
 use super::sample::{calls, unsupported};
 use super::{limits, settings};
@@ -10,8 +10,38 @@ use crate::address::merge;
 use crate::context::Context;
 use crate::directive::{Directive, after, is_in, word};
 use crate::note::{Converted, code, logging, no_equivalent, undefined};
-use crate::policy::{Cond, Edit, Expr, Side, Step, edit_header};
+use crate::policy::{Cond, Edit, Expr, Field, Side, Step, edit_header};
 use crate::units::number;
+
+/// More `allow` rules for authenticated users are left out. Each doubles the cases.
+const ALLOW_MAX_COUNT: usize = 4;
+
+/// Divides requests by the `allow` rules that they match, each part with the users that any of these admits.
+fn exemptions(admitted: &[(Cond, Special)]) -> Vec<(Cond, Special)> {
+    let mut parts: Vec<(Cond, Option<Special>)> = vec![(Cond::TRUE, None)];
+    for (cond, user) in admitted {
+        let split = parts.into_iter().flat_map(|(own, earlier)| {
+            let mut both = earlier.clone().unwrap_or_else(|| user.clone());
+            if let (
+                Special::Authenticated { userlist, groups },
+                Special::Authenticated { userlist: other, groups: more },
+            ) = (&mut both, user)
+                && userlist == other
+                && groups != more
+            {
+                // No group stands for all users.
+                *groups = if groups.is_empty() || more.is_empty() {
+                    Vec::new()
+                } else {
+                    [&groups[..], more].concat()
+                };
+            }
+            [(own.and(cond), Some(both)), (own.and(&cond.not()), earlier)]
+        });
+        parts = split.filter(|it| it.0 != Cond::FALSE).collect();
+    }
+    parts.into_iter().filter_map(|(cond, user)| Some((cond, user?))).collect()
+}
 
 impl<'f, 'a> Flow<'f, 'a> {
     pub(super) fn request_action(
@@ -38,11 +68,32 @@ impl<'f, 'a> Flow<'f, 'a> {
         let step = pass.step(line, &format!("{verb}-{}", word(action, 1)), &cond);
         let result = match verb {
             "allow" => {
-                let user = alternatives.iter().find_map(|it| it.special.clone().filter(|it| !it.1));
-                pass.admitted =
-                    user.map(|it| it.0).filter(|it| matches!(it, Special::Authenticated { .. }));
+                let mut others = Vec::new();
+                for it in &alternatives {
+                    match &it.special {
+                        Some((user @ Special::Authenticated { .. }, false))
+                            if it.cond.unknown().is_none()
+                                && pass.admitted.len() < ALLOW_MAX_COUNT =>
+                        {
+                            pass.admitted.push((it.cond.clone(), user.clone()));
+                        }
+                        _ => others.push(it.plain()),
+                    }
+                }
+                let is_skipped =
+                    |it: &Directive| it.id > line.id && !is_in("allow auth deny", it.arg(0));
+                if others.len() < alternatives.len()
+                    && pass.proxy.all("http-request").any(is_skipped)
+                {
+                    cx.differs(
+                        line.id,
+                        note!("Authenticated users skip only the later `deny` and `auth` rules.")
+                            .visible(),
+                    );
+                }
+                let cond = Cond::any(others);
                 pass.active = pass.active.and(&cond.assuming(false).not());
-                cond.unknown().filter(|_| pass.admitted.is_none()).cloned().map_or(Ok(()), Err)
+                cond.unknown().cloned().map_or(Ok(()), Err)
             }
             "use-service" if word(action, 1) == "prometheus-exporter" => {
                 self.hide_status_page(cx, &step, "/metrics");
@@ -76,8 +127,21 @@ impl<'f, 'a> Flow<'f, 'a> {
                 "set-var-fmt" => scope.format(cx, first),
                 _ => Expr::default(),
             };
+            let old = pass.request.variables.get(call.arg(0)).cloned().unwrap_or_default();
+            let mut cond = Cond::all(call.args.iter().skip(1).map(|it| match it.as_str() {
+                "ifexists" | "ifset" => old.is_set(),
+                "ifnotexists" | "ifnotset" => old.is_set().not(),
+                "ifempty" => value.is_set().not(),
+                "ifnotempty" => value.is_set(),
+                other => no_equivalent(other).into(),
+            }))
+            .and(cond);
+            // A sample that is absent leaves the variable as it is.
+            if call.name == "set-var" && !old.parts().is_empty() && value.constant().is_none() {
+                cond = cond.and(&value.is_set());
+            }
             let unknown = value.unknown().or(cond.unknown()).cloned();
-            pass.request.set_variable(cond, call.arg(0), value);
+            pass.request.set_variable(&cond, call.arg(0), value);
             return unknown.map_or(Ok(()), Err);
         }
         if call.name.ends_with("-header") || call.name == "replace-value" {
@@ -110,6 +174,11 @@ impl<'f, 'a> Flow<'f, 'a> {
                 return Ok(());
             }
             name if name.starts_with("sc-") => return Err(unsupported(name)),
+            "add-acl" | "del-acl" | "set-map" | "del-map" => {
+                return Err(note!(
+                    "Rules cannot change lists, so later rules see only the file's entries. To block clients, use automatic bans (docs/security.md)."
+                ));
+            }
             "use-service" => json!({ "action": { "respond": { "status": 503 } } }),
             name => return Err(no_equivalent(name)),
         };
@@ -153,8 +222,17 @@ impl<'f, 'a> Flow<'f, 'a> {
                 Some((other, _)) => self.rules.deny(cx, &step, other.misplaced()),
             }
         }
-        if let Some(user) = pass.admitted.clone().filter(|_| verb == "auth" || verb == "deny") {
-            return self.authenticate(cx, pass, &step, action, &user);
+        let mut step = step;
+        if verb == "auth" || verb == "deny" {
+            // The parts exclude each other, so each is compared only with earlier rules.
+            let earlier = pass.clone();
+            for (cond, user) in exemptions(&earlier.admitted) {
+                let mut own = earlier.clone();
+                self.authenticate(cx, &mut own, &step.and(&cond), action, &user);
+                pass.authentications
+                    .extend(own.authentications.drain(earlier.authentications.len()..));
+            }
+            step = step.and(&Cond::any(pass.admitted.iter().map(|it| it.0.clone())).not());
         }
         let body = match verb {
             "reject" | "silent-drop" => Ok(json!({ "action": "close" })),
@@ -197,6 +275,17 @@ impl<'f, 'a> Flow<'f, 'a> {
             merge(&mut respond, page);
         }
         let mut body = json!({ "action": { "respond": respond } });
+        if word(action, 0) == "auth" {
+            let realm = after(action, "realm").unwrap_or(pass.proxy.name());
+            let edit = Edit::Set(format!("Basic realm=\"{realm}\"").as_str().into());
+            edit_header(
+                cx,
+                &mut self.rules,
+                step,
+                &mut body,
+                (Side::Response, "WWW-Authenticate", &edit),
+            )?;
+        }
         for header in action.windows(3).filter(|it| it[0] == "hdr") {
             let edit = Edit::Add(scope.format(cx, &header[2]));
             edit_header(cx, &mut self.rules, step, &mut body, (Side::Response, &header[1], &edit))?;
@@ -216,6 +305,15 @@ impl<'f, 'a> Flow<'f, 'a> {
         let Some(section) = self.config.section("userlist", userlist) else {
             return self.rules.deny(cx, step, undefined(userlist));
         };
+        if pass.request.has_changed("authorization") {
+            let sent = Expr::from(Field::Header("authorization".to_owned())).is_set();
+            let removed = step.and(&sent.and(&pass.request.header("authorization").is_set().not()));
+            self.rules.restrict(
+                cx,
+                &removed,
+                json!({ "action": { "respond": { "status": 401 } } }),
+            );
+        }
         let mut filter = settings::basic_auth(cx, section, groups);
         filter["realm"] = json!(after(action, "realm").unwrap_or(pass.proxy.name()));
         if word(action, 0) != "auth" {
@@ -241,6 +339,9 @@ impl<'f, 'a> Flow<'f, 'a> {
             .and(&Cond::any(pass.authentications.iter().filter(is_other).map(|it| it.0.clone())));
         if overlap.when != Cond::FALSE {
             self.rules.deny(cx, &overlap, note!("A request can be checked against only one list of users, so those that need two are denied."));
+        }
+        if step.when == pass.guard {
+            pass.request.variables.insert(authenticated(userlist), "1".into());
         }
         pass.authentications.push((step.when.clone(), filter.clone()));
         // Asking for a password more often than the original is safe.

@@ -54,6 +54,10 @@ impl<'a> Server<'a> {
         self.options.contains_key(option)
     }
 
+    pub(super) fn host(&self) -> &'a str {
+        split_port(self.address).0
+    }
+
     pub(super) fn port(&self) -> &'a str {
         split_port(self.address).1
     }
@@ -322,12 +326,25 @@ fn balance(cx: &mut Context<'_>, backend: &Proxy<'_>, spec: &mut Value) {
         cx.differs(line.id, crate::note::other_hash());
         backend.last("hash-type").inspect(|it| cx.converted(it.id));
     }
+    for word in line.args_from(1).iter().filter(|it| is_in("depth len whole check_post", it)) {
+        cx.differs(
+            line.id,
+            note!("The parameter `{}` is left out.", word).visible().affects("member"),
+        );
+    }
     if !key.is_null() {
         let factor = backend
             .last("hash-balance-factor")
             .and_then(|it| cx.settle(it.id, number::<u64>(it.arg(0))));
         spec["consistent_hash"] = json!({ "key": key, "load_excess_percent": factor.filter(|it| *it > 100).map(|it| it - 100) });
     }
+}
+
+fn source(address: &str) -> Value {
+    json!(
+        Some([split_port(address).0])
+            .filter(|[it]| !is_in("0.0.0.0 ::", it) && !["", "*"].contains(it))
+    )
 }
 
 /// The settings for connections to members.
@@ -351,7 +368,7 @@ fn connections(cx: &mut Context<'_>, backend: &Proxy<'_>, is_http: bool, spec: &
             Ok(())
         };
         spec["source_addresses"] =
-            json!(cx.settle(line.id, result).map(|()| [split_port(line.arg(0)).0]));
+            cx.settle(line.id, result).map(|()| source(line.arg(0))).unwrap_or_default();
     }
     backend.option(cx, "redispatch");
     if !is_http {
@@ -428,7 +445,7 @@ fn server_settings(
     );
     spec["on_member_down"] = json!(first("on-marked-down").map(|_| "reset"));
     if let Some(address) = first("source") {
-        spec["source_addresses"] = json!([split_port(address).0]);
+        spec["source_addresses"] = source(address);
     }
     if first("proto") == Some("h2")
         || first("alpn").is_some_and(|it| it.starts_with("h2")) && backend.is_http()
@@ -476,8 +493,7 @@ pub(super) fn tls(cx: &mut Context<'_>, config: &Config<'_>, server: &Server<'_>
     if server.get("verify").or(global.map(|it| it.arg(0))) == Some("none") {
         tls["verify"] = json!(false);
     } else if let Some(path) = server.get("ca-file") {
-        let is_system =
-            path == "@system-ca" || is_in("*/ca-certificates.crt */ca-bundle.crt", path);
+        let is_system = crate::tls::is_system_bundle(path);
         if !is_system {
             let path = config.based(cx, "ca-base", path);
             tls["ca_pem"] = cx.file_reference(&path);

@@ -99,7 +99,7 @@ fn address(
     if let Some(port) = socket_name(text).and_then(|it| config.socket_port(it)) {
         cx.differs(
             id,
-            note!("Virtual servers cannot listen on Unix sockets, so 127.0.0.1:{} is used.", port),
+            note!("Virtual servers cannot listen on Unix sockets, so 127.0.0.1:{} is used. Every local user can connect to it, and rules see 127.0.0.1 as the client unless the PROXY protocol is used.", port),
         );
         return Ok(("127.0.0.1".to_owned(), port));
     }

@@ -24,14 +24,8 @@ pub(super) fn monitors<'a>(
     let mut names = Vec::new();
     if let Some(server) = servers.iter().find(|it| it.has("check")) {
         names.extend(monitor(cx, config, backend, server, port(servers)));
-    } else if let Some((name, _)) = servers.iter().find_map(|it| it.get("track")?.split_once('/')) {
-        let tracked = config.backend(name).map(|it| (it, backend::servers(cx, it)));
-        if let Some((other, server)) = tracked
-            .as_ref()
-            .and_then(|(it, list)| Some((it, list.iter().find(|it| it.has("check"))?)))
-        {
-            names.extend(monitor(cx, config, other, server, port(std::slice::from_ref(server))));
-        }
+    } else {
+        names.extend(tracking_monitor(cx, config, servers));
     }
     if let Some(server) = servers.iter().find(|it| it.has("agent-check")) {
         let interval_ms =
@@ -47,6 +41,32 @@ pub(super) fn monitors<'a>(
         ));
     }
     names
+}
+
+/// The monitor of the backend whose servers these track.
+fn tracking_monitor(
+    cx: &mut Context<'_>,
+    config: &Config<'_>,
+    servers: &[Server<'_>],
+) -> Option<String> {
+    let (name, _) = servers.iter().find_map(|it| it.get("track")?.split_once('/'))?;
+    let other = config.backend(name)?;
+    let tracked = backend::servers(cx, other);
+    cx.spend(servers.len() * tracked.len());
+    let pairs = servers.iter().filter_map(|own| {
+        let (_, name) = own.get("track")?.split_once('/')?;
+        Some((own, tracked.iter().find(|it| it.line.arg(0) == name && it.has("check"))?))
+    });
+    let pairs: Vec<_> = pairs.collect();
+    let first = pairs.first()?.1;
+    let port =
+        pairs.iter().any(|(own, it)| own.port() != it.check_port()).then(|| first.check_port());
+    for (own, _) in pairs.iter().filter(|(own, it)| {
+        own.host() != it.host() || port.is_some_and(|port| port != it.check_port())
+    }) {
+        cx.differs(own.line.id, note!("Monitors probe the member's own address.").visible());
+    }
+    monitor(cx, config, other, first, port)
 }
 
 /// The port that the monitor probes, unless it is each member's own.
@@ -113,9 +133,11 @@ fn kind(
         "httpchk" => json!({ "type": "http", "http": http(cx, backend, line, spec) }),
         "tcp-check" => json!({ "tcp": tcp(cx, backend, spec) }),
         "ssl-hello-chk" => json!({ "type": "tls" }),
-        "mysql-check" => {
-            json!({ "type": "mysql", "mysql": { "user": user.ok_or_else(|| note!("A MySQL monitor logs in, so it needs a user. A TCP monitor is used."))? } })
+        // The server greets with a four-byte header and the protocol version 10.
+        "mysql-check" if user.is_none() => {
+            json!({ "tcp": { "steps": [{ "expect_regex": r"(?s)^.{4}\x0a" }] } })
         }
+        "mysql-check" => json!({ "type": "mysql", "mysql": { "user": user } }),
         "pgsql-check" => {
             json!({ "type": "postgresql", "postgresql": { "user": user.unwrap_or("postgres") } })
         }
@@ -156,17 +178,16 @@ fn http(cx: &mut Context<'_>, backend: &Proxy<'_>, option: &Directive, spec: &mu
     if http["host"].is_null() && !cx.defaults.contains(&why) {
         cx.defaults.push(why);
     }
-    let mut send_count = 0;
+    let last_send = backend.setting("http-check", "send").map(|it| it.id);
     for line in backend.all("http-check") {
         let result = match line.arg(0) {
             "send" => {
-                send_count += 1;
                 after(line.args(), "meth").inspect(|it| probe::method(cx, line.id, it, &mut http));
                 merge(&mut http, json!({ "path": after(line.args(), "uri") }));
                 for header in line.args().windows(3).filter(|it| it[0] == "hdr") {
                     probe::header(cx, line.id, &header[1], &header[2], &mut http);
                 }
-                if send_count > 1 {
+                if Some(line.id) != last_send {
                     Err(note!(
                         "A monitor sends one request, so only the last one is converted. Add a monitor for each other request."
                     ))

@@ -61,7 +61,7 @@ fn virtual_server<'a>(
     name: &str,
 ) {
     let is_tls = !listener["certificates"].is_null();
-    let mut pass = Pass::new(frontend, Request::new(is_tls, &listener));
+    let mut pass = Pass::new(config, frontend, Request::new(is_tls, &listener));
     let mut flow = Flow {
         config,
         frontend,
@@ -74,6 +74,7 @@ fn virtual_server<'a>(
     let targets = frontend.all("use_backend").chain(frontend.last("default_backend"));
     let mut backends = targets.filter_map(|it| config.backend(it.arg(0))).peekable();
     let is_http = frontend.is_http()
+        || frontend.all("tcp-request").any(|it| it.arg(1) == "switch-mode")
         || frontend.last("use_backend").is_none()
             && backends.peek().is_some()
             && backends.all(Proxy::is_http);
@@ -93,13 +94,14 @@ fn virtual_server<'a>(
         flow.response_rules(cx, &pass, "http-after-response");
         early_responses(cx, &mut flow, &pass);
         flow.request_rules(cx, &mut pass);
-        let routes = flow.routes(cx, &pass);
+        flow.route_limits(cx, &pass);
+        let routes = flow.routes(cx, &pass, true);
         flow.route_http(cx, &pass, &routes);
     } else {
         flow.server["http"] = Value::Null;
         let mut before_routing = pass.clone();
         flow.set_variables(cx, &mut before_routing);
-        let routes = flow.routes(cx, &before_routing);
+        let routes = flow.routes(cx, &before_routing, false);
         flow.route_tcp(cx, &mut pass, &routes);
     }
     finish(cx, flow, name, is_http);
@@ -114,14 +116,20 @@ fn early_responses(cx: &mut Context<'_>, flow: &mut Flow<'_, '_>, pass: &Pass<'_
     }
     if let Some(line) = flow.frontend.last("monitor-uri") {
         let step = Step::new(line.id, "monitor", &pass.request.path.equals(line.arg(0)));
-        let body = "<html><body><h1>200 OK</h1>\nService ready.\n</body></html>\n";
-        let respond = json!({ "status": 200, "content_type": "text/html", "body": body });
-        let headers = json!({ "set": { "Cache-Control": "no-cache" } });
-        flow.rules.push(
-            cx,
-            &step,
-            json!({ "response_headers": headers, "action": { "respond": respond } }),
-        );
+        let respond = |status: u16, title: &str, text: &str| {
+            let body = format!("<html><body><h1>{status} {title}</h1>\n{text}\n</body></html>\n");
+            let respond = json!({ "status": status, "content_type": "text/html", "body": body });
+            let headers = json!({ "set": { "Cache-Control": "no-cache" } });
+            json!({ "response_headers": headers, "action": { "respond": respond } })
+        };
+        for fail in flow.frontend.all("monitor") {
+            let cond = pass.scope(false).condition(cx, fail.args_from(1));
+            let text = "No server is available to handle this request.";
+            let body = respond(503, "Service Unavailable", text);
+            flow.rules.push(cx, &step.part(fail.id, "fail", &cond), body);
+            cx.converted(fail.id);
+        }
+        flow.rules.push(cx, &step, respond(200, "OK", "Service ready."));
         cx.converted(line.id);
     }
 }

@@ -11,6 +11,14 @@ use crate::note::{Converted, logging, no_equivalent};
 use crate::policy::regex::{Regex, whole};
 use crate::policy::{Cond, Edit, Expr, Side, Step, edit_header};
 
+/// Whether a condition holds only for responses without this header. A lifetime must not replace the member's.
+fn is_default_value(condition: &[String], name: &str) -> bool {
+    let (text, name) = (condition.join(" ").to_ascii_lowercase(), name.to_ascii_lowercase());
+    let test = ["unless {", "if !{", "if ! {"].iter().find_map(|it| text.strip_prefix(it));
+    test.is_some_and(|it| it == format!(" res.hdr({name}) -m found }}"))
+        && !is_in("cache-control expires content-* set-cookie", &name)
+}
+
 impl<'f, 'a> Flow<'f, 'a> {
     pub(super) fn request_header(
         &mut self,
@@ -116,6 +124,13 @@ impl<'f, 'a> Flow<'f, 'a> {
         }
         if verb == "cache-store" {
             return cx.converted(line.id);
+        }
+        if is_in("add-header set-header", verb) && is_default_value(condition, name) {
+            let why = note!("The header is set even if the member sends it.").visible();
+            cx.differs(line.id, why.affects(format!("response-header:{name}")));
+            let words: Vec<_> =
+                ["set-header".to_owned()].into_iter().chain(action[1..].to_vec()).collect();
+            return self.response_action(cx, pass, line, &words);
         }
         let alternatives = pass.scope(true).alternatives(cx, condition);
         if is_in("deny silent-drop", verb) {

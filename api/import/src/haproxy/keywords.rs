@@ -8,7 +8,7 @@ use crate::note::{Note, code, logging, no_equivalent, status_page, tuning};
 /// Keywords of proxies that are converted where they have an effect. The second word is joined with `:`.
 const HANDLED: &str = "acl appsession balance bind block compression cookie default-server default_backend \
     description disabled enabled errorfile errorfiles external-check hash-type hash-balance-factor http-after-response http-check \
-    http-error http-request http-response http-reuse maxconn mode monitor-uri redirect reqadd req*allow req*del req*deny \
+    http-error http-request http-response http-reuse maxconn mode monitor monitor-uri errorloc*:503 redirect reqadd req*allow req*del req*deny \
     req*pass req*rep req*tarpit retries retry-on rspadd rsp*del rsp*deny rsp*rep server server-template source stick stick-table \
     tcp-check tcp-request unique-id-header use_backend use-server filter:compression filter:cache filter:spoe \
     timeout:check timeout:client timeout:connect timeout:http-keep-alive timeout:http-request timeout:queue \
@@ -103,9 +103,6 @@ fn advice(line: &Directive, pair: &str) -> Note {
         "errorloc" | "errorloc302" | "errorloc303" => {
             note!("Errors cannot redirect. Use an error page (docs/http.md#error-pages).")
                 .affects(format!("status:{}", line.arg(0)))
-        }
-        "monitor" => {
-            note!("`monitor-uri` always responds with 200. For the state of a pool, query the API.")
         }
         "use-fcgi-app" => {
             note!("Set the pool's protocol to fastcgi (docs/application-servers.md).")

@@ -62,6 +62,8 @@ pub(super) fn response_filters<'f, 'a>(
 fn modern(line: &Directive) -> Converted<Vec<String>> {
     let (arguments, condition) = split_condition(line.args());
     let (pattern, replacement) = (word(arguments, 0), word(arguments, 1).replace('%', "%%"));
+    let (pattern, replacement) = without_group(pattern, replacement);
+    let pattern = pattern.as_str();
     let ignore_case = line.name()[3..].starts_with('i');
     let (verb, flags) =
         (&line.name()[3 + usize::from(ignore_case)..], if ignore_case { "(?i)" } else { "" });
@@ -115,6 +117,24 @@ fn modern(line: &Directive) -> Converted<Vec<String>> {
         _ => return Err(unclear()),
     };
     Ok(words.into_iter().chain(condition.to_vec()).collect())
+}
+
+/// Moves a header's name, or the slash at the start of the path, out of the first group, as in `^(Set-Cookie:.*)`.
+fn without_group(pattern: &str, replacement: String) -> (String, String) {
+    let plain = pattern.replace("\\ ", " ");
+    let inner = plain.strip_prefix("^(").zip(replacement.strip_prefix("\\1"));
+    let Some((inner, rest)) = inner else { return (pattern.to_owned(), replacement) };
+    if let Some(tail) = inner.strip_prefix("[^ ]* /)") {
+        return (format!("^([^ ]* )/{tail}"), format!("\\1/{rest}"));
+    }
+    let is_name =
+        |it: &str| it.len() > 1 && it.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
+    match inner.split_once(':').filter(|it| is_name(it.0)) {
+        Some((name, value)) => {
+            (format!("^{name}:({}", value.trim_start()), format!("{name}: \\1{rest}"))
+        }
+        None => (pattern.to_owned(), replacement),
+    }
 }
 
 /// The fetches and their patterns, for a pattern that starts with the names of methods.

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::Proxy;
-use super::acl::{Special, split_condition};
+use super::acl::{Alternative, Special, split_condition};
 use super::phases::{Flow, Pass};
 use super::sample::{calls, client};
 use crate::context::Context;
@@ -66,7 +66,12 @@ fn limit<'f, 'a>(
     let mut request = pass.request.clone();
     let tracked = request.variables.remove(&tracked_source(line.id));
     request.variables.insert("src".to_owned(), tracked.unwrap_or_else(|| Field::Client.into()));
-    let scope = super::sample::Scope { proxy: owner, request: &request, is_response: false };
+    let scope = super::sample::Scope {
+        config: flow.config,
+        proxy: owner,
+        request: &request,
+        is_response: false,
+    };
     let key = key(cx, scope, word(action, 1));
     // HAProxy does not track a request that lacks the key.
     let is_optional = key.len() == 1
@@ -85,6 +90,17 @@ fn limit<'f, 'a>(
         .transpose()?
         .map(|ms| ms.div_ceil(1_000).max(1));
     cx.converted(table.id);
+    let counted = pass.guard.and(&cond);
+    if name == "http_req_rate"
+        && step.when.and(&cond) != counted
+        && crate::stream::addresses(&step.when).is_none()
+    {
+        cx.differs(
+            step.id,
+            note!("Only the requests that match this rule's condition count toward the limit.")
+                .visible(),
+        );
+    }
     let step = step.and(&cond);
     match (name, period_s) {
         ("http_req_rate", Some(interval_s)) if max > 0 => {
@@ -103,6 +119,54 @@ fn limit<'f, 'a>(
         }
     }
     Ok(())
+}
+
+impl<'f, 'a> Flow<'f, 'a> {
+    /// The backend of a route, if that only turns away the clients above a limit.
+    pub(super) fn limiting_backend(
+        &self,
+        line: &Directive,
+        test: &Alternative,
+    ) -> Option<&'f Proxy<'a>> {
+        let backend = self
+            .config
+            .backend(line.arg(0))
+            .filter(|it| self.frontend.is_http() && !it.has_servers());
+        backend.filter(|_| matches!(test.special, Some((Special::Counter { .. }, false))))
+    }
+
+    /// Converts such routes to limits.
+    pub(super) fn route_limits(&mut self, cx: &mut Context<'_>, pass: &Pass<'f, 'a>) {
+        for line in self.frontend.all("use_backend") {
+            for test in pass.scope(false).alternatives(cx, split_condition(line.args()).1) {
+                let Some((backend, (counter, _))) =
+                    self.limiting_backend(line, &test).zip(test.special.as_ref())
+                else {
+                    continue;
+                };
+                let mut statuses = backend.all("http-request").filter_map(|it| {
+                    after(it.args(), "deny_status").or(after(it.args(), "status"))
+                });
+                let status = statuses.find_map(|it| it.parse().ok()).unwrap_or(429);
+                convert(
+                    cx,
+                    self,
+                    pass,
+                    (&pass.step(line, "limit", &test.cond), counter),
+                    Some(status),
+                );
+                cx.differs(
+                    line.id,
+                    note!(
+                        "Clients above the limit get {}, and not the backend's own response.",
+                        status
+                    )
+                    .visible()
+                    .affects(format!("rate-limit:{status}")),
+                );
+            }
+        }
+    }
 }
 
 /// `is_shared` says whether other virtual servers may count in the same table.

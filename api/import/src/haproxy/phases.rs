@@ -12,6 +12,9 @@ use crate::note::{Converted, no_equivalent};
 use crate::policy::{Cond, Expr, Pattern, Request, Rules, Step};
 use crate::stream::{Admission, addresses};
 
+/// An IPv4 address, which may be mapped to IPv6 or have a port.
+const IPV4: &str = r"^(?:::[fF]{4}:)?(\d+(?:\.\d+){3})(?::\d+)?$";
+
 /// The conversion of one frontend for one kind of listener.
 pub(super) struct Flow<'f, 'a> {
     pub(super) config: &'f Config<'a>,
@@ -27,6 +30,7 @@ pub(super) struct Flow<'f, 'a> {
 /// The requests that pass through one section.
 #[derive(Clone)]
 pub(super) struct Pass<'f, 'a> {
+    pub(super) config: &'f Config<'a>,
     pub(super) proxy: &'f Proxy<'a>,
     pub(super) request: Request,
     pub(super) guard: Cond,
@@ -34,27 +38,28 @@ pub(super) struct Pass<'f, 'a> {
     pub(super) active: Cond,
     /// The authentication filters so far, and where each applies.
     pub(super) authentications: Vec<(Cond, Value)>,
-    /// The test of an `allow` rule for authenticated users, for a later `auth` rule without one.
-    pub(super) admitted: Option<Special>,
+    /// The conditions and users of the `allow` rules for authenticated users, for later `auth` and `deny` rules.
+    pub(super) admitted: Vec<(Cond, Special)>,
     /// Whether its `tcp-request` rules must be policy rules, because other traffic shares the connection.
     pub(super) is_in_policy: bool,
 }
 
 impl<'f, 'a> Pass<'f, 'a> {
-    pub(super) fn new(proxy: &'f Proxy<'a>, request: Request) -> Self {
+    pub(super) fn new(config: &'f Config<'a>, proxy: &'f Proxy<'a>, request: Request) -> Self {
         Self {
+            config,
             proxy,
             request,
             guard: Cond::TRUE,
             active: Cond::TRUE,
             authentications: Vec::new(),
-            admitted: None,
+            admitted: Vec::new(),
             is_in_policy: false,
         }
     }
 
     pub(super) fn scope(&self, is_response: bool) -> Scope<'_, 'a> {
-        Scope { proxy: self.proxy, request: &self.request, is_response }
+        Scope { config: self.config, proxy: self.proxy, request: &self.request, is_response }
     }
 
     /// The step of a rule with the condition `cond`.
@@ -78,7 +83,9 @@ impl<'f, 'a> Flow<'f, 'a> {
         pass: &mut Pass<'f, 'a>,
         is_http: bool,
     ) {
-        for phase in ["connection", "session", "content"] {
+        // A `listen` section that serves as a backend sees only the content.
+        let skipped = if std::ptr::eq(pass.proxy, self.frontend) { 0 } else { 2 };
+        for phase in ["connection", "session", "content"].into_iter().skip(skipped) {
             self.admission.start_next_list();
             pass.active = Cond::TRUE;
             let lines: Vec<_> =
@@ -207,6 +214,11 @@ impl<'f, 'a> Flow<'f, 'a> {
         } else if let (Some(mask), "set-src") = (mask, verb) {
             pass.request.set_variable(cond, "src.mask", mask.into());
             cx.differs(line.id, note!("The mask is applied to the ACLs. Logs and members see the client's full address."));
+        } else if verb == "switch-mode" {
+            cx.differs(
+                line.id,
+                note!("The whole virtual server uses HTTP, so other protocols fail.").visible(),
+            );
         } else if verb == "set-src" {
             let why = super::sample::unsupported(verb);
             let address = Expr::when("src", cond, why.clone().into(), client(&pass.request));
@@ -311,9 +323,14 @@ impl Pass<'_, '_> {
         sample: &str,
     ) -> Converted {
         let value = self.scope(false).sample(cx, sample);
-        let is_address =
-            value.matches_regex(r"^(?:\d+(?:\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*)$");
-        let address = Expr::when("src", &cond.and(&is_address), value, client(&self.request));
+        let is_ipv4 = value.matches_regex(IPV4);
+        let is_ipv6 = value.matches_regex("^[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*$");
+        let old = client(&self.request);
+        let address = Expr::choice(
+            "src",
+            vec![(cond.and(&is_ipv4), value.capture(IPV4, 1)), (cond.and(&is_ipv6), value)],
+            old,
+        );
         let unknown = address.unknown().cloned();
         self.request.variables.insert("src".to_owned(), address);
         cx.differs(id, note!("Later rules use this address. Logs, hashing and the PROXY protocol use the connection's; see `http.trusted_proxies` (docs/http.md).").affects("member"));

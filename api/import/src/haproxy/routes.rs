@@ -2,16 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::acl::split_condition;
+use super::acl::{Alternative, split_condition};
 use super::phases::{Flow, Pass};
 use super::sample::{address_in, client};
 use super::{Proxy, backend, limits, settings};
 use crate::address::merge;
 use crate::context::Context;
-use crate::directive::{Directive, is_in};
+use crate::directive::{Directive, after, is_in};
 use crate::note::undefined;
 use crate::policy::{Cond, Edit, Field, Side, Step, StreamTest, server_name};
-use crate::stream::Passthrough;
+use crate::stream::{Passthrough, with_whole_labels, without_pool_state};
 
 /// A backend, and the traffic that it gets unless an earlier route takes it.
 pub(super) struct Route<'f, 'a> {
@@ -51,9 +51,11 @@ fn bypass() -> crate::note::Note {
 fn resolve(cx: &mut Context<'_>, line: &Directive, cond: &Cond, backend: &Proxy<'_>) -> [Cond; 2] {
     let Some(why) = cond.unknown() else { return [cond.clone(), Cond::FALSE] };
     // A backend that refuses everything is a restriction.
-    if !backend.has_servers()
-        && backend.all("http-request").all(|it| !is_in("redirect return", it.arg(0)))
-    {
+    let serves = |it: &Directive| match it.arg(0) {
+        "return" => after(it.args(), "status").is_none_or(|it| !it.starts_with('4')),
+        verb => verb == "redirect",
+    };
+    if !backend.has_servers() && !backend.all("http-request").any(serves) {
         cx.denied(line.id, why.clone());
         return [cond.assuming(true), Cond::FALSE];
     }
@@ -70,23 +72,39 @@ pub(super) fn refuses_other_protocols(cond: &Cond) -> bool {
 
 impl<'f, 'a> Flow<'f, 'a> {
     /// The routes in order. The default one, if there is one, is last and has no condition.
-    pub(super) fn routes(&self, cx: &mut Context<'_>, pass: &Pass<'f, 'a>) -> Vec<Route<'f, 'a>> {
+    pub(super) fn routes(
+        &self,
+        cx: &mut Context<'_>,
+        pass: &Pass<'f, 'a>,
+        is_http: bool,
+    ) -> Vec<Route<'f, 'a>> {
         let (frontend, scope) = (self.frontend, pass.scope(false));
         let mut routes: Vec<Route<'f, 'a>> = Vec::new();
-        let mut add =
-            |line, [cond, doubtful]: [Cond; 2], backend: &'f Proxy<'a>| match routes.last_mut() {
-                Some(last) if last.cond == Cond::TRUE => {}
-                Some(last) if std::ptr::eq(last.backend, backend) && doubtful == Cond::FALSE => {
-                    last.cond = last.cond.or(&cond);
-                }
-                _ => routes.push(Route { line, cond, backend, doubtful }),
-            };
+        let mut add = |line, [cond, doubtful]: [Cond; 2], backend: &'f Proxy<'a>| match routes
+            .last_mut()
+        {
+            Some(last) if last.cond == Cond::TRUE => {}
+            Some(last)
+                if is_http && std::ptr::eq(last.backend, backend) && doubtful == Cond::FALSE =>
+            {
+                last.cond = last.cond.or(&cond);
+            }
+            _ => routes.push(Route { line, cond, backend, doubtful }),
+        };
         let default =
             frontend.last("default_backend").map(|line| (line, self.config.backend(line.arg(0))));
         let own = (frontend.section.name() == "listen").then_some((frontend.section, frontend));
         let fallback = default.and_then(|(line, backend)| Some((line, backend?))).or(own);
         for line in frontend.all("use_backend") {
-            let cond = scope.condition(cx, split_condition(line.args()).1);
+            let mut alternatives = scope.alternatives(cx, split_condition(line.args()).1);
+            alternatives.retain(|it| self.limiting_backend(line, it).is_none());
+            let cond = Cond::any(alternatives.iter().map(Alternative::plain));
+            let cond = if is_http {
+                cond
+            } else {
+                let cond = with_whole_labels(cx, line.id, &cond);
+                without_pool_state(cx, line.id, &cond)
+            };
             let name = scope.format(cx, line.arg(0));
             cx.converted(line.id);
             for (case, name) in
@@ -186,10 +204,16 @@ impl<'f, 'a> Flow<'f, 'a> {
             let mut pass = Pass {
                 proxy: route.backend,
                 guard: route.cond.clone(),
-                admitted: None,
+                admitted: Vec::new(),
                 ..front.clone()
             };
             let has_own_rules = !std::ptr::eq(route.backend, self.frontend);
+            let timeouts = settings::timeouts(cx, self.frontend, route.backend);
+            let mut timeouts = (timeouts != common).then(|| json!({ "timeouts": timeouts }));
+            if route.backend.setting("http-request", "set-timeout").is_some() {
+                let step = pass.step(route.line, "timeouts", &Cond::TRUE);
+                self.rules.push(cx, &step, timeouts.take().unwrap_or_default());
+            }
             if has_own_rules {
                 // Earlier routes have taken their requests, so even a default backend's rules belong in the policy.
                 pass.is_in_policy = routes.len() > 1;
@@ -206,10 +230,7 @@ impl<'f, 'a> Flow<'f, 'a> {
                 );
             }
             let mut body = settings::of_backend(cx, self, route.backend, has_own_rules);
-            let timeouts = settings::timeouts(cx, self.frontend, route.backend);
-            if timeouts != common {
-                body["timeouts"] = timeouts;
-            }
+            merge(&mut body, timeouts.unwrap_or_default());
             self.forward(cx, &pass, route, body);
         }
     }
@@ -225,6 +246,7 @@ impl<'f, 'a> Flow<'f, 'a> {
             (route.backend, Step::new(route.line.id, route.backend.name(), &route.cond));
         cx.converted(backend.section.id);
         if !backend.has_servers() {
+            self.redirect_outage(cx, pass, &step);
             body["action"] = json!({ "respond": settings::unavailable(cx, backend) });
             return self.rules.push(cx, &step, body);
         }
@@ -254,6 +276,7 @@ impl<'f, 'a> Flow<'f, 'a> {
             }
         }
         let pool = backend::pool(cx, self.config, backend, true, &self.default_port());
+        self.redirect_outage(cx, pass, &step.and(&Cond::PoolDown(pool.as_str().into(), 1)));
         if route.cond == Cond::TRUE {
             self.server["pool"] = json!(pool);
         } else {
@@ -271,13 +294,7 @@ impl<'f, 'a> Flow<'f, 'a> {
         };
         let options = [self.frontend, pass.proxy].map(|it| it.option(cx, "forwardfor"));
         if let Some(line) = options.into_iter().flatten().next_back() {
-            let value = |key| {
-                options
-                    .iter()
-                    .flatten()
-                    .rev()
-                    .find_map(|it| crate::directive::after(it.args(), key))
-            };
+            let value = |key| options.iter().flatten().rev().find_map(|it| after(it.args(), key));
             let name = value("header").unwrap_or("X-Forwarded-For");
             let excepted =
                 value("except").and_then(|it| crate::networks::Networks::parse([it]).ok());
@@ -468,6 +485,10 @@ impl<'f, 'a> Flow<'f, 'a> {
         is_one_of_many: bool,
     ) {
         let mut pass = Pass { proxy: backend, ..front.clone() };
+        if !backend.has_servers() {
+            // Its empty pool refuses every connection.
+            return backend.all("tcp-request").for_each(|it| cx.converted(it.id));
+        }
         if !std::ptr::eq(backend, self.frontend) {
             self.connection_rules(cx, &mut pass, false);
             for line in backend
@@ -475,6 +496,15 @@ impl<'f, 'a> Flow<'f, 'a> {
                 .filter(|it| is_one_of_many && is_in("reject silent-drop", it.arg(1)))
             {
                 cx.denied(line.id, note!("Connection rules apply to a whole virtual server, so this one also refuses the clients of its other backends."));
+            }
+        }
+        for line in backend.all("http-request").filter(|_| backend.is_http()) {
+            let why = note!(
+                "A TCP virtual server cannot apply HTTP rules. Give this backend an HTTP frontend of its own."
+            );
+            match is_in("auth deny reject silent-drop tarpit", line.arg(0)) {
+                true => self.admission.add(cx, line.id, &why.into(), "deny"),
+                false => cx.unconverted(line.id, why),
             }
         }
         if let Some((_, persistence)) = limits::stickiness(cx, self, &pass, false) {

@@ -1,6 +1,6 @@
 //! Sample fetches, converters and log-format strings.
 
-use super::Proxy;
+use super::{Config, Proxy, backend};
 use crate::context::Context;
 use crate::networks::Networks;
 use crate::note::{Converted, Note, no_equivalent};
@@ -11,6 +11,7 @@ use crate::units::number;
 /// What a sample expression is evaluated in.
 #[derive(Clone, Copy)]
 pub(super) struct Scope<'s, 'a> {
+    pub(super) config: &'s Config<'a>,
     /// The section whose ACLs apply.
     pub(super) proxy: &'s Proxy<'a>,
     pub(super) request: &'s Request,
@@ -125,7 +126,11 @@ impl Scope<'_, '_> {
 
     /// The value without case conversions, and whether there was one. A comparison can ignore case instead.
     pub(super) fn evaluate(self, cx: &mut Context<'_>, calls: &[Call]) -> (Expr, bool) {
-        let (mut value, mut is_folded) = (self.fetch(&calls[0]), false);
+        let mut is_folded = false;
+        let mut value = match calls[0].name.as_str() {
+            "nbsrv" | "srv_is_up" => self.available_servers(cx, &calls[0]),
+            _ => self.fetch(&calls[0]),
+        };
         for call in calls[1..].iter().take_while(|_| cx.spend(50)).collect::<Vec<_>>() {
             if call.name == "lower" || call.name == "upper" {
                 is_folded = !value.is(&Field::Host) && !value.is(&Field::Sni);
@@ -137,13 +142,40 @@ impl Scope<'_, '_> {
         (value, is_folded)
     }
 
+    /// `nbsrv`, or `srv_is_up` for the only server of a backend.
+    fn available_servers(self, cx: &mut Context<'_>, call: &Call) -> Expr {
+        let name = match call.name.as_str() {
+            "nbsrv" => call.arg(0),
+            _ => call.arg(0).rsplit_once('/').map_or("", |it| it.0),
+        };
+        let backend = if name.is_empty() { Some(self.proxy) } else { self.config.backend(name) };
+        let Some(backend) = backend else { return crate::note::undefined(name).into() };
+        let servers = backend::servers(cx, backend);
+        let count = match (backend.last("server-template"), servers.len()) {
+            (_, 0) => return "0".into(),
+            (None, 1) => 1,
+            _ if call.name != "nbsrv" => return unsupported(&call.name).into(),
+            (None, count) => count,
+            (Some(_), _) => 256,
+        };
+        for server in servers.iter().filter(|it| it.has("backup")) {
+            cx.differs(
+                server.line.id,
+                note!("Backup servers count as available, even while other servers are up."),
+            );
+        }
+        let pool = backend::pool(cx, self.config, backend, backend.is_http(), "");
+        Expr::available_members(&pool, count)
+    }
+
     fn fetch(self, call: &Call) -> Expr {
         let request = self.request;
         let name =
             call.name.strip_prefix("req.").or(call.name.strip_prefix("req_")).unwrap_or(&call.name);
         let variable = |name: &str| request.variables.get(name).cloned();
         match name {
-            "str" | "int" | "ipv4" | "bool" => call.arg(0).into(),
+            "str" | "int" | "ipv4" => call.arg(0).into(),
+            "bool" => if ["true", "1"].contains(&call.arg(0)) { "1" } else { "0" }.into(),
             "src" => client(request),
             "dst_port" => request.port.clone(),
             "ssl_fc" => if request.is_tls() { "1" } else { "0" }.into(),
@@ -178,19 +210,17 @@ impl Scope<'_, '_> {
                 call.name
             )
             .into(),
-            "path" => request.path.clone(),
-            "url" | "pathq" => request.target(),
-            "query" => request.query.clone(),
-            "base" => Expr::concat([request.header("host"), request.path.clone()]),
+            "path" => request.seen(request.path.clone()),
+            "url" | "pathq" => request.seen(request.target()),
+            "query" => request.seen(request.query.clone()),
+            "base" => request.seen(Expr::concat([request.header("host"), request.path.clone()])),
             "fhdr" if !call.arg(0).is_empty() && call.args.len() == 1 => {
                 request.header(call.arg(0))
             }
             "hdr" | "hdr_ip" if !call.arg(0).is_empty() => header_value(request, call),
-            "cook" | "cookie" if !call.arg(0).is_empty() => {
-                Field::Cookie(call.arg(0).to_owned()).into()
-            }
+            "cook" | "cookie" if !call.arg(0).is_empty() => request.cookie(call.arg(0)),
             "urlp" | "url_param" if !call.arg(0).is_empty() && call.args.len() == 1 => {
-                Field::Parameter(call.arg(0).to_owned()).into()
+                request.parameter(call.arg(0))
             }
             _ => unsupported(&call.name).into(),
         }

@@ -16,6 +16,7 @@ pub(super) fn describe_defaults(cx: &mut Context<'_>) {
     crate::defaults::describe_common(cx);
     cx.defaults.extend([
         note!("Conditions on a host name ignore its port, and a redirect to another scheme drops the port.").visible().affects("host-port"),
+        note!("Conditions also split a header at commas inside quotes.").visible(),
         note!("A failed connection is always retried on another member, as with `option redispatch`."),
         note!("If connecting to the members fails, the status is 502 instead of 503, and the error page for 502 is used.").visible().affects("status:502"),
     ]);
@@ -94,9 +95,11 @@ pub(super) fn http(cx: &mut Context<'_>, flow: &mut Flow<'_, '_>) {
 
 /// The timeouts for responses of a backend.
 pub(super) fn timeouts(cx: &mut Context<'_>, frontend: &Proxy<'_>, backend: &Proxy<'_>) -> Value {
-    let server_ms = timeout(cx, backend, "server").unwrap_or(NO_TIMEOUT_MS);
-    let client_ms = timeout(cx, frontend, "client").unwrap_or(NO_TIMEOUT_MS);
-    let tunnel_ms = timeout(cx, backend, "tunnel").unwrap_or(server_ms.min(client_ms));
+    let (server_ms, client_ms) = (timeout(cx, backend, "server"), timeout(cx, frontend, "client"));
+    // The shorter one does not run while its side waits for the other.
+    let tunnel_ms =
+        timeout(cx, backend, "tunnel").or(server_ms.max(client_ms)).unwrap_or(NO_TIMEOUT_MS);
+    let server_ms = server_ms.unwrap_or(NO_TIMEOUT_MS);
     json!({ "response_timeout_ms": server_ms, "response_idle_timeout_ms": server_ms, "tunnel_idle_timeout_ms": tunnel_ms })
 }
 
@@ -150,6 +153,12 @@ pub(super) fn of_backend(
     }
     if let Some(line) = backend.last("cookie") {
         body["persistence"] = cookie(cx, line, &mut flow.server["http"]);
+        for server in backend
+            .all("server")
+            .filter(|it| it.has("backup") && (!it.has("cookie") || it.has("non-stick")))
+        {
+            cx.differs(server.id, note!("Clients that reach this backup stay on it after the others have recovered. For a maintenance page, give it a pool of its own and a `pool_down` rule (docs/policies.md).").visible());
+        }
     }
     body
 }

@@ -45,7 +45,8 @@ impl Scope<'_, '_> {
         let is_number = values.patterns.first().is_some_and(|it| {
             is_in("eq ge gt le lt", it) || it.contains(':') && calls[0].name == "dst_port"
         });
-        let method = values.method.as_deref().unwrap_or(if is_number { "int" } else { "str" });
+        let usual = if calls[0].name == "srv_is_up" { "bool" } else { "str" };
+        let method = values.method.as_deref().unwrap_or(if is_number { "int" } else { usual });
         let is_bare = calls[1..].iter().all(|it| is_in("lower upper", &it.name));
         let list = self.list(&calls[0]);
         let exists = match &list {
@@ -88,9 +89,8 @@ impl Scope<'_, '_> {
                 address_in(&subject, &Networks::parse(&values.patterns)?, values.file.as_deref())
             }
             None if method == "int" => integer(cx, &subject, &values.patterns)?,
-            None => {
-                subject.is_set().and(&subject.equals("0").not()).and(&subject.equals("false").not())
-            }
+            // A text is true if it starts with a number other than 0.
+            None => subject.matches_regex("^[-+]?0*[1-9]"),
         };
         let several = list.map_or(Cond::FALSE, |it| it.has_several());
         let why = note!(
@@ -227,6 +227,9 @@ fn length(range: &std::ops::Range<u64>) -> Pattern {
 }
 
 fn integer(cx: &mut Context<'_>, subject: &Expr, patterns: &[String]) -> Converted<Cond> {
+    if subject.parts().is_empty() {
+        return Ok(Cond::FALSE);
+    }
     if subject.constant().is_some_and(|it| !has_marker(it)) {
         return Ok(Cond::Const(integers(patterns)?(number(subject.start())?)));
     }
@@ -234,27 +237,19 @@ fn integer(cx: &mut Context<'_>, subject: &Expr, patterns: &[String]) -> Convert
         return Err(unsupported("-m int"));
     }
     cx.spend(4_000);
+    // HAProxy reads the digits at the start.
+    let subject = &match subject.parts() {
+        [Part::Capture { .. } | Part::Field(Field::Cookie(_))] => subject.capture(r"^\+?(\d+)", 1),
+        _ => subject.clone(),
+    };
     let test = |range: std::ops::Range<u64>| match range.end {
-        u64::MAX => at_least(subject, range.start),
+        u64::MAX => subject.at_least(range.start),
         end if end - range.start > 1_000 => {
-            at_least(subject, range.start).and(&at_least(subject, end).not())
+            subject.at_least(range.start).and(&subject.at_least(end).not())
         }
         _ => {
             Cond::matches(subject, range.map(|it| Pattern::Exact(it.to_string())).collect(), false)
         }
     };
     Ok(Cond::any(ranges(patterns)?.into_iter().map(test)))
-}
-
-/// Whether the value is a number that is not less than `min`.
-fn at_least(subject: &Expr, min: u64) -> Cond {
-    let text = min.to_string();
-    let larger = text.bytes().enumerate().filter(|it| it.1 < b'9').map(|(at, digit)| {
-        format!(r"|{}[{}-9]\d{{{}}}", &text[..at], char::from(digit + 1), text.len() - at - 1)
-    });
-    subject.matches_regex(&format!(
-        r"^0*(?:{text}|[1-9]\d{{{},}}{})$",
-        text.len(),
-        larger.collect::<String>()
-    ))
 }

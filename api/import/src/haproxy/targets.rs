@@ -9,7 +9,8 @@ use crate::directive::{after, is_in, word};
 use crate::note::{Converted, bad_value};
 use crate::policy::regex::Regex;
 use crate::policy::{
-    Cond, Edit, Expr, Field, Part, Pattern, Request, Side, Step, Url, edit_header, without_query,
+    Cond, Edit, Expr, Field, Part, Pattern, Request, Side, Step, Url, describe_escaping,
+    edit_header, without_query,
 };
 use crate::units::number;
 
@@ -31,27 +32,29 @@ pub(super) fn set_target(
             if verb == "replace-path" { pass.request.path.clone() } else { pass.request.target() };
         let (subject, query) = without_query(&whole, &pattern);
         cond = cond.and(&subject.matches_regex(&pattern));
-        let is_in_query =
-            value.parts().iter().any(|it| matches!(it, Part::Literal(text) if text.contains('?')));
         value = with_groups(&value, &|group| subject.capture(&pattern, group));
         // A last group that takes the rest of the path takes the query too.
         if pattern.trim_end_matches(['$', ')']).ends_with(".*") && !query.parts().is_empty() {
             value = Expr::concat([value, query]);
-            if is_in_query {
-                cx.differs(id, escaping("path:/"));
-            }
         }
     }
     if let Some(why) = value.unknown().or(cond.unknown()) {
+        pass.request.forget_target(&cond, why);
         return Err(why.clone());
     }
-    if contains(&value, &takes_parameters) {
+    if value.contains(&takes_parameters) {
         return Err(note!("A rewrite can keep, extend or replace the query, but not edit it. Use a Lua script (docs/scripts.md).").affects("path:/"));
     }
     describe_escaping(cx, id, &value, "path:/");
     match verb {
         "set-query" => pass.request.set_query(&cond, value),
-        "set-path" | "replace-path" => pass.request.set_path(&cond, value),
+        "set-path" | "replace-path" => {
+            let url = Url::split(&value);
+            // HAProxy appends the old query with its `?`.
+            let query = url.query.map(|it| Expr::concat([it, pass.request.query_suffix()]));
+            pass.request.set_path(&cond, if query.is_some() { url.path } else { value });
+            query.into_iter().for_each(|it| pass.request.set_query(&cond, it));
+        }
         _ => {
             let url = Url::split(&value);
             pass.request.set_path(&cond, url.path);
@@ -61,40 +64,9 @@ pub(super) fn set_target(
     Ok(())
 }
 
-/// Whether the value, or one that it is made from, has such a part.
-fn contains(value: &Expr, test: &dyn Fn(&Part) -> bool) -> bool {
-    value.parts().iter().any(|part| match part {
-        _ if test(part) => true,
-        Part::Capture { of, .. } => contains(of, test),
-        Part::Choice { arms, otherwise, .. } => {
-            arms.iter().any(|it| contains(&it.1, test)) || contains(otherwise, test)
-        }
-        _ => false,
-    })
-}
-
-fn is_query(part: &Part) -> bool {
-    matches!(part, Part::Field(Field::Query | Field::QuerySuffix))
-}
-
 /// Whether it is a group that can span several parameters, whose separators a template would encode.
 fn takes_parameters(part: &Part) -> bool {
-    matches!(part, Part::Capture { of, pattern, .. } if of.parts().iter().any(is_query) && [".*)", ".+)"].iter().any(|it| pattern.contains(it)))
-}
-
-fn escaping(effect: &str) -> crate::note::Note {
-    note!("Values from headers, cookies or the query are percent-encoded in a URL, including `/`, `:` and `&`.").visible().affects(effect)
-}
-
-fn describe_escaping(cx: &mut Context<'_>, id: Id, value: &Expr, effect: &str) {
-    let is_escaped = |part: &Part| match part {
-        Part::Field(Field::Header(name)) => name != "host",
-        Part::Capture { of, .. } => of.parts().iter().any(is_query),
-        _ => matches!(part, Part::Field(Field::Cookie(_) | Field::Parameter(_))),
-    };
-    if contains(value, &is_escaped) {
-        cx.differs(id, escaping(effect));
-    }
+    matches!(part, Part::Capture { of, pattern, .. } if of.parts().iter().any(Part::is_query) && [".*)", ".+)"].iter().any(|it| pattern.contains(it)))
 }
 
 /// The value of a redirect's format string. A part of the URL as sent is percent-encoded there, as `url_enc` asks.
@@ -148,7 +120,9 @@ impl<'f, 'a> Flow<'f, 'a> {
         let is_value = |it: &Part| {
             matches!(it, Part::Field(Field::Header(_) | Field::Cookie(_) | Field::Parameter(_)))
         };
-        let cases = contains(&request.path, &is_value)
+        let cases = request
+            .path
+            .contains(&is_value)
             .then(|| request.path.cases(CASE_MAX_COUNT).unwrap_or_default());
         let Some(cases) = cases else { return self.rules.rewrite(cx, step, request) };
         if cases.is_empty() {
@@ -163,6 +137,26 @@ impl<'f, 'a> Flow<'f, 'a> {
             earlier = earlier.or(&cond);
         }
         Ok(())
+    }
+
+    /// `errorloc 503`, for the requests of a backend that has no available server.
+    pub(super) fn redirect_outage(
+        &mut self,
+        cx: &mut Context<'_>,
+        pass: &Pass<'f, 'a>,
+        step: &Step,
+    ) {
+        let lines = self.frontend.lines.iter().chain(&pass.proxy.lines);
+        let mut pages =
+            lines.filter(|it| is_in("errorloc* errorfile", it.name()) && it.arg(0) == "503");
+        let Some(line) = pages.next_back().filter(|it| it.name() != "errorfile") else { return };
+        let status = if line.name() == "errorloc303" { 303 } else { 302 };
+        let step = step.part(line.id, "down", &Cond::TRUE);
+        let body = json!({ "response_headers": { "set": { "Cache-Control": "no-cache" } } });
+        let result =
+            self.rules.redirect(cx, &step, (&pass.request, status), &line.arg(1).into(), &body);
+        cx.settle(line.id, result);
+        cx.differs(line.id, crate::note::only_while_down());
     }
 
     pub(super) fn redirect(
@@ -181,13 +175,12 @@ impl<'f, 'a> Flow<'f, 'a> {
         let value = location(cx, pass, lines.next().unwrap_or_default());
         let has = |flag: &str| words.iter().any(|it| it == flag);
         let rest = kept_target(request, !has("drop-query"), has("append-slash"));
-        describe_escaping(cx, step.id, &value, "response-header:location");
         let target = match kind.as_str() {
             "location" if has("keep-query") => Expr::concat([value, request.query_suffix()]),
             "location" => value,
             "prefix" if value.constant() == Some("/") => rest,
             "prefix" => Expr::concat([value, rest]),
-            _ => Expr::concat([value, "://".into(), Field::Header("host".to_owned()).into(), rest]),
+            _ => Expr::concat([value, "://".into(), request.header("host"), rest]),
         };
         let mut body = json!({});
         let cookies = after(words, "set-cookie").map(|it| format!("{it}; path=/;"));

@@ -24,6 +24,12 @@ pub(super) fn convert(cx: &mut Context<'_>, top: &Directive, block: &Directive) 
             cx.unconverted(line.id, why);
         }
     }
+    if block.child("protocol").is_none() {
+        cx.differs(
+            block.id,
+            note!("It has no `protocol`, so TCP is used. Check it against `ipvsadm -L`."),
+        );
+    }
     timeouts(cx, top, &mut server);
     let name = if block.arg(0) == "group" {
         block.arg(1).to_owned()
@@ -51,8 +57,24 @@ pub(super) fn convert(cx: &mut Context<'_>, top: &Directive, block: &Directive) 
     server["pool"] = json!(cx.add("pools", &name, block.id, pool));
     for mut listener in listeners(&pairs) {
         crate::address::merge(&mut listener, server.clone());
+        if listener["port_ranges"].is_array() {
+            listener["port_ranges"] = json!(other_ports(top, block));
+        }
         cx.add("virtual_servers", &name, block.id, listener);
     }
+}
+
+/// The ports of a service for any port: those that no other service on its address has.
+fn other_ports(top: &Directive, block: &Directive) -> Vec<String> {
+    let is_udp = |it: &Directive| {
+        it.child("protocol").is_some_and(|it| it.arg(0).eq_ignore_ascii_case("udp"))
+    };
+    let neighbors = top
+        .all("virtual_server")
+        .filter(|it| it.arg(0) == block.arg(0) && is_udp(it) == is_udp(block));
+    let taken = neighbors.filter_map(|it| it.arg(1).parse::<u16>().ok().filter(|it| *it > 0));
+    let free = crate::address::free_ports(taken.map(|it| (it, it)).collect());
+    free.into_iter().map(|(first, last)| format!("{first}-{last}")).collect()
 }
 
 /// The addresses and ports; at least one.

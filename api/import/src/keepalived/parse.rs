@@ -106,6 +106,13 @@ impl Parser<'_, '_> {
                 self.definitions.insert(name.trim().to_owned(), number.to_string());
                 self.line(deeper, rest.trim());
             }
+        } else if let Some((start, (names, end))) = text
+            .split_once('{')
+            .filter(|it| it.0.starts_with("include"))
+            .and_then(|it| Some((it.0, it.1.split_once('}')?)))
+            .filter(|it| it.1.0.contains(','))
+        {
+            names.split(',').for_each(|name| self.line(deeper, &format!("{start}{name}{end}")));
         } else {
             match self.expand(text) {
                 expanded if expanded != text => {

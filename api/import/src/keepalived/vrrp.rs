@@ -136,6 +136,8 @@ fn traffic_group(
                     tracking::convert(cx, top, line, &mut spec);
                 }
                 "track_interface" => track_interfaces(cx, line, &interfaces),
+                // keepalived ignores it.
+                "nopreempt" if value(block, "state") == "MASTER" => {}
                 name if name.starts_with("notify") => hooks.push((block, line)),
                 _ => setting(cx, line, &mut spec),
             }

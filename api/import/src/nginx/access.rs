@@ -101,6 +101,14 @@ pub(super) fn asks_for_password(pass: &Pass<'_, '_>) -> bool {
     credentials(pass, "auth_basic").is_some()
 }
 
+/// The `proxy_set_header` that passes on the name that `auth_basic` has verified in this location.
+pub(super) fn user_header<'a>(pass: &Pass<'_, 'a>) -> Option<&'a Directive> {
+    let mut lines = pass.scope.list(&["proxy_set_header"]).into_iter();
+    lines
+        .find(|it| it.arg(1) == "$remote_user")
+        .filter(|_| asks_for_password(pass) && passed(pass, "auth_basic").is_none())
+}
+
 /// What an authentication method checks against.
 fn credentials<'a>(pass: &Pass<'_, 'a>, method: &str) -> Option<&'a str> {
     let line = pass.scope.peek(method).filter(|it| it.arg(0) != "off")?;
@@ -249,12 +257,20 @@ fn basic_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Co
     let realms = realm.cases(64).into_iter().flatten().map(|it| it.1);
     let realm = realms
         .rev()
-        .find(|it| it.constant().is_some_and(|it| it != "off"))
+        .find(|it| it.constant().is_some_and(|it| it != "off" && !it.is_empty()))
         .unwrap_or("Restricted".into());
     let (path, realm) = (
         path.constant().ok_or_else(|| bad_value(users.arg(0)))?,
         realm.constant().ok_or_else(|| bad_value(line.arg(0)))?,
     );
+    let is_weak = |line: &str| {
+        line.split_once(':').is_some_and(|it| {
+            !it.0.starts_with('#') && !it.1.starts_with('$') && !it.1.starts_with("{SHA}")
+        })
+    };
+    if let Some(at) = cx.files.find(path).and_then(|it| it.text.lines().position(is_weak)) {
+        cx.unconverted(users.id, note!("Line {} of the file has a password format that Ballast rejects. Set it again with `htpasswd -B` before you apply the result.", at + 1));
+    }
     let spec = json!({ "htpasswd": cx.file_reference(path) });
     let set = cx.add_described(
         "credential_sets",
@@ -264,7 +280,7 @@ fn basic_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Co
         spec,
     );
     Ok(
-        json!({ "basic_auth": { "credential_set": set, "realm": realm, "forward_credentials": true } }),
+        json!({ "basic_auth": { "credential_set": set, "realm": realm, "forward_credentials": true, "user_header": user_header(pass).map(|it| it.arg(0)) } }),
     )
 }
 
@@ -288,7 +304,6 @@ fn forward_auth(
     let is_needed = |it: &&Directive| {
         let name = it.arg(0).to_ascii_lowercase();
         !is_in(SUBREQUEST_HEADERS, &name)
-            && !it.arg(1).is_empty()
             && !it.arg(1).eq_ignore_ascii_case(&format!("$http_{}", name.replace('-', "_")))
     };
     if let Some(header) = service.scope.list(&["proxy_set_header"]).into_iter().find(is_needed) {
@@ -296,6 +311,9 @@ fn forward_auth(
             "The service would get the client's `{}` header, because forward authentication cannot set one. Put its value in the query of the filter's `path`.",
             header.arg(0)
         ));
+    }
+    if service.scope.peek("proxy_pass_request_headers").is_some_and(|it| it.arg(0) == "off") {
+        return Err(crate::note::no_equivalent("proxy_pass_request_headers off"));
     }
     let (pool, target) = content::subrequest(cx, &service)?;
     let mut filter = json!({ "pool": pool, "path": target });
@@ -305,6 +323,7 @@ fn forward_auth(
         .into_iter()
         .find(|it| it.arg(0).eq_ignore_ascii_case("host"));
     filter["host"] = json!(host.map(|it| it.arg(1)).filter(|it| !it.contains('$')));
+    let mut copies = Vec::new();
     for assignment in pass.scope.list(&["auth_request_set"]) {
         let source =
             assignment.arg(1).strip_prefix("$upstream_http_").map(|it| it.replace('_', "-"));
@@ -314,13 +333,18 @@ fn forward_auth(
             .into_iter()
             .find(|it| it.arg(1) == assignment.arg(0));
         if let (Some(source), Some(user)) = (&source, user) {
-            filter["copy_headers_as"][source] = json!(user.arg(0));
+            copies.push((user.id, source.clone(), user.arg(0)));
         }
-        let is_used = user.is_some() || source.as_deref() == Some("set-cookie");
+        let is_used = user.is_some() && source.is_some() || source.as_deref() == Some("set-cookie");
         cx.settle(
             assignment.id,
-            if is_used { Ok(()) } else { Err(crate::note::no_equivalent(assignment.arg(0))) },
+            if is_used { Ok(()) } else { Err(note!("Only a header of the service's response can be copied, and only to a request header.")) },
         );
+    }
+    // The first header that uses a value gets it.
+    copies.sort();
+    for (_, source, name) in copies.into_iter().rev() {
+        filter["copy_headers_as"][source] = json!(name);
     }
     if let Some(page) = pass.scope.list(&["error_page"]).into_iter().find(|it| it.has("401")) {
         let url = sign_in_url(cx, pass, page);
@@ -430,6 +454,16 @@ fn rate_limit(
         cx.differs(
             line.id,
             note!("Requests within the burst are forwarded at once, as with `nodelay`.").visible(),
+        );
+    }
+    let uses = pass.server.block.descendants().into_iter().filter(|it| it.name() == "limit_req");
+    if uses
+        .filter(|it| it.parameter("zone") == Some(name))
+        .any(|it| it.parameter("burst") != line.parameter("burst"))
+    {
+        cx.differs(
+            line.id,
+            note!("Limits with different bursts count separately, even in one zone.").visible(),
         );
     }
     // Requests whose key is empty are not limited.

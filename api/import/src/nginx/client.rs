@@ -60,6 +60,19 @@ pub(super) fn is_address(value: &Expr) -> bool {
     value.is(&Field::Client) || value.is(&Field::Peer)
 }
 
+/// Whether `address`, which is the client's or the connection's, is in the networks.
+pub(super) fn is_in(request: &Request, address: &Expr, networks: Networks) -> Cond {
+    match address.is(&Field::Peer) && request.variables.contains_key(ADDRESS) {
+        true => Cond::address_in(address, &networks),
+        false => test(request, &Cond::source(networks, None)),
+    }
+}
+
+/// A value as a pattern must see it, if it is the client's address.
+pub(super) fn as_tested(request: &Request, value: Expr) -> Expr {
+    request.variables.get(ADDRESS).filter(|_| value.is(&Field::Client)).cloned().unwrap_or(value)
+}
+
 /// Makes a condition on Ballast's client address test that of nginx.
 pub(super) fn test(request: &Request, cond: &Cond) -> Cond {
     let Some(address) = request.variables.get(ADDRESS) else { return cond.clone() };

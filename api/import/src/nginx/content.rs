@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::location::{Pass, Selector, selector};
 use super::upstream::{self, Target};
 use super::{access, cache, fallback, files, headers, keywords, script};
+use crate::Outcome;
 use crate::address::{merge, push};
 use crate::context::Context;
 use crate::directive::{Directive, is_in};
@@ -35,6 +36,12 @@ pub(super) fn serve(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
     if let Some(lookup) = &pass.lookup {
         return lookup.finish(cx, rules, pass);
     }
+    let has_handler = |it: &&Directive| it.child("proxy_pass").is_some();
+    if let Some(block) = pass.scope.own("limit_except").find(has_handler) {
+        let mut limited = pass.only(&access::limited_methods(block));
+        limited.scope = limited.scope.enter(cx, block);
+        serve(cx, rules, &limited);
+    }
     if !access::apply(cx, rules, pass) {
         return;
     }
@@ -53,23 +60,7 @@ pub(super) fn serve(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
         );
         script::respond(cx, rules, pass, json!({ "status": 503 }), false);
     } else if let Some(line) = handler(pass) {
-        if let Some(line) = pass.scope.own("try_files").next() {
-            cx.differs(line.id, note!("Ballast does not look for the file before it passes the request on. The member must respond with 404 itself.").affects("files"));
-            if line.arg(0) == "$uri" && handler(pass).is_some_and(|it| it.name() == "fastcgi_pass")
-            {
-                // No such file exists, but Ballast would run the script at the start of the path.
-                let mut nested =
-                    pass.only(&pass.request.path.matches(Pattern::Contains(".php/".to_owned())));
-                nested.step.name.push_str("-missing");
-                if line.words.last().is_some_and(|it| it.starts_with('='))
-                    || pass
-                        .location
-                        .is_some_and(|it| it.words.last().is_some_and(|it| it.ends_with("php$")))
-                {
-                    script::respond(cx, rules, &nested, json!({ "status": 404 }), false);
-                }
-            }
-        }
+        without_lookup(cx, rules, pass, line);
         forward(cx, rules, pass, line, &json!({}));
     } else if let Some(line) = lines.iter().find(|it| it.name().ends_with("_cache_purge")) {
         cx.unconverted(
@@ -82,6 +73,42 @@ pub(super) fn serve(cx: &mut Context<'_>, rules: &mut Rules, pass: &Pass<'_, '_>
         script::respond(cx, rules, pass, json!({ "status": 404 }), false);
     } else {
         fallback::serve(cx, rules, pass);
+    }
+}
+
+/// Handles the tests for a file that come before `handler`, which Ballast does not make.
+fn without_lookup(
+    cx: &mut Context<'_>,
+    rules: &mut Rules,
+    pass: &Pass<'_, '_>,
+    handler: &Directive,
+) {
+    let why = note!("Ballast does not look for the file before it passes the request on. The member must respond with 404 itself.").affects("files");
+    let block = pass.if_missing.filter(|block| pass.scope.own("if").any(|it| it.id == block.id));
+    let is_script_location =
+        pass.location.is_some_and(|it| it.words.last().is_some_and(|it| it.ends_with("php$")));
+    let mut needs_file = false;
+    if let Some(block) = block.filter(|it| script::forbids(it)) {
+        cx.mark_all(block, Outcome::Converted, None);
+        rules.deny(cx, &pass.step.part(block.id, "file", &Cond::TRUE), script::file_test());
+    } else if let Some(block) = block.filter(|it| it.all("return").any(|it| it.arg(0) == "404")) {
+        cx.mark_all(block, Outcome::Converted, None);
+        cx.differs(block.id, why.clone());
+        needs_file = is_script_location;
+    } else if let Some(block) = block {
+        cx.mark_all(block, Outcome::Unconverted, Some(&script::file_test().affects("files")));
+    }
+    if let Some(line) = pass.scope.own("try_files").next() {
+        cx.differs(line.id, why);
+        let has_status = line.words.last().is_some_and(|it| it.starts_with('='));
+        needs_file |= line.arg(0) == "$uri" && (has_status || is_script_location);
+    }
+    if needs_file && handler.name() == "fastcgi_pass" {
+        // No such file exists, but Ballast would run the script at the start of the path.
+        let mut nested =
+            pass.only(&pass.request.path.matches(Pattern::Contains(".php/".to_owned())));
+        nested.step.name.push_str("-missing");
+        script::respond(cx, rules, &nested, json!({ "status": 404 }), false);
     }
 }
 
@@ -372,6 +399,12 @@ fn parameters(cx: &mut Context<'_>, pass: &mut Pass<'_, '_>, module: &str) -> Va
                 if is_in(STANDARD, name)
                     && (!is_literal
                         || is_in("GATEWAY_INTERFACE REDIRECT_STATUS HTTP_PROXY", name)) =>
+            {
+                Ok(())
+            }
+            (name, _)
+                if line.arg(1).eq_ignore_ascii_case(&format!("${name}"))
+                    && name.starts_with("HTTP_") =>
             {
                 Ok(())
             }

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use serde_json::{Value, json};
 
-use super::location::Pass;
+use super::location::{Pass, REDIRECT_MAX_COUNT};
 use super::{access, content, files, headers, index, script, settings};
 use crate::context::{Context, Id};
 use crate::directive::Directive;
@@ -156,6 +156,10 @@ pub(super) fn jump(
     target: &Expr,
 ) {
     pass.body_max_bytes = Some(settings::body_limit(cx, &pass));
+    if pass.redirect_count >= REDIRECT_MAX_COUNT {
+        pass.lookup.iter().for_each(|it| drop(it.split(cx, rules, &pass)));
+        return pass.end_loop(cx, rules, id);
+    }
     if let Some(name) = target.constant().filter(|it| it.starts_with('@')) {
         let Some(mut next) = pass.redirected(cx, name) else {
             cx.unconverted(id, crate::note::undefined(name).affects("files"));

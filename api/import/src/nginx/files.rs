@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 
 use super::content;
 use super::location::{Pass, Selector, selector};
-use crate::address::push;
+use crate::address::{merge, push};
 use crate::context::Context;
-use crate::directive::Directive;
-use crate::files::{join, parent};
+use crate::directive::{Directive, is_in};
+use crate::files::{file_name, join, parent};
 use crate::note::Converted;
 use crate::policy::{Expr, Field, Part};
 
@@ -21,7 +21,7 @@ pub(super) fn locate(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Option<(Strin
     if line.name() == "alias" {
         if let Some(own) = alias_prefix(pass) {
             let prefix = own.trim_end_matches('/');
-            path = if own == prefix {
+            path = if own == prefix && !line.arg(0).ends_with('/') {
                 path.after(prefix)
             } else {
                 Expr::concat(["/".into(), path.after(own)])
@@ -54,9 +54,19 @@ pub(super) fn alias_prefix<'a>(pass: &Pass<'_, 'a>) -> Option<&'a str> {
     let line = pass.scope.list(&["root", "alias"]).pop().filter(|it| it.name() == "alias")?;
     let mut outer = pass.chain.iter().rev();
     match selector(outer.find(|it| it.child("alias").is_some_and(|it| it.id == line.id))?) {
-        Selector::Prefix { path, .. } => Some(path),
+        Selector::Prefix { path, .. } if !is_one_file(path, line.arg(0)) => Some(path),
         _ => None,
     }
+}
+
+/// Whether a prefix location and its `alias` name a file, as for `/robots.txt`.
+fn is_one_file(prefix: &str, alias: &str) -> bool {
+    let extension = |it: &'_ str| {
+        file_name(it).rsplit_once('.').filter(|it| !it.0.is_empty()).map(|it| it.1.to_owned())
+    };
+    extension(prefix)
+        .is_some_and(|it| it.starts_with(char::is_alphabetic) && Some(it) == extension(alias))
+        || prefix.ends_with("/apple-app-site-association")
 }
 
 /// The paths that `try_files` tries.
@@ -113,13 +123,8 @@ pub(super) fn settings(cx: &mut Context<'_>, pass: &Pass<'_, '_>, root: &str) ->
 /// The directories of `internal` locations, from which members can have files sent with X-Accel-Redirect.
 pub(super) fn internal_locations(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
     let mut list = Value::Null;
-    for location in pass
-        .server
-        .block
-        .all("location")
-        .filter(|it| it.child("internal").is_some() && it.args().len() == 1)
-    {
-        let prefix = location.arg(0);
+    for location in pass.server.block.all("location").filter(|it| it.child("internal").is_some()) {
+        let Selector::Prefix { path: prefix, .. } = selector(location) else { continue };
         let directory = location.child("alias").map(|it| (it, it.arg(0).to_owned()));
         let directory = directory.or(location
             .child("root")
@@ -127,6 +132,18 @@ pub(super) fn internal_locations(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> V
         if let Some((line, root)) = directory
             .filter(|it| prefix.starts_with('/') && it.1.starts_with('/') && !it.1.contains('$'))
         {
+            let why = note!(
+                "X-Accel-Redirect sends a file without the access rules and headers of its location."
+            );
+            if let Some(guard) = location
+                .children()
+                .iter()
+                .find(|it| is_in("deny auth_basic auth_request", it.name()) && it.arg(0) != "off")
+            {
+                cx.denied(guard.id, why);
+                continue;
+            }
+            location.all("add_header").for_each(|it| cx.unconverted(it.id, why.clone().visible()));
             cx.converted(line.id);
             allow_directory(cx, root.trim_end_matches('/'));
             push(&mut list, json!({ "prefix": prefix, "root": root.trim_end_matches('/') }));
@@ -154,32 +171,51 @@ pub(super) fn error_pages(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Value {
         let effects = |why: crate::note::Note| {
             statuses.iter().fold(why, |why, it| why.affects(format!("status:{it}")))
         };
-        let file = if changes_status {
-            None
-        } else {
-            page_file(cx, pass, line.words.last().map_or("", String::as_str))
-        };
-        let file = file.ok_or_else(|| effects(note!("An error page must be a file, and cannot change the status (docs/http.md#error-pages).")));
-        let Some(file) = cx.settle(line.id, file) else { continue };
+        let page = page(cx, pass, line, &statuses);
+        let page = page.ok_or_else(|| effects(note!("An error page must be a file or a fixed text, and cannot change the status (docs/http.md#error-pages).")));
+        let Some(mut page) = cx.settle(line.id, page) else { continue };
         statuses.retain(|it| (400..600).contains(it) && !seen.contains(it));
         seen.extend(statuses.iter().copied());
         if !statuses.is_empty() {
-            allow_directory(cx, parent(&file));
-            push(
-                &mut pages,
-                json!({ "statuses": statuses, "file": file, "intercept": intercepts.then_some(true) }),
+            page["file"].as_str().inspect(|it| allow_directory(cx, parent(it)));
+            merge(
+                &mut page,
+                json!({ "statuses": statuses, "intercept": intercepts.then_some(true) }),
             );
+            push(&mut pages, page);
         }
     }
     if pages.is_null() { pages } else { json!({ "pages": pages }) }
 }
 
-fn page_file(cx: &mut Context<'_>, pass: &Pass<'_, '_>, target: &str) -> Option<String> {
+/// The file or the body of an `error_page` for these statuses.
+fn page(
+    cx: &mut Context<'_>,
+    pass: &Pass<'_, '_>,
+    line: &Directive,
+    statuses: &[u16],
+) -> Option<Value> {
+    let target = line.words.last()?.as_str();
+    let new_status = line.args().iter().find_map(|it| it.strip_prefix('='));
     let start = Pass { redirect_count: 0, ..pass.clone() };
     let mut next = start
         .redirected(cx, Some(target).filter(|it| it.starts_with(['/', '@']))?)
         .filter(|it| content::handler(it).is_none())?;
     next.scope.take(cx, "internal");
+    let keeps_status = |text: &str| statuses.iter().all(|it| it.to_string() == text);
+    if let Some(response) = next.scope.own("return").next() {
+        let body = next.expand(cx, response.arg(1));
+        let body =
+            body.constant().filter(|it| !it.is_empty() && !response.arg(0).starts_with('3'))?;
+        let status = new_status.map(|it| if it.is_empty() { response.arg(0) } else { it });
+        status.is_none_or(keeps_status).then(|| cx.converted(response.id))?;
+        let header =
+            next.scope.own("add_header").find(|it| it.arg(0).eq_ignore_ascii_case("content-type"));
+        let content_type = header.inspect(|it| cx.converted(it.id)).map(|it| it.arg(1));
+        let content_type = content_type.or(next.scope.take(cx, "default_type").map(|it| it.arg(0)));
+        return Some(json!({ "body": body, "content_type": content_type.unwrap_or("text/plain") }));
+    }
+    new_status.is_none_or(keeps_status).then_some(())?;
     if target.starts_with('@') {
         let line = next.scope.own("try_files").next().or(next.scope.own("rewrite").next())?;
         next.request.path = line.arg(usize::from(line.name() == "rewrite")).into();
@@ -187,5 +223,5 @@ fn page_file(cx: &mut Context<'_>, pass: &Pass<'_, '_>, target: &str) -> Option<
     }
     let (root, path) =
         locate(cx, &next).unwrap_or((join(PREFIX, "html"), next.request.path.clone()));
-    Some(format!("{root}{}", path.constant().filter(|it| !it.contains('$'))?))
+    Some(json!({ "file": format!("{root}{}", path.constant().filter(|it| !it.contains('$'))?) }))
 }

@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
+use super::expires;
 use super::fallback::file_requests;
 use super::location::Pass;
 use crate::context::Context;
 use crate::directive::{Directive, after, is_in};
-use crate::note::{Converted, bad_value};
+use crate::note::Converted;
 use crate::policy::{Cond, Edit, Expr, Field, Rules, Side, Step, edit_header};
-use crate::units::duration_ms;
 
 /// The statuses that `add_header` applies to without `always`.
 const USUAL_STATUSES: [u16; 10] = [200, 201, 204, 206, 301, 302, 303, 304, 307, 308];
@@ -101,26 +101,6 @@ fn add(
     );
 }
 
-/// The `expires_s` that applies.
-fn expires(cx: &mut Context<'_>, pass: &Pass<'_, '_>) -> Option<u64> {
-    let line = pass.scope.enabled(cx, "expires")?;
-    let seconds = match line.arg(0) {
-        "max" => Ok(315_360_000),
-        text if text == "epoch" || text.starts_with('-') => Ok(0),
-        text if text.contains('$') || text.starts_with('@') || text == "modified" => Err(note!(
-            "Only a fixed time is converted. Write a rule with `expires_s` and `content_types` for each case (docs/rewriting.md)."
-        )),
-        text if line.args().len() == 1 => {
-            duration_ms(text.trim_start_matches('+'), 1_000).map(|ms| (ms / 1_000).min(315_360_000))
-        }
-        text => Err(bad_value(text)),
-    };
-    let effects = |why: crate::note::Note| {
-        why.affects("response-header:expires").affects("response-header:cache-control")
-    };
-    cx.settle(line.id, seconds.map_err(effects))
-}
-
 /// The fields of a rule that responds with this status itself.
 pub(super) fn for_status(
     cx: &mut Context<'_>,
@@ -142,7 +122,7 @@ pub(super) fn for_status(
         }
         add(cx, rules, pass, change, &mut body);
     }
-    if let Some(seconds) = expires(cx, pass).filter(|_| USUAL_STATUSES.contains(&status)) {
+    if let Some(seconds) = expires::fixed(cx, pass).filter(|_| USUAL_STATUSES.contains(&status)) {
         body["response_headers"]["expires_s"] = json!(seconds);
     }
     body
@@ -172,13 +152,15 @@ pub(super) fn response<'a>(
             .chain(more)
             .collect::<Vec<_>>()
     };
+
     let (theirs, own) = (changes(cx, pass), lines(pass));
     let is_other = |it: &&Pass<'_, 'a>| {
         !lines(it).iter().map(|it| &it.words).eq(own.iter().map(|it| &it.words))
     };
     let Some(origin) = origin.filter(is_other) else {
         origin.iter().flat_map(|it| lines(it)).for_each(|it| cx.converted(it.id));
-        let expires_s = expires(cx, pass);
+        expires::by_content_type(cx, rules, pass);
+        let expires_s = expires::fixed(cx, pass);
         return edit(cx, rules, pass, module, theirs, expires_s);
     };
     let (for_files, (is_asset, has_extension)) = (lines(origin), file_requests(origin));
@@ -205,9 +187,11 @@ pub(super) fn response<'a>(
             && theirs.iter().all(|other| !other.name.eq_ignore_ascii_case(it.name))
     });
     let (assets, rest) = (pass.only(&is_asset), pass.only(&is_asset.not()));
-    let (list, expires_s) = (changes(cx, origin), expires(cx, origin));
+    expires::by_content_type(cx, rules, &Pass { scope: origin.scope.clone(), ..assets.clone() });
+    expires::by_content_type(cx, rules, &rest);
+    let (list, expires_s) = (changes(cx, origin), expires::fixed(cx, origin));
     edit(cx, rules, &assets, module, list, expires_s);
-    let expires_s = expires(cx, pass);
+    let expires_s = expires::fixed(cx, pass);
     edit(cx, rules, &rest, module, theirs, expires_s);
     edit(cx, rules, &rest.only(&has_extension), "static", protective, None);
 }
@@ -271,11 +255,22 @@ pub(super) fn request(
             more_headers(cx, pass, line).into_iter().map(|(name, edit)| (line, name, edit)),
         );
     }
-    let from_service = pass.scope.list(&["auth_request_set"]);
+    let mut from_service = pass.scope.list(&["auth_request_set"]);
+    if pass.scope.peek("auth_request").is_none_or(|it| it.arg(0) == "off") {
+        for line in from_service.drain(..) {
+            let name = line.arg(0).trim_start_matches('$').to_ascii_lowercase();
+            pass.request.variables.entry(name).or_default();
+        }
+    }
+    // The filter copies each header of the service to one request header.
+    from_service.retain(|it| it.arg(1).starts_with("$upstream_http_"));
     for line in pass.scope.list(&[&format!("{module}_set_header")]) {
         cx.converted(line.id);
         let is_automatic = is_in("connection upgrade", &line.arg(0).to_ascii_lowercase());
-        if !is_automatic && from_service.iter().all(|it| it.arg(0) != line.arg(1)) {
+        let copied = from_service.iter().find(|it| it.arg(0) == line.arg(1)).map(|it| it.arg(1));
+        from_service.retain(|it| Some(it.arg(1)) != copied);
+        let is_user = super::access::user_header(pass).is_some_and(|it| it.id == line.id);
+        if !is_automatic && !is_user && copied.is_none() {
             // nginx builds the request before it has chosen a server.
             let is_unset = is_in("$upstream_addr $upstream_*_time $upstream_status", line.arg(1));
             let value = if is_unset { Expr::default() } else { pass.expand(cx, line.arg(1)) };

@@ -194,6 +194,11 @@ fn outcomes<'p, 'a>(
             Some(_) => name.ends_with(".php") && alias(&other) == alias(pass),
             None => !name.ends_with(".php"),
         };
+        if !is_served && !is_own && cond == Cond::TRUE && !name.ends_with(".php") {
+            let why =
+                note!("Requests for a directory are not passed to the upstream of `{}`.", name);
+            cx.differs(pass.step.id, why.visible().affects("files"));
+        }
         let is_refused = other.scope.own("return").next().is_some()
             || other
                 .scope

@@ -47,6 +47,11 @@ pub(super) fn address(text: &str) -> Converted<(String, Value)> {
     Ok((listen_address(host)?, number))
 }
 
+/// nginx ignores case if the pattern of a server name has a capital letter.
+fn name_regex(pcre: &str) -> Converted<Regex> {
+    Regex::from_pcre(pcre, pcre.contains(|c: char| c.is_ascii_uppercase()))
+}
+
 pub(super) fn convert(cx: &mut Context<'_>, config: &Config<'_>) {
     let servers: Vec<_> =
         config.top.own("server").map(|block| Server::new(cx, config, block)).collect();
@@ -110,11 +115,10 @@ impl<'a> Server<'a> {
         let (scope, mut names) = (config.top.enter(cx, block), Vec::new());
         for line in scope.own("server_name") {
             cx.converted(line.id);
-            for name in line.args().iter().filter(|it| !it.is_empty() && *it != "_") {
+            for name in line.args().iter().filter(|it| *it != "_") {
                 match name.strip_prefix('~') {
                     Some(pcre) => names.extend(
-                        cx.settle(line.id, Regex::from_pcre(pcre, false))
-                            .map(|it| Pattern::Regex(it.pattern)),
+                        cx.settle(line.id, name_regex(pcre)).map(|it| Pattern::Regex(it.pattern)),
                     ),
                     None => names.extend(host_patterns(name)),
                 }
@@ -175,7 +179,7 @@ fn virtual_server<'a>(
         request.set_variable(&Cond::TRUE, "server_name", server.first_name.into());
         for name in server.scope.own("server_name").flat_map(Directive::args) {
             if let Some(pcre) = name.strip_prefix('~')
-                && let Ok(regex) = Regex::from_pcre(pcre, false)
+                && let Ok(regex) = name_regex(pcre)
             {
                 set_captures(&mut request, &Cond::TRUE, &Field::Host.into(), &regex);
             }

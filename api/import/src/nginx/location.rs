@@ -13,14 +13,14 @@ use super::listen::Server;
 use super::pcre::Pcre;
 use super::variables::set_captures;
 use super::{Config, Scope, access, client, script, settings};
-use crate::context::Context;
+use crate::context::{Context, Id};
 use crate::directive::Directive;
 use crate::note::Converted;
 
-use crate::policy::{Cond, Expr, Pattern, Request, Rules, Step};
+use crate::policy::{Cond, Expr, Pattern, Request, Rules, Step, has_parameters, on_sent_path};
 
 /// Internal redirects that are followed. Each multiplies the rules.
-const REDIRECT_MAX_COUNT: usize = 3;
+pub(super) const REDIRECT_MAX_COUNT: usize = 3;
 
 /// The requests that are in one block.
 #[derive(Clone)]
@@ -36,6 +36,8 @@ pub(super) struct Pass<'p, 'a> {
     /// The block of `if (!-e $request_filename)`, which works like the last argument of `try_files`.
     pub(super) if_missing: Option<&'a Directive>,
     pub(super) redirect_count: usize,
+    /// The requests that the server's own directives have rewritten, so that they can enter `internal` locations.
+    pub(super) rewritten: Cond,
     /// The location with those around it, outermost first.
     pub(super) chain: Vec<&'a Directive>,
     /// The search for a file, if these requests are on the way to its fallback.
@@ -106,6 +108,7 @@ impl<'p, 'a> Pass<'p, 'a> {
             settings: json!({}),
             if_missing: None,
             redirect_count: 0,
+            rewritten: Cond::FALSE,
             chain: Vec::new(),
             lookup: None,
             body_max_bytes: None,
@@ -192,6 +195,54 @@ impl<'p, 'a> Pass<'p, 'a> {
         list
     }
 
+    /// Ends the requests that are redirected internally once too often.
+    pub(super) fn end_loop(&self, cx: &mut Context<'_>, rules: &mut Rules, id: Id) {
+        let why = note!(
+            "A request that is rewritten more than three times in a row gets 500. nginx allows ten."
+        );
+        cx.differs(id, why.visible());
+        rules.push(cx, &self.step, json!({ "action": { "respond": { "status": 500 } } }));
+    }
+
+    fn run_location(mut self, cx: &mut Context<'_>, rules: &mut Rules) {
+        if self.redirect_count == 0 && self.scope.take(cx, "internal").is_some() {
+            let direct = self.only(&self.rewritten.not());
+            script::respond(cx, rules, &direct, json!({ "status": 404 }), true);
+            if self.step.and(&self.rewritten).when == Cond::FALSE {
+                return;
+            }
+        }
+        settings::apply(cx, rules, &mut self);
+        script::run(cx, rules, self);
+    }
+
+    /// Rejects the paths that are in an exception from a restriction only without their `;` parameters.
+    fn reject_parameters(&self, cx: &mut Context<'_>, rules: &mut Rules, list: &[Candidate<'a>]) {
+        let is_guarded = |it: &Candidate<'a>| match it.chain.last() {
+            Some(location) => access::restricts(location),
+            None => !self.scope.list(&["deny"]).is_empty(),
+        };
+        let is_prefix = |it: &Candidate<'a>| {
+            it.chain.last().is_none_or(|it| matches!(selector(it), Selector::Prefix { .. }))
+        };
+        let (mut open, mut exceptions, mut area) = (Vec::new(), Vec::new(), Vec::new());
+        for it in list.iter().filter(|it| !it.adds_slash && it.cond.unknown().is_none()) {
+            if !is_guarded(it) {
+                open.push(it.cond.clone());
+            } else if is_prefix(it) && cx.spend(20 * open.len()) {
+                let count = exceptions.len();
+                exceptions
+                    .extend(open.iter().filter(|own| own.and(&it.cond) != Cond::FALSE).cloned());
+                area.extend((exceptions.len() > count).then(|| it.cond.clone()));
+            }
+        }
+        let exception = Cond::any(exceptions);
+        let is_other = on_sent_path(&exception, true).not();
+        let cond = Cond::all([has_parameters(), Cond::any(area), exception, is_other]);
+        let step = self.step.part(self.step.id, "ambiguous-path", &cond.assuming(false));
+        rules.push(cx, &step, json!({ "action": { "respond": { "status": 400 } } }));
+    }
+
     /// Adds the rules of all locations that these requests can end up in.
     pub(super) fn dispatch(&self, cx: &mut Context<'_>, rules: &mut Rules) {
         if let Some(path) = self.lookup.as_ref().map(|it| it.script_path(cx, &self.request.path))
@@ -202,20 +253,14 @@ impl<'p, 'a> Pass<'p, 'a> {
             return pass.dispatch(cx, rules);
         }
         if self.redirect_count > REDIRECT_MAX_COUNT {
-            cx.unconverted(
-                self.step.id,
-                note!("The request is rewritten too many times in a row. It gets 500."),
-            );
-            return rules.push(
-                cx,
-                &self.step,
-                json!({ "action": { "respond": { "status": 500 } } }),
-            );
+            return self.end_loop(cx, rules, self.step.id);
         }
-        let rest = Candidate::top();
-        for Candidate { chain, cond, adds_slash, .. } in
-            candidates(cx, self.server.block, &self.request.path).into_iter().chain([rest])
-        {
+        let mut list = candidates(cx, self.server.block, &self.request.path);
+        list.push(Candidate::top());
+        if self.redirect_count == 0 {
+            self.reject_parameters(cx, rules, &list);
+        }
+        for Candidate { chain, cond, adds_slash, .. } in list {
             if self.step.and(&cond).when == Cond::FALSE || !cx.spend(100) {
                 continue;
             }
@@ -237,11 +282,8 @@ impl<'p, 'a> Pass<'p, 'a> {
                 script::redirect(cx, rules, &pass, 301, &target);
             } else if chain.is_empty() || pass.is_at_origin() {
                 super::content::serve(cx, rules, &pass);
-            } else if pass.redirect_count == 0 && pass.scope.take(cx, "internal").is_some() {
-                script::respond(cx, rules, &pass, json!({ "status": 404 }), true);
             } else {
-                settings::apply(cx, rules, &mut pass);
-                script::run(cx, rules, pass);
+                pass.run_location(cx, rules);
             }
             if self.step.and(&cond.not()).when == Cond::FALSE {
                 break;

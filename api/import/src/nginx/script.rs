@@ -10,13 +10,25 @@ use crate::Outcome;
 use crate::context::Context;
 use crate::directive::{Directive, is_in, word};
 use crate::networks::Networks;
-use crate::note::{Converted, bad_value};
+use crate::note::{Converted, Note, bad_value};
 
 use crate::policy::{Cond, Expr, Part, Rules, Step, Url};
 
 const SCRIPT: &str = "set if rewrite return break";
 /// The statuses with which `return` refuses a request.
 const REFUSALS: [u16; 6] = [401, 403, 404, 405, 444, 451];
+
+/// The spellings of the file that a request names.
+const OWN_FILE: &str = "$request_filename $document_root$uri $document_root$fastcgi_script_name $realpath_root$fastcgi_script_name";
+
+/// Whether an `if` block refuses requests, rather than reporting a missing file.
+pub(super) fn forbids(block: &Directive) -> bool {
+    block.all("return").any(|it| is_in("401 403 444", it.arg(0)))
+}
+
+pub(super) fn file_test() -> Note {
+    note!("Rules cannot test for files. Use a Lua script (docs/scripts.md).")
+}
 
 struct Script<'r, 'p, 'a> {
     rules: &'r mut Rules,
@@ -61,7 +73,9 @@ pub(super) fn run(cx: &mut Context<'_>, rules: &mut Rules, mut pass: Pass<'_, '_
         }
         search_again(cx, script.rules, moved);
     }
-    pass.redirect_count += usize::from(script.rewritten != Cond::FALSE && pass.location.is_none());
+    if pass.location.is_none() {
+        pass.rewritten = script.rewritten.clone();
+    }
     if !script.covers(&script.rewritten) || pass.location.is_none() {
         script.go_on(cx, &pass);
     }
@@ -139,15 +153,18 @@ impl<'p, 'a> Script<'_, 'p, 'a> {
         let is_refusal =
             line.all("return").any(|it| it.arg(0).parse().is_ok_and(|it| REFUSALS.contains(&it)));
         let cond = if is_in("-f -d -e -x !-f !-d !-e !-x", word(words, 0)) {
-            if is_in("!-f !-e", word(words, 0)) && word(words, 1) == "$request_filename" {
+            if is_in("!-f !-e", word(words, 0)) && is_in(OWN_FILE, word(words, 1)) {
                 self.pass.if_missing = Some(line);
                 return Ok(());
             }
             let why = note!(
                 "Rules cannot test for files, so this condition never holds. Use `try_paths` or an error page (docs/static-files.md)."
             );
-            cx.mark_all(line, Outcome::Unconverted, Some(&why.affects("files")));
-            return Ok(());
+            if !forbids(line) {
+                cx.mark_all(line, Outcome::Unconverted, Some(&why.affects("files")));
+                return Ok(());
+            }
+            file_test().into()
         } else {
             condition(cx, &mut self.pass, words)
         };
@@ -274,7 +291,7 @@ fn give(
     let is_jump =
         |it: &&Directive| it.has(line.arg(0)) && it.has("=") && it.arg(2).starts_with('@');
     let page = pass.scope.list(&["error_page"]).into_iter().find(is_jump);
-    if let Some(page) = page.filter(|_| status == 418 && text.is_empty()) {
+    if let Some(page) = page.filter(|_| text.is_empty() && pass.step.when.unknown().is_none()) {
         cx.converted(page.id);
         fallback::jump(cx, rules, pass.clone(), page.id, &page.arg(2).into());
     } else if [301, 302, 303, 307, 308].contains(&status) {
@@ -362,12 +379,12 @@ pub(super) fn assign(
 
 fn condition(cx: &mut Context<'_>, pass: &mut Pass<'_, '_>, words: &[String]) -> Cond {
     let (subject, operator) = (pass.expand(cx, word(words, 0)), word(words, 1));
-    let compared = as_compared(subject.clone());
+    let compared = as_compared(client::as_tested(&pass.request, subject.clone()));
     let cond = match operator.trim_start_matches('!') {
         "" => is_true(&compared),
         "=" => match pass.expand(cx, word(words, 2)).constant() {
             Some(text) if client::is_address(&subject) => Networks::parse([text])
-                .map_or_else(Cond::from, |it| client::test(&pass.request, &Cond::source(it, None))),
+                .map_or_else(Cond::from, |it| client::is_in(&pass.request, &subject, it)),
             Some(text) => compared.equals(text),
             None => {
                 note!("Rules cannot compare two variables. Use a Lua script (docs/scripts.md).")

@@ -20,12 +20,15 @@ pub(super) fn describe_defaults(cx: &mut Context<'_>) {
         note!("Ballast passes the member's Server and Date headers on, and adds no Server header of its own.").visible().affects("response-header:server"),
         note!("Request headers with underscores in their names reach the members, unless they could be mistaken for one that a rule sets.").affects("request-header:*_*"),
         note!("Members are reached with HTTP/1.1 and keep-alive. Bodies are streamed, unless you set `http.buffering`."),
-        note!("WebSockets work in every location. Other upgrades must be listed in `http.upgrades`.").visible().affects("upgrade"),
+        note!("WebSockets work in every location.").visible().affects("upgrade"),
         note!("Redirects to a path have a relative Location header.").visible(),
 note!("In a regular expression, `$` does not match before a line feed (`%0A`) at the end of a path.").visible(),
+note!("Request headers can be longer than nginx's 8 KiB. To limit them, set `http.header_max_bytes`."),
+note!("`proxy_redirect` becomes `url_mapping`, which also maps Content-Location and WebDAV's Destination. Remove it for a WebDAV server that checks the host.").visible(),
+note!("An `if` that only sets variables does not turn off `try_files` or the settings of an earlier `if`, as it does in nginx.").visible(),
 note!("An error page gets the response headers of the request's location, and not those of its own.").visible(),
 note!("TRACE requests reach the members, a path with a backslash gets 400, and chunked request bodies stay chunked.").visible(),
-note!("X-Accel-Redirect works only for `internal` locations that serve files. Other X-Accel-* headers have no effect, and reach the client.").visible(),
+note!("X-Accel-Redirect works only for `internal` prefix locations that serve files. Other X-Accel-* headers have no effect, and reach the client.").visible(),
 note!("Members get the path as the client encoded it, even if `proxy_pass` has a path.").visible(),
     ]);
     if !cx.node.directories.is_empty() {
@@ -229,8 +232,11 @@ fn compression(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
     crate::defaults::describe_compression(cx);
     scope.take(cx, "gzip_vary");
     let lines = [scope.list(&["gzip_types"]), scope.list(&["brotli_types"])].concat();
-    let types =
-        lines.iter().inspect(|it| cx.converted(it.id)).flat_map(|it| it.args()).map(String::as_str);
+    // nginx accepts entries that no response can have.
+    let types = lines.iter().inspect(|it| cx.converted(it.id)).flat_map(|it| it.args());
+    let types = types
+        .map(String::as_str)
+        .filter(|it| *it == "*" || it.contains('/') && !it.contains([',', ';']));
     let types: std::collections::BTreeSet<_> =
         types.chain(["text/html"]).map(|it| if it == "*" { "*/*" } else { it }).collect();
     let proxied = scope

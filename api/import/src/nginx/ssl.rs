@@ -6,7 +6,7 @@ use super::Scope;
 use super::listen::Server;
 use crate::address::push;
 use crate::context::{Context, Id};
-use crate::policy::server_name;
+use crate::policy::{Pattern, server_name};
 use crate::tls;
 
 /// Sets the certificates and TLS settings of a virtual server.
@@ -32,7 +32,8 @@ pub(super) fn listener(
         if own["client_auth"] == settings["client_auth"] {
             continue;
         }
-        if names.len() < server.names.len() && !own["client_auth"].is_null() {
+        let named = server.names.iter().filter(|it| **it != Pattern::Exact(String::new()));
+        if names.len() < named.count() && !own["client_auth"].is_null() {
             spec["enabled"] = json!(false);
             cx.denied(server.block.id, note!("Client certificates cannot be required for these server names, so the virtual server is disabled."));
         } else if !names.is_empty() {
@@ -87,10 +88,12 @@ pub(super) fn certificates(cx: &mut Context<'_>, scope: &Scope<'_>) -> Vec<Strin
         }
         let key = keys.get(i).inspect(|it| cx.converted(it.id)).map(|it| it.arg(0));
         let name = tls::certificate(cx, line.id, line.arg(0), key);
-        if scope.enabled(cx, "ssl_stapling").is_some()
-            && let Some(spec) = cx.resources.spec("certificates", &name)
-        {
-            spec["ocsp_fetch"] = json!(true);
+        if let Some(stapling) = scope.enabled(cx, "ssl_stapling") {
+            if !crate::x509::has_ocsp_responder(cx, line.arg(0)) {
+                cx.differs(stapling.id, note!("The certificate is missing or names no OCSP responder, so `ocsp_fetch` stays off."));
+            } else if let Some(spec) = cx.resources.spec("certificates", &name) {
+                spec["ocsp_fetch"] = json!(true);
+            }
         }
         cx.converted(line.id);
         names.push(name);
@@ -128,6 +131,9 @@ pub(super) fn of_server(cx: &mut Context<'_>, scope: &Scope<'_>) -> Value {
         let mut file = |name| scope.take(cx, name).map(|it| cx.file_reference(it.arg(0)));
         let ca = file("ssl_client_certificate").or_else(|| file("ssl_trusted_certificate"));
         settings["client_auth"] = json!({ "mode": mode, "ca_pem": ca, "crl_pem": file("ssl_crl"), "identity_headers": false });
+        let why =
+            note!("Every CA in the file is trusted, with any number of intermediate CAs below it.");
+        cx.differs(scope.peek("ssl_verify_depth").unwrap_or(line).id, why.visible());
         if mode == "required" {
             cx.differs(
                 line.id,
@@ -147,7 +153,10 @@ pub(super) fn of_pool(cx: &mut Context<'_>, scope: &Scope<'_>, host: &str) -> Va
     let verifies = scope.enabled(cx, "proxy_ssl_verify").is_some();
     if verifies {
         settings["ca_pem"] = json!(
-            scope.take(cx, "proxy_ssl_trusted_certificate").map(|it| cx.file_reference(it.arg(0)))
+            scope
+                .take(cx, "proxy_ssl_trusted_certificate")
+                .filter(|it| !tls::is_system_bundle(it.arg(0)))
+                .map(|it| cx.file_reference(it.arg(0)))
         );
     } else {
         settings["verify"] = json!(false);

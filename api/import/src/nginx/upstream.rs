@@ -146,6 +146,7 @@ pub(super) fn pool(
 }
 
 fn member(cx: &mut Context<'_>, scope: &Scope<'_>, host: &str, number: &str) -> Converted<Member> {
+    let host = if host == "0.0.0.0" { "127.0.0.1" } else { host };
     let mut member = Member::new(cx, host, port(number)?)?;
     if let Some(line) =
         scope.take(cx, "resolver").filter(|_| member.is_dns() && !host.contains('.'))

@@ -7,7 +7,7 @@ use crate::directive::{Directive, is_in};
 use crate::networks::{Networks, network};
 use crate::note::{Converted, Note};
 use crate::policy::regex::{Regex, escape};
-use crate::policy::{Cond, Expr, Field, Pattern, Request, without_query};
+use crate::policy::{Cond, Expr, Field, Part, Pattern, Request, without_query};
 
 /// Maps can refer to each other.
 const MAP_MAX_DEPTH: usize = 8;
@@ -54,8 +54,18 @@ pub(super) fn set_captures(request: &mut Request, cond: &Cond, subject: &Expr, r
         } else {
             (subject.clone(), Expr::default())
         };
-        let value = name
+        let mut value = name
             .map_or(Expr::default(), |_| Expr::concat([of.capture(&regex.pattern, number), query]));
+        let (path, _) = without_query(subject, "");
+        let takes_query = number == regex.groups.len()
+            && [".*)", ".+)", "*)?"]
+                .iter()
+                .any(|it| regex.pattern.trim_end_matches('$').ends_with(it));
+        if name.is_some() && path != of && !takes_query {
+            // If the pattern matches without the query, this group is a part of the path.
+            let is_in_path = path.matches_regex(&regex.pattern);
+            value = Expr::when("part", &is_in_path, path.capture(&regex.pattern, number), value);
+        }
         if let Some(name) = name.filter(|it| !it.is_empty()) {
             request.set_variable(cond, &name.to_ascii_lowercase(), value.clone());
         }
@@ -83,6 +93,12 @@ pub(super) fn as_compared(value: Expr) -> Expr {
         Some(Field::Cookie(name)) => Expr::from(Field::Header("cookie".to_owned()))
             .capture(&format!("(?i)(?:^|[;,]) *{} *= *([^;]*)", escape(name)), 1),
         Some(Field::Header(name)) if !is_in("accept* upgrade", name) => value.capture("^(.*)$", 1),
+        None if value.parts().len() > 1 => {
+            Expr::concat(value.parts().iter().map(|part| match part {
+                Part::Field(Field::Parameter(_)) => as_compared(Expr::new([part.clone()])),
+                _ => Expr::new([part.clone()]),
+            }))
+        }
         _ => value,
     }
 }
@@ -166,6 +182,8 @@ impl Variables<'_, '_> {
             "request_method" => Field::Method.into(),
             "remote_addr" | "binary_remote_addr" | "proxy_protocol_addr" => Field::Client.into(),
             "realip_remote_addr" => Field::Peer.into(),
+            // Ballast accepts no early data.
+            "ssl_early_data" => Expr::default(),
             "request_id" => Field::RequestId.into(),
             "date_gmt" => Field::Date.into(),
             "content_type" | "content_length" => header(name),
@@ -210,7 +228,7 @@ impl Variables<'_, '_> {
             _ => match name.split_once('_') {
                 Some(("http", rest)) => header(rest),
                 Some(("cookie", _)) => Field::Cookie(written["cookie_".len()..].to_owned()).into(),
-                Some(("arg", _)) => Field::Parameter(written["arg_".len()..].to_owned()).into(),
+                Some(("arg", _)) => request.parameter(&written["arg_".len()..]),
                 _ => unsupported(name).into(),
             },
         }
@@ -227,10 +245,13 @@ impl Variables<'_, '_> {
             .children()
             .iter()
             .filter(|it| !is_in("default hostnames volatile ranges", it.name()));
-        if block.name() == "geo"
-            && (block.args().len() == 1 || client::is_address(&self.expand(cx, block.arg(0))))
-        {
-            let arms = self.geo(block, entries)?;
+        if block.name() == "geo" {
+            let address = if block.args().len() == 1 {
+                Field::Client.into()
+            } else {
+                self.expand(cx, block.arg(0))
+            };
+            let arms = self.geo(block, &address, entries)?;
             return Ok(Expr::choice(name, arms, default));
         }
         if block.name() != "map" {
@@ -267,13 +288,14 @@ impl Variables<'_, '_> {
                 note!("Paths are compared by case. nginx ignores it here.").visible(),
             );
         }
-        let compared = as_compared(subject.clone());
+        let compared = as_compared(client::as_tested(self.request, subject.clone()));
         let arm = |(pattern, value): (Pattern, Expr)| match (&pattern, client::is_address(&subject))
         {
             (Pattern::Exact(address), true) => (
-                client::test(
+                client::is_in(
                     self.request,
-                    &Cond::source(Networks::parse([address]).unwrap_or_default(), None),
+                    &subject,
+                    Networks::parse([address]).unwrap_or_default(),
                 ),
                 value,
             ),
@@ -290,28 +312,27 @@ impl Variables<'_, '_> {
     fn geo<'d>(
         self,
         block: &Directive,
+        address: &Expr,
         entries: impl Iterator<Item = &'d Directive>,
     ) -> Converted<Vec<(Cond, Expr)>> {
         let mut arms = Vec::new();
-        if let Some(line) = block
-            .children()
-            .iter()
-            .find(|it| is_in("ranges proxy proxy_recursive delete", it.name()))
+        if let Some(line) =
+            block.children().iter().find(|it| is_in("proxy proxy_recursive delete", it.name()))
         {
             return Err(crate::note::no_equivalent(line.name()));
         }
-        let mut entries: Vec<_> = entries
-            .map(|it| Ok((network(it.name())?.prefix_length(), it)))
-            .collect::<Converted<_>>()?;
+        let mut entries: Vec<_> =
+            entries.map(|it| (network(it.name()).map_or(0, |it| it.prefix_length()), it)).collect();
+        // Of two ranges, the later one applies.
+        entries.reverse();
         entries.sort_by_key(|it| std::cmp::Reverse(it.0));
         for run in entries.chunk_by(|a, b| a.1.arg(0) == b.1.arg(0)) {
-            arms.push((
-                client::test(
-                    self.request,
-                    &Cond::source(Networks::parse(run.iter().map(|it| it.1.name()))?, None),
-                ),
-                run[0].1.arg(0).into(),
-            ));
+            let networks = Networks::parse(run.iter().map(|it| it.1.name()))?;
+            let cond = match client::is_address(address) {
+                true => client::is_in(self.request, address, networks),
+                false => Cond::address_in(address, &networks),
+            };
+            arms.push((cond, run[0].1.arg(0).into()));
         }
         Ok(arms)
     }

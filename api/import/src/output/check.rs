@@ -16,8 +16,9 @@ use crate::policy::denial;
 /// A removal can make what contains it, or refers to it, invalid in turn.
 const ROUND_MAX_COUNT: usize = 24;
 /// Fields of a rule or virtual server that limit who gets in.
-const GUARDS: [&str; 9] = [
+const GUARDS: [&str; 10] = [
     "basic_auth",
+    "by_name",
     "client_auth",
     "connection_rules",
     "forward_auth",

@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::cond::Cond;
+use super::cond::{Cond, Pattern};
 use super::expr::{Expr, Field, Part};
 use super::lower::{encode_path, is_plain_path};
 use super::regex;
 use super::request::Request;
 use super::rules::{Rules, Step, is_gate};
 use crate::address::{merge, push};
-use crate::context::{Context, is_secret};
+use crate::context::{Context, Id, is_secret};
 use crate::directive::is_in;
 use crate::note::{Converted, bad_value};
 
@@ -41,6 +41,18 @@ pub(crate) fn edit_header(
     body: &mut Value,
     (side, name, edit): (Side, &str, &Edit),
 ) -> Converted {
+    if let (Side::Request, Edit::Remove, true) = (side, edit, name.eq_ignore_ascii_case("upgrade"))
+    {
+        let upgrade = Expr::from(Field::Header("upgrade".to_owned()));
+        let step = step.and(&Cond::matches(
+            &upgrade,
+            vec![Pattern::Contains("websocket".to_owned())],
+            true,
+        ));
+        rules.restrict(cx, &step, json!({ "action": { "respond": { "status": 400 } } }));
+        cx.differs(step.id, note!("WebSocket requests get 400.").visible().affects("status:400"));
+        return Ok(());
+    }
     if is_in(HOP_BY_HOP, &name.to_ascii_lowercase()) {
         let why = note!(
             "Ballast sets `{}` itself, as the protocol requires, and needs no setting for WebSockets.",
@@ -65,6 +77,20 @@ pub(crate) fn edit_header(
     if template.contains(|c: char| c.is_ascii_control() && c != '\t') {
         template = template.split_whitespace().collect::<Vec<_>>().join(" ");
     }
+    let is_copy = matches!(value.parts(), [Part::Field(_) | Part::Capture { .. }]);
+    let effect = format!("{}:{name}", key.replace("_headers", "-header"));
+    match name.to_ascii_lowercase().as_str() {
+        "location" | "content-location" | "destination" | "link" | "refresh" => {
+            describe_escaping(cx, step.id, value, &effect);
+        }
+        "cookie" | "set-cookie" if value.is_escaped() && !is_copy => {
+            let why = note!(
+                "In a cookie, `;` and spaces in values from the request are percent-encoded. To edit the header, use `replace` (docs/rewriting.md)."
+            );
+            cx.differs(step.id, why.visible().affects(effect));
+        }
+        _ => {}
+    }
     // Any viewer can read a header's value, but not a secret.
     if let Some(text) =
         value.constant().filter(|it| side == Side::Request && is_secret(name) && !it.is_empty())
@@ -77,10 +103,25 @@ pub(crate) fn edit_header(
     }
     let slot = &mut body[key][operation][name];
     *slot = match slot.as_str() {
+        // Cookies cannot share a line.
+        Some(first) if operation == "add" && name.eq_ignore_ascii_case("set-cookie") => {
+            rules.push(cx, step, json!({ key: { "add": { name: first } } }));
+            json!(template)
+        }
         Some(first) if operation == "add" => json!(format!("{first}, {template}")),
         _ => json!(template),
     };
     Ok(())
+}
+
+/// Reports a value that a template encodes, and the original would insert as it is.
+pub(crate) fn describe_escaping(cx: &mut Context<'_>, id: Id, value: &Expr, effect: &str) {
+    if value.is_escaped() {
+        let why = note!(
+            "Values from headers, cookies or the query are percent-encoded in a URL, including `/`, `:` and `&`."
+        );
+        cx.differs(id, why.visible().affects(effect));
+    }
 }
 
 /// The parts of a URL or a request target.
@@ -95,6 +136,19 @@ pub(crate) struct Url {
 
 impl Url {
     pub(crate) fn split(url: &Expr) -> Self {
+        let before_end = url.parts().split_last().map_or(&[][..], |it| it.1);
+        if before_end.contains(&Part::Field(Field::QuerySuffix)) {
+            // What follows the request's query belongs to the path if there is none.
+            let [with, without] = [true, false].map(|it| Self::split(&url.given_query(it)));
+            let has_query = Expr::from(Field::Query).is_set();
+            let path = Expr::when("path", &has_query, with.path, without.path);
+            let [query, other] = [with.query, without.query].map(Option::unwrap_or_default);
+            return Self {
+                path,
+                query: Some(Expr::when("query", &has_query, query, other)),
+                ..with
+            };
+        }
         let has_scheme = |it: &&str| url.start().starts_with(&format!("{it}://"));
         let scheme = ["http", "https"].into_iter().find(has_scheme);
         let rest = scheme.map_or(url.clone(), |it| url.after(&format!("{it}://")));
@@ -167,7 +221,7 @@ impl Rules {
         let host = Field::Header("host".to_owned());
         let fields = [
             ("path", &request.path, Field::Path),
-            ("query", &request.query, Field::Query),
+            ("query", &request.query.with_explicit_query(), Field::Query),
             ("host", &request.header("host"), host),
         ];
         for (key, value, original) in fields {
@@ -180,6 +234,12 @@ impl Rules {
                 if value.is(&original) || step.when == Cond::FALSE {
                     continue;
                 }
+                if key != "host" {
+                    describe_escaping(cx, step.id, &value, "path:/");
+                }
+                if key == "path" {
+                    self.reject_relative(cx, &step, &value);
+                }
                 let rewrite = match key {
                     "path" => self.path(cx, &step, &value)?,
                     "query" => self.query(cx, &step, Some(&value))?,
@@ -191,6 +251,25 @@ impl Rules {
         Ok(())
     }
 
+    /// Ballast would put a slash in front of a path without one, which can lead past a restriction.
+    fn reject_relative(&mut self, cx: &mut Context<'_>, step: &Step, path: &Expr) {
+        let Some(first @ Part::Capture { of, pattern, group }) = path.parts().first() else {
+            return;
+        };
+        let only = regex::only_group(pattern, *group);
+        let is_relative = match only.trim_end_matches('$').strip_suffix("(.*)") {
+            Some(start) => of.matches_regex(&format!("{start}[^/]")),
+            None if only.contains("(/") || only.starts_with("^(") && !only.starts_with("^(?") => {
+                return;
+            }
+            None => Expr::new([first.clone()]).matches_regex("^[^/]"),
+        };
+        if !only.starts_with("^(.*)") && !only.starts_with("(.*)") {
+            let step = step.part(step.id, "relative", &is_relative);
+            self.push(cx, &step, json!({ "action": { "respond": { "status": 404 } } }));
+        }
+    }
+
     fn path(&mut self, cx: &mut Context<'_>, step: &Step, path: &Expr) -> Converted<Value> {
         let path = encode(path);
         let own = path.parts().iter().find_map(|part| match part {
@@ -198,6 +277,14 @@ impl Rules {
             _ => None,
         });
         let to = self.template(cx, step, &path, own)?;
+        if to.contains("${var.")
+            && path.parts().iter().any(|it| is_from_path(it) && !matches!(it, Part::Field(_)))
+        {
+            let why = note!(
+                "After several rewrites, the member gets the normalized path, in which `//` has become `/`."
+            );
+            cx.differs(step.id, why.visible());
+        }
         let Some(pattern) = own.map(regex::whole) else {
             return Ok(json!({ "set": if to.is_empty() { "/" } else { &to } }));
         };
@@ -241,6 +328,12 @@ impl Rules {
             return Ok(());
         }
         let cases = target.cases(10_000).unwrap_or_else(|| vec![(Cond::TRUE, target.clone())]);
+        let cases = cases.into_iter().flat_map(|(cond, target)| {
+            let explicit =
+                if keeps_query(&target, request) { target } else { target.with_explicit_query() };
+            let own = explicit.cases(16).unwrap_or_else(|| vec![(Cond::TRUE, explicit.clone())]);
+            own.into_iter().map(move |(own, target)| (cond.and(&own), target))
+        });
         for (cond, target) in cases {
             let (step, mut body) = (step.and(&cond), body.clone());
             if !cx.spend(step.when.measure().0)
@@ -249,6 +342,7 @@ impl Rules {
             {
                 continue;
             }
+            describe_escaping(cx, step.id, &target, "response-header:location");
             if let Some(mut redirect) = self.redirect_fields(cx, &step, request, &target)? {
                 redirect["status"] = json!(status);
                 body["action"] = json!({ "redirect": redirect });
@@ -317,6 +411,20 @@ impl Rules {
         merge(&mut fields, json!({ "query": self.query(cx, step, url.query.as_ref())? }));
         Ok((fields != json!({})).then_some(fields))
     }
+}
+
+/// Whether the action `redirect` can keep the request's query for this target.
+fn keeps_query(target: &Expr, request: &Request) -> bool {
+    let url = Url::split(target);
+    let is_same_authority =
+        url.authority.is(&Field::Header("host".to_owned())) && url.scheme == Some(request.scheme);
+    let has_fragment =
+        url.path.parts().iter().any(|it| matches!(it, Part::Literal(text) if text.contains('#')));
+    let is_elsewhere = match url.scheme {
+        Some(_) => !is_same_authority || !url.path.is(&Field::Path),
+        None => !url.path.is(&Field::Path) && !url.path.start().starts_with("//"),
+    };
+    url.query.is_some_and(|it| it.is(&Field::Query)) && is_elsewhere && !has_fragment
 }
 
 fn encode(value: &Expr) -> Expr {

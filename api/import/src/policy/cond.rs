@@ -50,6 +50,8 @@ pub(crate) enum Cond {
     /// A header occurs exactly this often.
     HeaderCount(String, u64),
     Stream(StreamTest),
+    /// A pool has fewer available members than this.
+    PoolDown(Rc<str>, u16),
     /// A condition that Ballast cannot evaluate.
     Unknown(Rc<Note>),
 }
@@ -142,6 +144,8 @@ impl Cond {
     /// Whether any pattern matches. A missing header, cookie or parameter counts as empty.
     pub(crate) fn matches(subject: &Expr, mut patterns: Vec<Pattern>, ignore_case: bool) -> Self {
         patterns.iter_mut().for_each(Pattern::simplify);
+        // Other products write these in capitals.
+        let ignore_case = ignore_case || subject.is(&Field::Certificate("serial"));
         let accepts = |text| patterns.iter().any(|it| it.accepts(text, ignore_case));
         if let Some(text) = subject.constant().filter(|it| !crate::context::has_marker(it)) {
             return Self::Const(accepts(text));
@@ -283,6 +287,10 @@ impl Cond {
                         None => matches.push((subject, patterns.to_vec(), ignore_case)),
                     }
                 }
+                Self::PoolDown(..) if kept.last().is_some_and(|it: &Self| it.implies(&cond)) => {
+                    kept.pop();
+                    kept.push(cond);
+                }
                 _ if kept.iter().rev().take(32).any(|it| *it == cond) => {}
                 _ => kept.push(cond),
             }
@@ -325,6 +333,9 @@ impl Cond {
 
     /// Whether `other` is known to hold whenever this does.
     fn implies(&self, other: &Self) -> bool {
+        if let (Self::PoolDown(pool, min), Self::PoolDown(theirs, more)) = (self, other) {
+            return pool == theirs && min <= more;
+        }
         let (
             Self::Match { subject, patterns, ignore_case },
             Self::Match { subject: theirs, patterns: wider, ignore_case: they_ignore_case },
@@ -393,6 +404,25 @@ impl Cond {
             Self::Not(inner) => inner.unknown(),
             Self::Unknown(why) => Some(why),
             _ => None,
+        }
+    }
+
+    pub(crate) fn tests_pools(&self) -> bool {
+        match self {
+            Self::All(list) | Self::Any(list) => list.iter().any(Self::tests_pools),
+            Self::Not(inner) => inner.tests_pools(),
+            _ => matches!(self, Self::PoolDown(..)),
+        }
+    }
+
+    /// The condition while all members are up.
+    pub(crate) fn while_healthy(&self) -> Self {
+        match self {
+            Self::All(list) => Self::all(list.iter().map(Self::while_healthy)),
+            Self::Any(list) => Self::any(list.iter().map(Self::while_healthy)),
+            Self::Not(inner) => inner.while_healthy().not(),
+            Self::PoolDown(..) => Self::FALSE,
+            _ => self.clone(),
         }
     }
 

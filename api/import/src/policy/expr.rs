@@ -214,6 +214,55 @@ impl Expr {
         }
     }
 
+    /// The number of available members of a pool that has up to `count`.
+    pub(crate) fn available_members(pool: &str, count: usize) -> Self {
+        let (pool, count) = (Rc::<str>::from(pool), count.clamp(1, 256) as u16);
+        let arm = |it: u16| (Cond::PoolDown(pool.clone(), it + 1), it.to_string().as_str().into());
+        Self::choice("members", (0..count).map(arm).collect(), count.to_string().as_str().into())
+    }
+
+    /// The same value with a choice for each `?` that depends on the query, which a variable would encode.
+    pub(crate) fn with_explicit_query(&self) -> Self {
+        Self::when(
+            "query",
+            &Self::from(Field::Query).is_set(),
+            self.given_query(true),
+            self.given_query(false),
+        )
+    }
+
+    /// The value for the requests with a query, or for those without.
+    pub(super) fn given_query(&self, has_query: bool) -> Self {
+        Self::concat(self.parts.iter().map(|part| match part {
+            Part::Field(Field::QuerySuffix) if has_query => {
+                Self::concat(["?".into(), Field::Query.into()])
+            }
+            Part::Field(Field::QuerySuffix) => Self::default(),
+            _ => Self::new([part.clone()]),
+        }))
+    }
+
+    /// Whether it, or a value that it is made from, has such a part.
+    pub(crate) fn contains(&self, test: &dyn Fn(&Part) -> bool) -> bool {
+        self.parts().iter().any(|part| match part {
+            _ if test(part) => true,
+            Part::Capture { of, .. } => of.contains(test),
+            Part::Choice { arms, otherwise, .. } => {
+                arms.iter().any(|it| it.1.contains(test)) || otherwise.contains(test)
+            }
+            _ => false,
+        })
+    }
+
+    /// Whether a template percent-encodes a part of it in a URL or cookie.
+    pub(super) fn is_escaped(&self) -> bool {
+        self.contains(&|part| match part {
+            Part::Field(Field::Header(name)) => name != "host",
+            Part::Capture { of, .. } => of.parts().iter().any(Part::is_query),
+            _ => matches!(part, Part::Field(Field::Cookie(_) | Field::Parameter(_))),
+        })
+    }
+
     pub(crate) fn when(name: &str, cond: &Cond, then: Self, otherwise: Self) -> Self {
         Self::choice(name, vec![(cond.clone(), then)], otherwise)
     }
@@ -249,12 +298,29 @@ impl Expr {
         self.matches(Pattern::Regex(pattern.to_owned()))
     }
 
+    /// Whether the value is a number that is not less than `min`.
+    pub(crate) fn at_least(&self, min: u64) -> Cond {
+        let text = min.to_string();
+        let larger = text.bytes().enumerate().filter(|it| it.1 < b'9').map(|(at, digit)| {
+            format!(r"|{}[{}-9]\d{{{}}}", &text[..at], char::from(digit + 1), text.len() - at - 1)
+        });
+        self.matches_regex(&format!(
+            r"^0*(?:{text}|[1-9]\d{{{},}}{})$",
+            text.len(),
+            larger.collect::<String>()
+        ))
+    }
+
     pub(crate) fn is_set(&self) -> Cond {
         self.matches(Pattern::NotEmpty)
     }
 }
 
 impl Part {
+    pub(crate) fn is_query(&self) -> bool {
+        matches!(self, Self::Field(Field::Query | Field::QuerySuffix))
+    }
+
     /// The number of nodes, and their depth.
     fn measure(&self) -> (usize, usize) {
         match self {

@@ -59,6 +59,9 @@ impl Rules {
                 json!({ "region": [cx.add_described("regions", name, step.id, "", json!({ "cidrs": cidrs }))] })
             }
             Cond::HeaderCount(name, count) => json!({ "header": { "name": name, "count": count } }),
+            Cond::PoolDown(pool, min) => {
+                json!({ "pool_down": { "pool": **pool, "min_members": (*min > 1).then_some(min) } })
+            }
             Cond::Const(true) => json!({ "all": [] }),
             // An HTTP request starts with neither a TLS handshake nor silence.
             Cond::Const(false) | Cond::Stream(_) | Cond::Unknown(_) => json!({ "any": [] }),
@@ -122,6 +125,13 @@ impl Rules {
             return plain
                 .unwrap_or_else(|| regexes.map(|it| json!({ key: { "regex": it } })).collect());
         }
+        let is_decoded = cx.product == Product::Nginx
+            && subject.contains(&|it| *it == Part::Field(Field::Path))
+            && !subject.contains(&Part::is_query);
+        let patterns: &[_] = &patterns
+            .iter()
+            .map(|it| if is_decoded { encoded(it, true) } else { it.clone() })
+            .collect::<Vec<_>>();
         let (key, field) = match subject.field() {
             Some(Field::Header(name)) if name != "host" => ("header", json!({ "name": name })),
             Some(Field::Cookie(name)) => ("cookie", json!({ "name": name })),
@@ -184,13 +194,7 @@ impl Rules {
     pub(crate) fn variable(&mut self, cx: &mut Context<'_>, step: &Step, value: &Expr) -> String {
         let part = match value.parts() {
             [Part::Field(Field::QuerySuffix)] => {
-                let query = Expr::from(Field::Query);
-                let suffix = Expr::concat(["?".into(), query.clone()]);
-                return self.variable(
-                    cx,
-                    step,
-                    &Expr::when("query", &query.is_set(), suffix, "".into()),
-                );
+                return self.variable(cx, step, &value.with_explicit_query());
             }
             [part] => part.clone(),
             _ => Part::Choice { name: "value".into(), arms: [].into(), otherwise: value.clone() },
@@ -344,8 +348,14 @@ pub(super) fn encode_path(text: &str, reserved: &str) -> String {
 }
 
 fn encoded(pattern: &Pattern, is_decoded: bool) -> Pattern {
-    if let (Pattern::Regex(regex), true) = (pattern, is_decoded) {
-        return Pattern::Regex(paths::for_encoded_path(regex));
+    let is_regex = match pattern {
+        Pattern::Exact(text) | Pattern::Prefix(text) | Pattern::Segments(text) => {
+            paths::is_ambiguous(text)
+        }
+        other => matches!(other, Pattern::Regex(_)),
+    };
+    if is_decoded && is_regex {
+        return Pattern::Regex(paths::for_encoded_path(&pattern.regex()));
     }
     let mut pattern = pattern.clone();
     if let Pattern::Exact(text)

@@ -34,15 +34,21 @@ pub(super) fn unnormalized(product: Product, subject: &Expr, patterns: &[Pattern
     as_sent(subject).filter(|_| patterns.iter().any(is_needed))
 }
 
+/// Whether the path has `;` parameters, which Ballast's conditions ignore.
+pub(crate) fn has_parameters() -> Cond {
+    Expr::from(Field::Path).matches(Pattern::Contains(";".to_owned()))
+}
+
 /// Widens the condition of a restriction to the requests that the original would restrict. `/a;.php` ends with `.php`
 /// there, but not after normalization.
 pub(super) fn restricted(product: Product, cond: &Cond) -> Cond {
+    let on_sent_path = |it: &Cond| on_sent_path(it, false);
     let mut sent = on_sent_path(cond);
     if sent == *cond {
         return sent;
     }
     if product == Product::Nginx {
-        sent = Expr::from(Field::Path).matches(Pattern::Contains(";".to_owned())).and(&sent);
+        sent = has_parameters().and(&sent);
     }
     // What both have in common is tested once.
     let (common, own): (Vec<_>, Vec<_>) =
@@ -52,21 +58,29 @@ pub(super) fn restricted(product: Product, cond: &Cond) -> Cond {
     Cond::all(common).and(&either)
 }
 
-fn on_sent_path(cond: &Cond) -> Cond {
+/// Normalization only adds matches of a prefix, so a prefix needs the second test only where it is an exception.
+pub(crate) fn on_sent_path(cond: &Cond, is_exception: bool) -> Cond {
+    let each = |list: &[Cond]| list.iter().map(|it| on_sent_path(it, is_exception)).collect();
     match cond {
-        Cond::All(list) => Cond::All(list.iter().map(on_sent_path).collect()),
-        Cond::Any(list) => Cond::Any(list.iter().map(on_sent_path).collect()),
-        Cond::Not(inner) => on_sent_path(inner).not(),
+        Cond::All(list) => Cond::All(each(list)),
+        Cond::Any(list) => Cond::Any(each(list)),
+        Cond::Not(inner) => on_sent_path(inner, !is_exception).not(),
         Cond::Match { subject, patterns, ignore_case } => {
             let is_prefix = |it: &Pattern| {
                 matches!(it, Pattern::Exact(_) | Pattern::Prefix(_) | Pattern::Segments(_))
             };
-            let subject = as_sent(subject).filter(|_| !patterns.iter().all(is_prefix));
+            let subject =
+                as_sent(subject).filter(|_| is_exception || !patterns.iter().all(is_prefix));
             let (patterns, ignore_case) = (patterns.clone(), *ignore_case);
             subject.map_or(cond.clone(), |subject| Cond::Match { subject, patterns, ignore_case })
         }
         _ => cond.clone(),
     }
+}
+
+/// Whether the text has a character that the normalized path may or may not have encoded.
+pub(super) fn is_ambiguous(text: &str) -> bool {
+    text.contains(|c| AMBIGUOUS.contains(c))
 }
 
 /// A regular expression for the normalized path that matches what `pattern` matches in the decoded one.
@@ -77,6 +91,13 @@ pub(super) fn for_encoded_path(pattern: &str) -> String {
         let text = match c {
             '[' => class(&mut chars, &mut encodings),
             '\\' => escape(&mut chars, &mut encodings),
+            // Before a letter, a dot is nearly always meant literally.
+            '.' if !chars
+                .as_str()
+                .starts_with(|c: char| c.is_alphanumeric() || "*+(".contains(c)) =>
+            {
+                "(?:[^%]|%..)".to_owned()
+            }
             _ if !c.is_ascii() && !has_marker(&c.to_string()) => encoded(c),
             _ => {
                 encodings.extend(" \"#'<>`".contains(c).then(|| encoded(c)));

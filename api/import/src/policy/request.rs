@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use super::cond::Cond;
 use super::expr::{Expr, Field};
+use super::regex::escape;
+use crate::note::Note;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
@@ -12,6 +14,8 @@ pub(crate) struct Request {
     pub(crate) port: Expr,
     pub(crate) path: Expr,
     pub(crate) query: Expr,
+    /// The requests whose path or query was changed in a way that is not converted, and why.
+    unknown_target: Option<(Cond, Note)>,
     /// The headers that were changed, by lowercase name.
     headers: BTreeMap<String, Expr>,
     pub(crate) variables: BTreeMap<String, Expr>,
@@ -31,6 +35,7 @@ impl Request {
             port,
             path: Field::Path.into(),
             query: Field::Query.into(),
+            unknown_target: None,
             headers: BTreeMap::new(),
             variables: BTreeMap::new(),
         }
@@ -59,9 +64,42 @@ impl Request {
         Expr::concat([self.path.clone(), self.query_suffix()])
     }
 
+    pub(crate) fn forget_target(&mut self, cond: &Cond, why: &Note) {
+        let earlier = self.unknown_target.take().map_or(Cond::FALSE, |it| it.0);
+        self.unknown_target = Some((earlier.or(&cond.assuming(true)), why.clone()));
+    }
+
+    /// A value from the path or query, as a later step would see it in the original.
+    pub(crate) fn seen(&self, value: Expr) -> Expr {
+        match &self.unknown_target {
+            Some((cond, why)) => Expr::when("target", cond, why.clone().into(), value),
+            None => value,
+        }
+    }
+
     pub(crate) fn header(&self, name: &str) -> Expr {
         let name = name.to_ascii_lowercase();
         self.headers.get(&name).cloned().unwrap_or_else(|| Field::Header(name).into())
+    }
+
+    /// The first cookie with this name.
+    pub(crate) fn cookie(&self, name: &str) -> Expr {
+        match self.headers.get("cookie") {
+            Some(header) => header.capture(&format!("(?:^|[;,]) *{}=([^;]*)", escape(name)), 1),
+            None => Field::Cookie(name.to_owned()).into(),
+        }
+    }
+
+    /// The first query parameter with this name.
+    pub(crate) fn parameter(&self, name: &str) -> Expr {
+        match self.query.is(&Field::Query) {
+            true => Field::Parameter(name.to_owned()).into(),
+            false => self.query.capture(&format!("(?:^|&){}=([^&]*)", escape(name)), 1),
+        }
+    }
+
+    pub(crate) fn has_changed(&self, header: &str) -> bool {
+        self.headers.contains_key(&header.to_ascii_lowercase())
     }
 
     pub(crate) fn set_header(&mut self, cond: &Cond, name: &str, value: Expr) {

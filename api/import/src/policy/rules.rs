@@ -171,7 +171,9 @@ fn can_merge_edits(old: &Value, new: &Value) -> bool {
     };
     let (old_names, new_names) = (names(old), names(new));
     let is_plain = |edits| keys(edits).all(|key| key != "replace" && key != "expires_s");
-    ["statuses", "status_ranges", "content_types"].iter().all(|key| old[key] == new[key])
+    ["statuses", "status_ranges", "content_types", "except_content_types"]
+        .iter()
+        .all(|key| old[key] == new[key])
         && is_plain(new)
         && old_names.len() + new_names.len() <= 64
         && new_names.iter().all(|name| !old_names.contains(name))

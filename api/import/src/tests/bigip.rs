@@ -157,12 +157,15 @@ fn only_security_objects_in_use_affect_traffic() {
 #[test]
 fn certificates_are_found_in_the_filestore() {
     let text = "sys file ssl-cert /Common/a.crt {\ncache-path /config/filestore/files_d/c/:Common:a.crt_1_1\n}\n\
+        sys file ssl-key /Common/a.crt {\ncache-path /config/filestore/files_d/k/:Common:a.crt_2_1\n}\n\
         ltm profile client-ssl c { cert /Common/a.crt key /Common/a.crt }\n\
         ltm virtual v { destination 192.0.2.9:443 profiles { c { } http { } } }";
     let stored = "ucs/var/tmp/filestore_temp/files_d/c/:Common:a.crt_1_1";
-    let imported =
-        try_import(Product::Bigip, &[("ucs/config/bigip.conf", text), (stored, "")]).unwrap();
-    assert!(imported.report.missing_files.is_empty(), "{}", imported.yaml);
+    let key = "ucs/var/tmp/filestore_temp/files_d/k/:Common:a.crt_2_1";
+    let files = [("ucs/config/bigip.conf", text), (stored, "certificate"), (key, "key")];
+    let imported = try_import(Product::Bigip, &files).unwrap();
+    let expected = json!({ "chain_pem": "certificate", "private_key_pem": "key" });
+    assert_eq!(*spec(&imported, "certificates", "a"), expected);
 }
 
 #[test]
@@ -178,4 +181,110 @@ fn common_idioms_for_responses_are_converted() {
     assert_eq!(imported.report.summary.unconverted, 0, "{:#?}", imported.report.entries);
     assert_eq!(spec(&imported, "virtual_servers", "v")["persistence"]["name"], "ID");
     assert!(["https:", "$1; Secure", r#""A":"b""#].iter().all(|it| rules(&imported).contains(it)));
+}
+
+#[test]
+fn rules_test_the_state_of_a_pool() {
+    let fallback = "ltm profile http h { fallback-host https://status.example/ }";
+    let failed = "ltm rule r {\nwhen LB_FAILED { HTTP::respond 503 content sorry }\n}";
+    for imported in [
+        irule("if { [active_members web] < 1 } { HTTP::respond 503 content sorry }"),
+        irule("if { [active_members [LB::server pool]] == 0 } { HTTP::redirect /sorry }"),
+        server(fallback, "profiles add { h }"),
+        server(failed, "rules { r }"),
+    ] {
+        let rule = &spec(&imported, "policies", "v")["rules"][0];
+        assert_eq!(rule["when"], json!({ "pool_down": { "pool": "web" } }), "{}", imported.yaml);
+        assert_eq!(imported.report.summary.unconverted, 0, "{}", imported.yaml);
+    }
+}
+
+#[test]
+fn irules_keep_what_the_original_does() {
+    for (code, expected) in [
+        (r#"switch -regexp [HTTP::path] { "\\.bak$" { drop } }"#, r#""regex":"\\.bak$""#),
+        (r#"set a /old; HTTP::path [string map [list $a /new] [HTTP::path]]"#, "/new"),
+        ("HTTP::redirect [HTTP::uri]/", r#""set":"${path}/""#),
+        ("HTTP::header replace X-User [X509::subject a]", r#""remove":["X-User"]"#),
+        ("if { [HTTP::header Content-Length] > 99 } { drop }", "^0*(?:100|"),
+        ("if { [string length [HTTP::path]] > 99 } { drop }", "^.{100}"),
+        ("SSL::cert mode require", "Access denied"),
+        (
+            "HTTP::path [string tolower [HTTP::path]]\nif { [HTTP::path] eq \"/a\" } { drop }",
+            "(?i)^/a$",
+        ),
+        (
+            "HTTP::header replace A [whereis a]\nif { [HTTP::header A] ne \"US\" } { drop }",
+            "Access denied",
+        ),
+        ("virtual other", "Access denied"),
+    ] {
+        let imported = irule(code);
+        assert!(rules(&imported).contains(expected), "{}", imported.yaml);
+    }
+}
+
+#[test]
+fn further_restrictions_deny() {
+    let library = "ltm rule lib {\nproc check {} { reject }\n}\nltm rule r {\nwhen HTTP_REQUEST { call lib::check }\n}";
+    let counter = "ltm rule r {\nwhen CLIENT_ACCEPTED { set n 0 }\nwhen HTTP_REQUEST {\nif { $n } { drop }\nset n 1\n}\n}";
+    for imported in [
+        server(library, "rules { r }"),
+        server(counter, "rules { r }"),
+        server("security bot-defense profile bots { }", "profiles add { bots }"),
+        server(
+            "ltm profile client-ssl c { peer-cert-mode require ca-file a ocsp o }",
+            "profiles add { c }",
+        ),
+    ] {
+        assert_eq!(imported.report.summary.denied, 1, "{}", imported.yaml);
+    }
+}
+
+#[test]
+fn as3_has_defaults_of_its_own_and_no_setting_is_dropped_silently() {
+    let members =
+        json!([{ "servicePort": 80, "serverAddresses": ["192.0.2.1"], "priorityGroup": 5 }]);
+    let application = json!({
+        "a": { "class": "Service_Address", "virtualAddress": "192.0.2.9" },
+        "p": { "class": "Pool", "members": members },
+        "h": { "class": "HTTP_Profile", "hstsInsert": true, "whiteOutHeader": "X-A", "allowedResponseHeaders": ["B"] },
+        "v": { "class": "Service_HTTP", "virtualAddresses": [{ "use": "a" }], "pool": "p", "profileHTTP": { "use": "h" } },
+    });
+    let imported = convert(
+        Product::Bigip,
+        &json!({ "t": { "class": "Tenant", "app": application } }).to_string(),
+    );
+    assert_eq!(spec(&imported, "pools", "p")["members"][0]["priority"], 5);
+    for header in ["X-Forwarded-For", "X-A", "max-age=7862400"] {
+        assert!(rules(&imported).contains(header), "{}", imported.yaml);
+    }
+    assert_eq!(imported.report.summary.unconverted, 1);
+}
+
+#[test]
+fn a_shell_script_with_tmsh_commands_is_read() {
+    let script = "set -e\necho start\n\
+        tmsh -c \"create ltm pool p members add { 192.0.2.1:80 }; create ltm virtual v destination 192.0.2.9:80 pool p\"\n\
+        tmsh mod ltm virtual all disabled\ntmsh publish ltm policy Drafts/a\n";
+    let imported = convert(Product::Bigip, script);
+    assert_eq!(imported.report.summary.invalid, 0);
+    assert_eq!(spec(&imported, "virtual_servers", "v")["enabled"], false);
+}
+
+#[test]
+fn an_archive_is_read_without_backups_and_built_in_files() {
+    let names = ["bigip.conf", "bigip.conf.bak", "bigip_base.conf", "profile_base.conf"];
+    let paths = names.map(|it| format!("config/{it}"));
+    let main = Product::Bigip.main_files(paths.iter().map(|it| (it.as_str(), "#TMSH-VERSION: 15")));
+    assert_eq!(main, ["config/bigip.conf", "config/bigip_base.conf"]);
+}
+
+#[test]
+fn an_irule_turns_off_tls_to_the_members() {
+    let rule = "ltm rule r {\nwhen HTTP_REQUEST { if { [HTTP::path] eq \"/a\" } { SSL::disable serverside } }\n}";
+    let imported = server(rule, "rules { r } profiles add { serverssl }");
+    assert!(rules(&imported).contains(r#""pool":"web-2""#), "{}", imported.yaml);
+    let has_tls = ["web", "web-2"].map(|it| spec(&imported, "pools", it)["tls"].is_object());
+    assert_eq!(has_tls, [true, false]);
 }

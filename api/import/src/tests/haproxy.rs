@@ -171,3 +171,90 @@ fn a_check_keeps_its_meaning_and_hides_its_password() {
         ["s3cret", "AUTH ${password}\r\n"]
     );
 }
+
+#[test]
+fn rules_test_the_state_of_a_backend() {
+    let down = json!({ "pool_down": { "pool": "a" } });
+    let more = "backend b\nserver s 192.0.2.2:80\nserver t 192.0.2.3:80\nserver u 192.0.2.4:80";
+    let few = json!({ "pool_down": { "pool": "b", "min_members": 2 } });
+    for (rule, expected) in [
+        ("use_backend b if { nbsrv(a) eq 0 }", down.clone()),
+        ("use_backend b if !{ srv_is_up(a/s) }", down.clone()),
+        ("use_backend b if { nbsrv(b) ge 2 }", json!({ "not": few })),
+        ("http-request deny if { nbsrv(b) lt 2 }", few.clone()),
+        ("errorloc 503 https://status.example/", down.clone()),
+        (
+            "monitor-uri /up\nmonitor fail if { nbsrv(a) lt 1 }",
+            json!({ "all": [{ "path": { "exact": "/up" } }, down] }),
+        ),
+    ] {
+        let imported = frontend("http", "", &format!("{rule}\n{more}"));
+        assert_eq!(rules(&imported)[0]["when"], expected, "{}", imported.yaml);
+        assert_eq!(imported.report.summary.unconverted, 0, "{rule}");
+    }
+    let tcp = frontend("tcp", "", "tcp-request connection reject if { nbsrv(a) lt 1 }");
+    assert_eq!((lines(&tcp, Outcome::Unconverted), tcp.report.summary.denied), (vec![6], 0));
+}
+
+#[test]
+fn an_allow_rule_for_users_keeps_its_other_conditions() {
+    let users = "userlist u\nuser ann insecure-password a groups dev\nuser bob insecure-password b groups ops";
+    let allow = "http-request allow if { src 10.0.0.0/8 } { http_auth_group(u) ops }\n\
+        http-request allow if { src 10.0.0.0/8 } METH_GET { http_auth_group(u) dev }";
+    let imported = frontend("http", "", &format!("{allow}\nhttp-request deny\n{users}"));
+    let rules = rules(&imported);
+    let allowed: Vec<_> =
+        rules.iter().map(|it| &it["filters"]["basic_auth"]["allowed_users"]).collect();
+    assert_eq!(allowed[..2], [&json!(["ann", "bob"]), &json!(["bob"])], "{}", imported.yaml);
+    assert_eq!(rules.last().unwrap()["action"]["respond"]["status"], 403);
+}
+
+#[test]
+fn rules_keep_what_the_original_does() {
+    for (rule, expected) in [
+        ("http-request deny unless { path_beg /public }", "sent_path"),
+        (
+            "http-request del-header Cookie unless LOCALHOST\nhttp-request deny unless { cook(a) -m found }",
+            "*a=(",
+        ),
+        ("http-request deny unless { req.fhdr(a) -m bool }", "0*[1-9]"),
+        (
+            "http-request set-var(txn.a) str(x)\nhttp-request set-var(txn.a,ifnotset) str(y)\nhttp-request deny if { var(txn.a) -m str x }",
+            r#""status":403"#,
+        ),
+        (
+            "http-request set-header Host b.example\nhttp-request redirect scheme https",
+            r#""host":"b.example""#,
+        ),
+        ("http-request replace-path ^/v1(.*) \\1", "^/v1[^/]"),
+        ("http-request set-path %[path,lower]\nhttp-request deny if { path /a }", "Access denied"),
+        (
+            "stick-table type ip size 9 store http_req_rate(9s)\nhttp-request track-sc0 src\nuse_backend b if { sc_http_req_rate(0) gt 5 }\nbackend b",
+            r#""requests":5"#,
+        ),
+        (r"rspirep ^(Set-Cookie:.*) \1;\ Secure", r#""to":"$1; Secure""#),
+        (r"reqrep ^([^\ ]*\ /)app/(.*) \1\2", "/app/"),
+        ("http-response add-header A b unless { res.hdr(a) -m found }", r#""set":{"A":"b"}"#),
+        ("http-request del-header Upgrade", "websocket"),
+        ("http-request auth realm r", r#"Basic realm=\"r\""#),
+        ("http-request redirect location /login?next=%[capture.req.uri]", "next=${path}?${query}"),
+        ("redirect prefix / set-cookie SEEN=1", r#""Location":"${path}?${query}""#),
+        ("http-request set-path /index.php?a=1", r#""query":{"set":"a=1"}"#),
+        ("http-request return hdr Set-Cookie a=1 hdr Set-Cookie b=2", r#"{"Set-Cookie":"b=2"}"#),
+        (
+            "use_backend b if { lua.is_bad -m bool }\nbackend b\nhttp-request return status 403",
+            r#""status":403"#,
+        ),
+    ] {
+        let imported = frontend("http", "", rule);
+        assert!(json!(rules(&imported)).to_string().contains(expected), "{}", imported.yaml);
+    }
+}
+
+#[test]
+fn http_restrictions_behind_a_tcp_frontend_are_not_lost() {
+    let switched = frontend("tcp", "", "tcp-request content switch-mode http\nhttp-request deny");
+    assert_eq!(rules(&switched)[0]["action"]["respond"]["status"], 403);
+    let route = "use_backend b if { req.ssl_sni b.example }\nbackend b\nmode http\nhttp-request deny\nserver s 192.0.2.2:80";
+    assert_eq!(lines(&frontend("tcp", "", route), Outcome::Denied), [9]);
+}

@@ -72,3 +72,16 @@ fn real_servers_keep_their_failover_order_and_their_own_scripts() {
     assert_eq!([&members[0]["priority"], &members[1]["priority"]], [2, 1]);
     assert!(report(&imported).contains("10.0.0.2/53) /bin/check --id 2"));
 }
+
+#[test]
+fn a_service_for_any_port_leaves_out_the_ports_of_others() {
+    let service = |port| {
+        format!(
+            "virtual_server 192.0.2.9 {port} {{\nprotocol TCP\nreal_server 192.0.2.1 {port} {{\n}}\n}}\n"
+        )
+    };
+    let imported = convert(Product::Keepalived, &(service(0) + &service(80)));
+    let any = resource(&imported, "virtual_servers", "192.0.2.9-0");
+    assert_eq!(any["spec"]["port_ranges"], json!(["1-79", "81-65535"]));
+    resource(&imported, "virtual_servers", "192.0.2.9-80");
+}

@@ -146,3 +146,93 @@ fn what_may_restrict_access_is_denied() {
         assert_eq!(server(text).report.summary.denied, 0, "{text}");
     }
 }
+
+#[test]
+fn only_rewritten_requests_enter_an_internal_location() {
+    let imported = server("rewrite ^/v1/(.*) /int/$1; location /int/ { internal; PROXY }");
+    let refusal = rule(&imported, r#""status":404"#)["when"].to_string();
+    assert!(refusal.contains(r#"{"not":{"path":{"regex":"^/v1/"}}}"#), "{}", imported.yaml);
+}
+
+#[test]
+fn a_client_cannot_supply_a_header_that_comes_from_the_auth_service() {
+    let imported = server(
+        "location = /auth { internal; PROXY }
+        location / { auth_request /auth; PROXY
+            auth_request_set $u $upstream_http_x_user; auth_request_set $c $upstream_cookie_c;
+            proxy_set_header A $u; proxy_set_header B $u; proxy_set_header C $c;
+            location /open { auth_request off; PROXY } }",
+    );
+    assert_eq!(
+        rule(&imported, "forward_auth")["filters"]["forward_auth"]["copy_headers_as"],
+        json!({ "x-user": "A" })
+    );
+    rule(&imported, r#""remove":["B","C"]"#);
+    rule(&imported, r#""remove":["A","B","C"]"#);
+}
+
+#[test]
+fn parameters_do_not_lead_into_an_exception() {
+    let imported = server("location / { deny all; } location /public/ { PROXY }");
+    assert!(rule(&imported, r#""status":400"#)["when"].to_string().contains("sent_path"));
+    assert!(!server("location /a/ { deny all; } location / { PROXY }").yaml.contains("sent_path"));
+}
+
+#[test]
+fn locations_keep_what_the_original_does() {
+    for (text, expected) in [
+        ("location / { if (!-f $request_filename) { return 403; } PROXY }", "Access denied"),
+        (
+            r"location ~ \.php$ { if (!-f $document_root$fastcgi_script_name) { return 404; } PHP }",
+            r#"\\.php/"#,
+        ),
+        (
+            "rewrite ^/(a)$ /b?c=$1 last; location /b { if ($arg_c = a) { return 403; } PROXY }",
+            "(?:^|&)c=(",
+        ),
+        (
+            "error_page 404 /e; location = /e { return 404 gone; } location / { PROXY }",
+            r#""body":"gone","content_type":"text/plain","statuses":[404]"#,
+        ),
+        (
+            "location / { limit_except GET { proxy_pass http://192.0.2.2; } PROXY }",
+            r#""pool":"192.0.2.2""#,
+        ),
+        (
+            "location / { error_page 404 = @b; return 404; } location @b { return 201; }",
+            r#""status":201"#,
+        ),
+        ("location /files { alias /www; }", "^/files[^/]"),
+        ("location /robots.txt { alias /www/r.txt; }", r#""root":"/www""#),
+        ("location = /a { return 301 $request_uri/; }", r#""set":"${path}/""#),
+        (r"if ($request_uri ~ ^/(.*)\.html) { return 301 /$1; }", r#""to":"/$1""#),
+        ("location ^~ /i/ { internal; root /www; } location / { PROXY }", r#""root":"/www/i""#),
+        ("location ~ ^/i/(.+) { if ($1 = 'a b') { return 403; } }", "%20"),
+        ("location / { PASSWORD PROXY proxy_set_header U $remote_user; }", r#""user_header":"U""#),
+        (
+            "PASSWORD location / { try_files $uri @a; } location @a { PROXY proxy_set_header U $remote_user; }",
+            r#""remove":["U"]"#,
+        ),
+        ("location '/b/{x}' { deny all; }", "%7B"),
+        (r"location ~ ^/a/.$ { deny all; }", "%.."),
+        ("if ($ssl_client_serial = 0A) { return 403; }", "(?i)^0A$"),
+    ] {
+        rule(&server(text), expected);
+    }
+}
+
+#[test]
+fn expires_can_depend_on_the_media_type() {
+    let map = "map $sent_http_content_type $e { default 1h; ~image/ max; text/html off; }";
+    let imported = super::convert(
+        Product::Nginx,
+        &format!("{map} server {{ expires $e; location / {{ {PROXY} }} }}"),
+    );
+    let edits: Vec<_> =
+        rules(&imported).iter().filter_map(|it| it.get("response_headers")).collect();
+    let images = json!({ "expires_s": 315_360_000, "content_types": ["image/*"], "except_content_types": ["text/html"] });
+    assert_eq!(
+        edits,
+        [&images, &json!({ "expires_s": 3_600, "except_content_types": ["text/html", "image/*"] })]
+    );
+}

@@ -86,16 +86,18 @@ pub(super) fn main_files(
     files.iter().map(|path| check(path, product)).collect()
 }
 
-/// The `bigip.conf` of each partition in an extracted UCS archive, or in its `config` directory.
+/// The `bigip.conf` and `bigip_base.conf` of each partition in an extracted UCS archive, or in its `config` directory.
 fn partitions(directory: &Path) -> Option<Vec<PathBuf>> {
     let homes = [directory.join("config"), directory.to_owned()];
     let home = homes.into_iter().find(|it| it.join("bigip.conf").is_file())?;
     let others = fs::read_dir(home.join("partitions")).into_iter().flatten().flatten();
-    let mut files: Vec<_> =
-        others.map(|it| it.path().join("bigip.conf")).filter(|it| it.is_file()).collect();
-    files.sort();
-    files.insert(0, home.join("bigip.conf"));
-    Some(files)
+    let mut directories: Vec<_> = others.map(|it| it.path()).collect();
+    directories.sort();
+    directories.insert(0, home);
+    let files = directories
+        .iter()
+        .flat_map(|it| ["bigip.conf", "bigip_base.conf"].map(|name| it.join(name)));
+    Some(files.filter(|it| it.is_file()).collect())
 }
 
 /// Refuses a file that cannot be read as `product`, and returns its path.

@@ -14,10 +14,10 @@ impl Reader<'_, '_> {
                 .filter(|it| it.0)
                 .map(|it| line(id, &[it.1]))
                 .collect();
-        for (key, value) in fields
-            .iter()
-            .filter(|it| is_in("serverTLS clientTLS profile*", it.0) && it.0 != "profileAccess")
-        {
+        for (key, value) in fields.iter().filter(|it| {
+            is_in("serverTLS clientTLS profile*", it.0)
+                && !is_in("profileAccess profileBotDefense profileApiProtection", it.0)
+        }) {
             let id = self.record(Some(key));
             self.cx.converted(id);
             let named = items(value).iter().map(text).map(|it| {
@@ -70,7 +70,8 @@ impl Reader<'_, '_> {
             line(id, &["pool", &kind])
         };
         children.push(block(id, "source-address-translation", vec![translation]));
-        children.extend((class == "Service_UDP").then(|| line(object.id, &["ip-protocol", "udp"])));
+        let protocol = if class == "Service_UDP" { "udp" } else { "tcp" };
+        children.insert(0, line(object.id, &["ip-protocol", protocol]));
         children.extend((class == "Service_Forwarding").then(|| line(object.id, &["ip-forward"])));
         if object.child("persist").is_none() {
             children.push(block(

@@ -275,6 +275,21 @@ impl Peers {
         answer
     }
 
+    /// Opens connections until `count` are idle. A later call reports it if the node cannot be reached.
+    pub(crate) async fn keep_idle(&self, node_id: u64, count: usize) {
+        let mut senders = Vec::new();
+        while senders.len() < count {
+            match self.take_idle(node_id) {
+                Some(sender) => senders.push(sender),
+                None => match self.connect(node_id).await {
+                    Ok(sender) => senders.push(sender),
+                    Err(_) => break,
+                },
+            }
+        }
+        senders.into_iter().rev().for_each(|sender| self.put_idle(node_id, sender));
+    }
+
     /// Learns where a node is.
     pub(crate) fn learn(&self, node_id: u64, address: &str) {
         let mut nodes = self.nodes();

@@ -26,7 +26,7 @@ use openraft::raft::{
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 use super::client::{PeerError, Peers};
 use super::{APPEND, APPEND_COMPRESSED, SNAPSHOT, VOTE};
@@ -36,6 +36,8 @@ use crate::storage::flushes::Flushes;
 
 /// Appends above this size have beats beside them: on the slowest link half a second goes by with it.
 const LARGE_MIN_BYTES: usize = 16 * 1024;
+/// The connections that a compressed append needs: its own, and those of beats that overlap.
+const LARGE_CONNECTION_COUNT: usize = 6;
 /// How long an append may take, and how much longer for its size: the slowest link that is fast enough.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(1);
 const SLOWEST_BYTES_PER_S: usize = 32 * 1024;
@@ -79,14 +81,30 @@ struct Append {
 struct Exchange(JoinHandle<Result<Bytes, PeerError>>);
 
 impl Exchange {
-    fn start(peers: &Peers, node_id: u64, body: Bytes, pause: Duration, timeout: Duration) -> Self {
+    fn start(peers: &Peers, node_id: u64, body: Bytes, timeout: Duration) -> Self {
+        let peers = peers.clone();
+        Self(tokio::spawn(async move { peers.exchange(node_id, APPEND, body, timeout).await }))
+    }
+
+    /// Sends a beat after each pause, until one has a result. A full link drops packets, and TCP's retransmissions
+    /// can outlast the election timeout.
+    fn start_beats(peers: &Peers, node_id: u64, body: Bytes) -> Self {
         let peers = peers.clone();
         Self(tokio::spawn(async move {
-            // No pause is none: timers count whole milliseconds.
-            if !pause.is_zero() {
-                tokio::time::sleep(pause).await;
+            let mut beats = JoinSet::new();
+            loop {
+                tokio::select! {
+                    () = tokio::time::sleep(BEAT_PAUSE) => {
+                        let (peers, body) = (peers.clone(), body.clone());
+                        beats.spawn(async move { peers.exchange(node_id, APPEND, body, APPEND_TIMEOUT).await });
+                    }
+                    Some(Ok(answer)) = beats.join_next() => {
+                        // The others end within their timeout, and keep their connections.
+                        beats.detach_all();
+                        return answer;
+                    }
+                }
             }
-            peers.exchange(node_id, APPEND, body, timeout).await
         }))
     }
 
@@ -99,6 +117,8 @@ impl Exchange {
     ) -> Self {
         let peers = peers.clone();
         Self(tokio::spawn(async move {
+            // Once the append fills a slow link, a handshake for the beats would outlast the election timeout.
+            peers.keep_idle(node_id, LARGE_CONNECTION_COUNT).await;
             let body = tokio::task::spawn_blocking(move || compressed::encode(&rpc)).await;
             let body = body.map_err(io::Error::other).flatten();
             let body = body.map_err(|e| PeerError::Format { node_id, why: e.to_string() })?;
@@ -261,11 +281,8 @@ impl PeerNetwork {
             (Exchange::start_compressed(peers, node_id, rpc, timeout(bytes)), true)
         } else {
             let body = to_json(rpc)?;
-            let (bytes, at_once) = (body.len(), Duration::ZERO);
-            (
-                Exchange::start(peers, node_id, body, at_once, timeout(bytes)),
-                bytes >= LARGE_MIN_BYTES,
-            )
+            let bytes = body.len();
+            (Exchange::start(peers, node_id, body, timeout(bytes)), bytes >= LARGE_MIN_BYTES)
         };
         Ok(Append { of, is_large, answer, beat: None, beats_missed_count: 0 })
     }
@@ -279,7 +296,7 @@ impl PeerNetwork {
             leader_commit: None,
         };
         let body = to_json(&beat)?;
-        Ok(Exchange::start(&self.peers, self.node_id, body, BEAT_PAUSE, APPEND_TIMEOUT))
+        Ok(Exchange::start_beats(&self.peers, self.node_id, body))
     }
 
     /// Makes room for the next beat. A large append to a node that answers none is given up.

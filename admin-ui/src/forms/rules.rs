@@ -127,7 +127,7 @@ struct Parsed {
 impl Parsed {
     fn new(rule: &Value) -> Self {
         let when = Some(&rule["when"]).filter(|when| !has_blank(when));
-        match when.and_then(|when| serde_json::from_value(when.clone()).ok()) {
+        match when.and_then(|when| ballast_model::json::from_value(when).ok()) {
             Some(when) => {
                 let guards = ["require_jwt", "rate_limits", "deny_regions"].map(|it| &rule[it]);
                 let is_guard = guards.into_iter().any(is_set) || authenticates(rule);
@@ -155,7 +155,7 @@ pub(crate) fn bypassed(rules: &[Value]) -> BTreeMap<String, String> {
         return BTreeMap::new();
     }
     let complete = rules.iter().filter(|rule| !has_blank(&rule["when"]));
-    let rules = complete.filter_map(|rule| serde_json::from_value(rule.clone()).ok()).collect();
+    let rules = complete.filter_map(|rule| ballast_model::json::from_value(rule).ok()).collect();
     let mut plan = Plan::default();
     plan.warn(unreachable_in_policy("", &PolicySpec { rules, ..PolicySpec::default() }));
     let pair = |warning: &Diagnostic| {

@@ -170,7 +170,8 @@ impl Found {
             entries(&policy["spec"]["rules"]).iter().map(|rule| (text(&policy["name"]), rule))
         });
         let rules: Vec<_> = rules.collect();
-        let conditions = rules.iter().map(|(_, rule)| serde_json::from_value(rule["when"].clone()));
+        let conditions =
+            rules.iter().map(|(_, rule)| ballast_model::json::from_value(&rule["when"]));
         let conditions: Vec<Result<Option<Condition>, _>> = conditions.collect();
         let outlines = rules.iter().zip(&conditions).map(|((_, rule), when)| match when {
             Ok(when) => Outline::new(when.as_ref(), is_final(rule), !checks(rule).is_empty()),

@@ -15,6 +15,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ballast_model::json;
 use serde::de::DeserializeOwned;
 use serde_json::{Error, Value};
 
@@ -31,12 +32,12 @@ static HAS_SKIPPED: AtomicBool = AtomicBool::new(false);
 /// # Errors
 /// Where it is not a `T` even without the parts that this version does not know.
 pub fn from_slice<T: DeserializeOwned>(json: &[u8]) -> Result<T, Error> {
-    let error = match serde_json::from_slice(json) {
+    let error = match json::from_slice(json) {
         Err(error) if is_about_unknown(&error) => error,
         result => return result,
     };
     let mut read = None;
-    skip_unknown(json, &mut |text| serde_json::from_slice(text).map(|value| read = Some(value)));
+    skip_unknown(json, &mut |text| json::from_slice(text).map(|value| read = Some(value)));
     note_skipped();
     read.ok_or(error)
 }

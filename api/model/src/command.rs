@@ -64,6 +64,7 @@ pub enum CommandBody {
         /// with the command.
         setup_code_hash: Option<String>,
         /// The first node, and the first user if there is one already.
+        #[serde(deserialize_with = "crate::json::buffered")]
         edits: Vec<Edit>,
     },
     /// Changes the registry of workloads and enrollment tokens. Since format 6.
@@ -102,6 +103,7 @@ pub enum CommandBody {
     /// Makes resources, changes them, deletes them: all or none.
     Edit {
         /// What to do, in order.
+        #[serde(deserialize_with = "crate::json::buffered")]
         edits: Vec<Edit>,
     },
     /// Ends all sessions of somebody whom an identity provider knows. Since format 3.
@@ -149,6 +151,7 @@ pub enum CommandBody {
     /// Since format 3.
     ProvisionalEdit {
         /// What to do, in order.
+        #[serde(deserialize_with = "crate::json::buffered")]
         edits: Vec<Edit>,
         /// How long it waits, in ms.
         confirm_within_ms: u64,
@@ -250,6 +253,7 @@ pub enum CommandBody {
         /// SHA-256 of the code that was shown.
         code_hash: String,
         /// The first user.
+        #[serde(deserialize_with = "crate::json::buffered")]
         edits: Vec<Edit>,
     },
     /// Undoes a change that waits to be confirmed. Since format 3.

@@ -34,6 +34,7 @@ use crate::spec::waf_rule_set::WafRuleSetSpec;
 use crate::validate::FieldErrors;
 
 mod acme;
+mod any_draft;
 mod edits;
 mod in_use;
 mod indexed;
@@ -167,7 +168,7 @@ macro_rules! kinds {
         }
 
         /// A declaration of a resource of any kind.
-        #[derive(Clone, Debug, Serialize, Deserialize)]
+        #[derive(Clone, Debug, Serialize)]
         #[serde(tag = "kind", content = "draft")]
         #[allow(clippy::large_enum_variant, reason = "drafts are few, and moved once or twice each")]
         pub enum AnyDraft {
@@ -179,12 +180,13 @@ macro_rules! kinds {
             ///
             /// # Errors
             /// Where `value` is not of the shape of that kind.
+            #[allow(clippy::needless_pass_by_value, reason = "the signature is released")]
             pub fn from_value(
                 kind: Kind,
                 value: serde_json::Value,
             ) -> Result<Self, serde_json::Error> {
                 Ok(match kind {
-                    $( Kind::$Variant => Self::$Variant(serde_json::from_value(value)?), )*
+                    $( Kind::$Variant => Self::$Variant(crate::json::from_value(&value)?), )*
                 })
             }
 

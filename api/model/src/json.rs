@@ -18,11 +18,14 @@ use crate::message::Message;
 mod given;
 mod mismatch;
 mod spaces;
+mod stored;
 mod typed;
 
 pub use given::Given;
 pub(crate) use mismatch::{OBJECT_OR_BOOLEAN, invalid};
 pub use spaces::false_spaces;
+pub(crate) use stored::buffered;
+pub use stored::{from_slice, from_value};
 pub use typed::{read_as, read_draft, read_draft_fully};
 
 /// Longest text of an input that a message repeats, in characters.

@@ -166,7 +166,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Channel<S> {
     /// The connection has ended, or the message is too large.
     pub async fn receive<M: DeserializeOwned>(&mut self) -> io::Result<serde_json::Result<M>> {
         let frame = self.0.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
-        Ok(serde_json::from_slice(&frame))
+        Ok(ballast_model::json::from_slice(&frame))
     }
 
     /// Sends a message.

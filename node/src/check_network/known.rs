@@ -55,7 +55,7 @@ pub(crate) fn read(state_dir: &Path) -> io::Result<Option<Known>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
-    let known: Known = serde_json::from_slice(&bytes)?;
+    let known: Known = ballast_model::json::from_slice(&bytes)?;
     if known.version != VERSION {
         return Err(io::Error::other(format!("unsupported file version {}", known.version)));
     }

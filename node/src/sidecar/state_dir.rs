@@ -75,7 +75,7 @@ impl StateDir {
     /// None if the file is missing or damaged. The cluster can replace either.
     pub(super) fn read<T: Stored>(&self) -> Option<T> {
         let path = self.path.join(T::NAME);
-        let read = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        let read = fs::read(&path).and_then(|bytes| Ok(ballast_model::json::from_slice(&bytes)?));
         if let Some(error) = read.as_ref().err().filter(|it| it.kind() != io::ErrorKind::NotFound) {
             tracing::warn!(path = %path.display(), %error, "ignoring an unreadable file");
         }

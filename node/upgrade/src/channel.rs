@@ -198,8 +198,10 @@ pub fn pack_bytes(bytes: &[u8]) -> Result<OwnedFd, ChannelError> {
 /// # Errors
 /// It is too large, or not understood.
 pub fn unpack<T: DeserializeOwned>(parcel: OwnedFd) -> Result<T, ChannelError> {
-    serde_json::from_slice(&unpack_bytes(parcel)?)
-        .map_err(|error| ChannelError::Malformed(error.to_string()))
+    // As text, so that the decoders of the specs are not compiled once more for bytes.
+    let text = String::from_utf8(unpack_bytes(parcel)?)
+        .map_err(|error| ChannelError::Malformed(error.to_string()))?;
+    serde_json::from_str(&text).map_err(|error| ChannelError::Malformed(error.to_string()))
 }
 
 /// The same, as bytes. Blocks.

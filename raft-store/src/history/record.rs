@@ -264,7 +264,7 @@ impl Record {
         let lines = text.split(|byte| *byte == b'\n').take(self.changed.len());
         let read = |line: &[u8]| match line {
             [] => Some(None),
-            line => serde_json::from_slice(line).ok().map(Some),
+            line => ballast_model::json::from_slice(line).ok().map(Some),
         };
         let documents: Vec<_> = lines.map(read).collect::<Option<_>>()?;
         (documents.len() == self.changed.len()).then_some(documents)

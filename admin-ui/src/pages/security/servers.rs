@@ -146,5 +146,6 @@ async fn write(page: Page, writer: Writer, name: &str, change: Change) -> Result
 }
 
 fn take_settings(server: &mut Value) -> serde_json::Result<SecuritySettings> {
-    serde_json::from_value(server["spec"]["security"].take()).map(Option::unwrap_or_default)
+    ballast_model::json::from_value(&server["spec"]["security"].take())
+        .map(Option::unwrap_or_default)
 }

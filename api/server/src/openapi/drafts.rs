@@ -110,7 +110,8 @@ fn learn<T: Serialize + DeserializeOwned>(
     name: &str,
     least: &Value,
 ) {
-    let read = |value| serde_json::to_value(serde_json::from_value::<T>(value).ok()?).ok();
+    let read =
+        |value| serde_json::to_value(ballast_model::json::from_value::<T>(&value).ok()?).ok();
     if let Some(schema) = schemas.get_mut(name) {
         tell(schema, least, &read);
     }

@@ -18,6 +18,7 @@ use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -173,6 +174,12 @@ impl Node {
     fn at(address: &str) -> Self {
         Self { address: address.to_owned(), idle: Vec::new(), takes_bulk: false }
     }
+
+    /// The idle connections, without those that have expired or were closed.
+    fn usable(&mut self) -> &mut Vec<Idle> {
+        self.idle.retain(|idle| idle.since.elapsed() < IDLE_MAX && !idle.sender.is_closed());
+        &mut self.idle
+    }
 }
 
 struct Idle {
@@ -237,7 +244,7 @@ impl Peers {
         let format = |e: serde_json::Error| PeerError::Format { node_id, why: e.to_string() };
         let body = serde_json::to_vec(body).map_err(format)?;
         let answer = self.exchange(node_id, path, body.into(), timeout).await?;
-        serde_json::from_slice(&answer).map_err(format)
+        ballast_model::json::from_slice(&answer).map_err(format)
     }
 
     /// Sends bytes, returns the bytes of an answer of status 200.
@@ -275,19 +282,32 @@ impl Peers {
         answer
     }
 
-    /// Opens connections until `count` are idle. A later call reports it if the node cannot be reached.
-    pub(crate) async fn keep_idle(&self, node_id: u64, count: usize) {
-        let mut senders = Vec::new();
-        while senders.len() < count {
-            match self.take_idle(node_id) {
-                Some(sender) => senders.push(sender),
-                None => match self.connect(node_id).await {
-                    Ok(sender) => senders.push(sender),
-                    Err(_) => break,
-                },
-            }
+    /// Like [`exchange`](Self::exchange), but it continues if nobody waits for it, so that its connection stays usable.
+    /// The result is `None` if the connections were closed first.
+    pub(crate) fn spawn_exchange(
+        &self,
+        node_id: u64,
+        path: &'static str,
+        body: Bytes,
+        timeout: Duration,
+    ) -> JoinHandle<Option<Result<Bytes, PeerError>>> {
+        let peers = self.clone();
+        self.0.connections.spawn(async move {
+            peers.0.stop.run_until_cancelled(peers.exchange(node_id, path, body, timeout)).await
+        })
+    }
+
+    /// How many open connections to a node are not in use.
+    pub(crate) fn idle_count(&self, node_id: u64) -> usize {
+        self.nodes().get_mut(&node_id).map_or(0, |node| node.usable().len())
+    }
+
+    /// Opens `count` more connections for later calls, which report it if the node cannot be reached.
+    pub(crate) async fn open_idle(&self, node_id: u64, count: usize) {
+        for _ in 0..count {
+            let Ok(sender) = self.connect(node_id).await else { return };
+            self.put_idle(node_id, sender);
         }
-        senders.into_iter().rev().for_each(|sender| self.put_idle(node_id, sender));
     }
 
     /// Learns where a node is.
@@ -340,10 +360,7 @@ impl Peers {
     }
 
     fn take_idle(&self, node_id: u64) -> Option<Sender> {
-        let mut nodes = self.nodes();
-        let idle = &mut nodes.get_mut(&node_id)?.idle;
-        idle.retain(|idle| idle.since.elapsed() < IDLE_MAX && !idle.sender.is_closed());
-        Some(idle.pop()?.sender)
+        Some(self.nodes().get_mut(&node_id)?.usable().pop()?.sender)
     }
 
     fn put_idle(&self, node_id: u64, sender: Sender) {

@@ -1,9 +1,12 @@
 //! openraft's messages, carried by [`Peers`].
 //!
 //! ```text
-//! append, large ───────────────────────────────────────────────► answer     (a connection of its own)
-//!            └─ beat ─► answer ─ beat ─► answer ─ beat ─► …                  (another one)
+//! append ──────────────────────────────────────────────────────► answer     (a connection of its own)
+//!        └─ beat ─► answer ─ beat ─► answer ─ beat ─► …                      (spare connections)
 //! ```
+//!
+//! A beat is an extra heartbeat beside an append that has no answer yet. Ordinary heartbeats get beats too: on a congested
+//! link, TCP's retransmissions can hold up one connection for longer than the election timeout.
 //!
 //! Invariant: an entry of any accepted size gets through, however slow the link, and the other node hears of its
 //! leader meanwhile. openraft gives up on an append after one heartbeat interval and sends it again, with what was
@@ -15,6 +18,8 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use openraft::BasicNode;
 use openraft::error::{
     Fatal, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable,
@@ -26,7 +31,8 @@ use openraft::raft::{
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::client::{PeerError, Peers};
 use super::{APPEND, APPEND_COMPRESSED, SNAPSHOT, VOTE};
@@ -34,17 +40,17 @@ use crate::compressed;
 use crate::raft::{LogId, SnapshotMeta, TypeConfig, Vote, command_bytes};
 use crate::storage::flushes::Flushes;
 
-/// Appends above this size have beats beside them: on the slowest link half a second goes by with it.
-const LARGE_MIN_BYTES: usize = 16 * 1024;
-/// The connections that a compressed append needs: its own, and those of beats that overlap.
-const LARGE_CONNECTION_COUNT: usize = 6;
+/// Connections to a follower that are kept open for beats. Once a link is congested, a handshake takes too long.
+const SPARE_CONNECTION_COUNT: usize = 6;
 /// How long an append may take, and how much longer for its size: the slowest link that is fast enough.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(1);
 const SLOWEST_BYTES_PER_S: usize = 32 * 1024;
 /// Pause before a beat.
 const BEAT_PAUSE: Duration = Duration::from_millis(150);
-/// Beats without an answer in a row after which a large append is given up, and sent anew.
-const BEAT_MISSED_MAX_COUNT: u32 = 10;
+/// How long a beat may take. It allows for a handshake on a congested link, and a timeout costs the beat's connection.
+const BEAT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Beats without an answer in a row after which an append is given up, and sent again.
+const BEAT_MISSED_MAX_COUNT: u32 = 3;
 /// Pauses before the next attempt to reach a node that can't be reached. Short ones: a node that
 /// comes back campaigns where it hears nothing for an election timeout.
 const BACKOFF_MS: [u64; 4] = [50, 100, 200, 400];
@@ -65,14 +71,18 @@ pub(crate) struct PeerNetwork {
     peers: Peers,
     flushes: Flushes,
     append: Option<Append>,
+    /// Whether an append was started before. openraft makes a network for the single heartbeat that confirms a read,
+    /// which needs neither beats nor spare connections.
+    is_replication: bool,
+    /// The task that last opened spare connections.
+    spares: Option<AbortOnDropHandle<()>>,
 }
 
 /// An append that is on its way.
 struct Append {
     of: AppendKey,
-    is_large: bool,
     answer: Exchange,
-    /// What the other node hears of its leader beside a large one.
+    /// What the other node hears of its leader meanwhile.
     beat: Option<Exchange>,
     beats_missed_count: u32,
 }
@@ -86,23 +96,17 @@ impl Exchange {
         Self(tokio::spawn(async move { peers.exchange(node_id, APPEND, body, timeout).await }))
     }
 
-    /// Sends a beat after each pause, until one has a result. A full link drops packets, and TCP's retransmissions
-    /// can outlast the election timeout.
+    /// Sends a beat after each pause, until one has a result.
     fn start_beats(peers: &Peers, node_id: u64, body: Bytes) -> Self {
         let peers = peers.clone();
         Self(tokio::spawn(async move {
-            let mut beats = JoinSet::new();
+            let mut beats = FuturesUnordered::new();
             loop {
                 tokio::select! {
                     () = tokio::time::sleep(BEAT_PAUSE) => {
-                        let (peers, body) = (peers.clone(), body.clone());
-                        beats.spawn(async move { peers.exchange(node_id, APPEND, body, APPEND_TIMEOUT).await });
+                        beats.push(peers.spawn_exchange(node_id, APPEND, body.clone(), BEAT_TIMEOUT));
                     }
-                    Some(Ok(answer)) = beats.join_next() => {
-                        // The others end within their timeout, and keep their connections.
-                        beats.detach_all();
-                        return answer;
-                    }
+                    Some(Ok(Some(answer))) = beats.next() => return answer,
                 }
             }
         }))
@@ -117,8 +121,6 @@ impl Exchange {
     ) -> Self {
         let peers = peers.clone();
         Self(tokio::spawn(async move {
-            // Once the append fills a slow link, a handshake for the beats would outlast the election timeout.
-            peers.keep_idle(node_id, LARGE_CONNECTION_COUNT).await;
             let body = tokio::task::spawn_blocking(move || compressed::encode(&rpc)).await;
             let body = body.map_err(io::Error::other).flatten();
             let body = body.map_err(|e| PeerError::Format { node_id, why: e.to_string() })?;
@@ -168,8 +170,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     async fn new_client(&mut self, node_id: u64, node: &BasicNode) -> PeerNetwork {
         // The membership has the address that the node joined with; it may have moved since.
         self.peers.learn_new(node_id, &node.addr);
-        let (peers, flushes) = (self.peers.clone(), self.flushes.clone());
-        PeerNetwork { node_id, peers, flushes, append: None }
+        PeerNetwork::new(node_id, self.peers.clone(), self.flushes.clone())
     }
 }
 
@@ -200,7 +201,9 @@ impl RaftNetwork<TypeConfig> for PeerNetwork {
             Some(append) if append.of.begins(&of) => append,
             _ => self.start_append(of, &rpc)?,
         };
-        if append.is_large && append.beat.is_none() {
+        let is_replication = std::mem::replace(&mut self.is_replication, true);
+        // An answered beat tells openraft which entry the node has, so there must be one.
+        if is_replication && rpc.prev_log_id.is_some() && append.beat.is_none() {
             append.beat = Some(self.start_beat(&rpc)?);
         }
         // Cancelled here by openraft's timeout, it stays where it is for the next call.
@@ -217,6 +220,9 @@ impl RaftNetwork<TypeConfig> for PeerNetwork {
             answer = answer.answer() => (answer, false),
             answer = beat => (answer, true),
         };
+        if is_replication && matches!(answer, Ok(Ok(_))) {
+            self.keep_spares();
+        }
         if !is_beat {
             let sent = self.append.take().and_then(|append| append.of.last);
             let is_all = sent == rpc.entries.last().map(|entry| entry.log_id);
@@ -267,6 +273,23 @@ impl RaftNetwork<TypeConfig> for PeerNetwork {
 }
 
 impl PeerNetwork {
+    fn new(node_id: u64, peers: Peers, flushes: Flushes) -> Self {
+        Self { node_id, peers, flushes, append: None, is_replication: false, spares: None }
+    }
+
+    /// Opens connections in the background if too few are idle.
+    fn keep_spares(&mut self) {
+        if self.spares.as_ref().is_some_and(|task| !task.is_finished()) {
+            return;
+        }
+        let missing = SPARE_CONNECTION_COUNT.saturating_sub(self.peers.idle_count(self.node_id));
+        if missing > 0 {
+            let (peers, node_id) = (self.peers.clone(), self.node_id);
+            let task = tokio::spawn(async move { peers.open_idle(node_id, missing).await });
+            self.spares = Some(AbortOnDropHandle::new(task));
+        }
+    }
+
     fn start_append(
         &self,
         of: AppendKey,
@@ -275,16 +298,16 @@ impl PeerNetwork {
         let (peers, node_id) = (&self.peers, self.node_id);
         let timeout = |bytes| APPEND_TIMEOUT + time_for(bytes, SLOWEST_BYTES_PER_S);
         let bytes = rpc.entries.iter().map(command_bytes).sum();
-        let (answer, is_large) = if bytes >= compressed::MIN_BYTES && peers.takes_bulk(node_id) {
+        let answer = if bytes >= compressed::MIN_BYTES && peers.takes_bulk(node_id) {
             let entries = rpc.entries.clone();
             let rpc = AppendEntriesRequest { entries, ..*rpc };
-            (Exchange::start_compressed(peers, node_id, rpc, timeout(bytes)), true)
+            Exchange::start_compressed(peers, node_id, rpc, timeout(bytes))
         } else {
             let body = to_json(rpc)?;
             let bytes = body.len();
-            (Exchange::start(peers, node_id, body, timeout(bytes)), bytes >= LARGE_MIN_BYTES)
+            Exchange::start(peers, node_id, body, timeout(bytes))
         };
-        Ok(Append { of, is_large, answer, beat: None, beats_missed_count: 0 })
+        Ok(Append { of, answer, beat: None, beats_missed_count: 0 })
     }
 
     /// An append without entries, after a pause.
@@ -299,7 +322,7 @@ impl PeerNetwork {
         Ok(Exchange::start_beats(&self.peers, self.node_id, body))
     }
 
-    /// Makes room for the next beat. A large append to a node that answers none is given up.
+    /// Makes room for the next beat. An append to a node that answers none is given up.
     fn end_beat(&mut self, is_answered: bool) {
         let Some(append) = &mut self.append else { return };
         append.beat = None;

@@ -1,4 +1,4 @@
-//! A change that takes seconds to reach the other nodes costs the cluster neither its leader nor another write.
+//! A slow or congested link costs the cluster neither its leader nor a write.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::Ipv6Addr;
@@ -54,5 +54,52 @@ async fn a_large_change_over_a_slow_link_is_no_lost_leader() -> Result<()> {
     ensure!(applied.not_applied.is_empty(), "{:?}", applied.not_applied);
     let after = client.node_status().await?.raft;
     ensure!(after.term == before.term, "there was an election: {before:?}, then {after:?}");
+    Ok(())
+}
+
+/// A congested link can stall one TCP connection for seconds, while the others still deliver.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stalled_connections_to_a_follower_cause_no_election() -> Result<()> {
+    let lab = Lab::namespaces()?;
+    let cluster = Cluster::three_nodes(&lab).await?;
+    let leader = cluster.leader().await?;
+    let (client, host) = (cluster.client_of(leader), cluster.nodes[leader].host());
+    let follower = cluster.nodes[if leader == 2 { 0 } else { 2 }].cluster_address();
+    let run = async |program: &str, arguments: &str| -> Result<String> {
+        let mut command = host.command(program);
+        command.args(arguments.split(' '));
+        Ok(String::from_utf8(process::run(command, LIMIT).await?.stdout)?)
+    };
+    let term = client.node_status().await?.raft.term;
+    // The first two connections on which the leader sends data to the follower lose all their packets from then on.
+    let to_follower = format!("ip daddr {} tcp dport {}", follower.ip(), follower.port());
+    for command in [
+        "add table ip stall".to_owned(),
+        "add set ip stall ports { type inet_service; size 2; flags dynamic; }".to_owned(),
+        "add chain ip stall out { type filter hook output priority 0; }".to_owned(),
+        format!("add rule ip stall out {to_follower} meta length > 100 add @ports {{ tcp sport }}"),
+        "add rule ip stall out tcp sport @ports drop".to_owned(),
+    ] {
+        run("nft", &command).await?;
+    }
+    for round in 0..3 {
+        wait_for("the leader to give up two connections", LIMIT, async || {
+            let (Ok(set), Ok(open)) = (
+                run("nft", "list set ip stall ports").await,
+                run("ss", "-Htn state established").await,
+            ) else {
+                return false;
+            };
+            let elements = set.split("elements").nth(1).unwrap_or_default();
+            let ports: Vec<_> =
+                elements.split(|c: char| !c.is_ascii_digit()).filter(|it| !it.is_empty()).collect();
+            ports.len() == 2 && ports.iter().all(|port| !open.contains(&format!(":{port} ")))
+        })
+        .await?;
+        write_value(client, "after", round).await?;
+        let now = client.node_status().await?.raft;
+        ensure!(now.term == term, "there was an election in round {round}: {now:?}");
+        run("nft", "flush set ip stall ports").await?;
+    }
     Ok(())
 }

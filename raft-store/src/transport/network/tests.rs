@@ -12,7 +12,7 @@ async fn node_whose_store_has_stopped_is_no_replica() {
     let directory = TempDir::new().unwrap();
     let contact = Arc::new(Contact::default());
     let peers = Peers::new(&first_node(directory.path()), Arc::clone(&contact)).unwrap();
-    let network = PeerNetwork { node_id: 2, peers, flushes: Flushes::default(), append: None };
+    let network = PeerNetwork::new(2, peers, Flushes::default());
     let hear = |answer: Result<AppendEntriesResponse<u64>, RaftError<u64>>| {
         let answer = to_json(&answer).unwrap();
         network.read::<AppendEntriesResponse<u64>, openraft::error::Infallible>(Ok(answer))

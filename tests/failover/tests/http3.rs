@@ -98,11 +98,15 @@ async fn the_grace_period_covers_old_processes_and_ends_with_a_close() -> Result
         let report = world.cluster.client().fail_over("floating", Some(to)).await?;
         ensure!(report.moves[0].error.is_none(), "{report:?}");
         upload.finish()?;
-        let status = read_response(response).await?.status;
-        ensure!(status == if is_upgraded { 200 } else { 503 }, "{status}");
-        // The old owner's close races with the new owner's stateless reset for the client's acknowledgment.
-        let why = client.quic.closed().await.to_string();
-        ensure!(why.contains("closed by peer") || why.contains("reset by peer"), "{why}");
+        let response = read_response(response).await;
+        match is_upgraded {
+            true => ensure!(response?.status == 200),
+            // Not a stateless reset, which only a packet from the client would cause.
+            false => {
+                let why = client.quic.closed().await.to_string();
+                ensure!(response?.status == 503 && why.contains("closed by peer"), "{why}");
+            }
+        }
         world.wait_for_holder(address, owner).await?;
     }
     Ok(())

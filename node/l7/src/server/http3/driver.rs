@@ -5,6 +5,7 @@
 use std::future::{Future, poll_fn};
 use std::rc::Rc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use ballast_quic::{Connection, Dir, Lost, StreamId};
 use ballast_telemetry::FailureReason;
@@ -13,6 +14,7 @@ use ballast_workers::Interrupted;
 use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
+use tokio::time::timeout;
 
 use super::control::Control;
 use super::limits::Counts;
@@ -29,6 +31,9 @@ use crate::session::record::Record;
 const FIELD_OVERHEAD_BYTES: u32 = 32;
 /// How long requests are still accepted after the first GOAWAY, and how long the client may then take to close, in ms.
 const LEAVE_MS: u64 = 2_000;
+/// The closing period of a connection that is cut (RFC 9000 §10.2.1). Without one, the client's acknowledgment of the last
+/// response would get a stateless reset, which hides the reason for the close.
+const CUT_CLOSING_TIME: Duration = Duration::from_millis(80);
 /// Time between pings while streams are open, in ms. It is below the idle timeouts of clients and NAT devices.
 const PING_MS: u64 = 10_000;
 
@@ -303,9 +308,18 @@ impl<'a, F: Future<Output = ()>> Driver<'a, F> {
     /// Closes the connection, and waits for the streams. They notice that the client is gone, and are counted.
     pub(super) async fn conclude(mut self) {
         let (guard, quic) = (&self.session.guard, &self.shared.quic);
-        guard.outlast_quiesce();
-        guard.set_timeout_ms(if quic.is_dismissed() { 0 } else { LEAVE_MS });
-        let closing = guard.until_ended(poll_fn(|cx| quic.poll_closed(cx)));
+        let closing = async {
+            let closed = || poll_fn(|cx| quic.poll_closed(cx));
+            let is_cut = poll_fn(|cx| Poll::Ready(guard.check(cx) == Err(Interrupted::Cut))).await;
+            if is_cut && !quic.is_dismissed() {
+                // An address that is moving away stays until then, and so the client's packets still arrive here.
+                let _elapsed = timeout(CUT_CLOSING_TIME, closed()).await;
+            } else {
+                guard.outlast_quiesce();
+                guard.set_timeout_ms(if quic.is_dismissed() { 0 } else { LEAVE_MS });
+                let _interrupted = guard.until_ended(closed()).await;
+            }
+        };
         let _closed =
             join(closing, async { while let Some(()) = self.streams.next().await {} }).await;
     }

@@ -21,6 +21,8 @@ use crate::statistics::median;
 /// The request rates, in percent of what the slowest subject can serve.
 const LOAD_PERCENTS: [u32; 3] = [30, 60, 90];
 const P99_LIMIT: f64 = 1.0;
+/// Of the ten changes per second that are attempted under load, at least five must be made.
+const CHANGE_INTERVAL_LIMIT_MS: f64 = 200.0;
 /// A percentile varies more than a mean, so these rows take this many times the turns of the others.
 const TURN_FACTOR: u32 = 3;
 /// The nice value that Ballast gives its worker.
@@ -149,6 +151,10 @@ impl Bench {
         let ratio =
             report.compare(P99_RATIO, &samples, "p99_us", "ballast", &PEERS).unwrap_or(f64::NAN);
         report.bars.push(Bar::at_most("p99 latency vs the better peer", ratio, P99_LIMIT));
+        if self.chores.is_some() {
+            let interval_ms = 1_000.0 / report.subjects["ballast"]["changes_per_s"];
+            report.bars.push(Bar::at_most("ms per change", interval_ms, CHANGE_INTERVAL_LIMIT_MS));
+        }
         Ok(report)
     }
 }

@@ -66,12 +66,7 @@ test("the Autopilot tab explains weights and answers questions", async ({ page }
   await shot(page, "autopilot");
 
   await page.getByRole("link", { name: "Summary" }).click();
-  // A recording this short does not always support an answer.
-  await expect(async () => {
-    await page.keyboard.press("Escape");
-    await page.getByRole("row", { name: /web-4/ }).getByRole("button", { name: /Drain/ }).click();
-    await expect(page.getByRole("dialog")).toContainText(/p99 would|Cannot tell|overloaded/, SLOW);
-    await expect(page.getByRole("dialog")).toContainText("p99 would fall from", { timeout: 100 });
-  }).toPass(SLOW);
+  await page.getByRole("row", { name: /web-4/ }).getByRole("button", { name: /Drain/ }).click();
+  await expect(page.getByRole("dialog")).toContainText("p99 would fall from", SLOW);
   await shot(page, "autopilot-drain");
 });

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use ballast_model::adaptive::WeightCause;
 use ballast_model::simulation::{
     PoolTuning, PredictionState, SimulationRequest, TuneRequest, Uncertainty, Verdict,
@@ -165,19 +165,19 @@ async fn a_change_is_predicted_from_all_nodes_and_kept_only_if_it_holds() -> Res
     // On a busy test machine, the twin may need more requests before it can tell.
     let overload = async || {
         let report = cluster.ctl().json(&["simulate", "web", "--traffic", "3"]).await.ok()?;
-        let workers = report["members"][0]["concurrency"].as_f64()?;
         (report["verdict"] == Verdict::Overloaded.as_str()
-            && report["members"][0]["is_known"] == true
-            && (5.0..=7.0).contains(&workers))
-        .then_some(report)
+            && report["members"][0]["is_known"] == true)
+            .then_some(report)
     };
-    let report = wait_for_some("an overload of m1 with 5 to 7 workers", LIMIT, overload).await?;
+    let report = wait_for_some("the prediction of an overload", LIMIT, overload).await?;
     let recorded = &report["recorded"];
     let rate_per_s = recorded["request_count"]
         .as_f64()
         .zip(recorded["duration_s"].as_f64())
         .map(|(count, time_s)| count / time_s);
     ensure!(rate_per_s > Some(100.0), "both nodes are included: {recorded}");
+    let workers = report["members"][0]["concurrency"].as_f64().context("a capacity")?;
+    ensure!((5.0..=7.0).contains(&workers), "{report}");
 
     let tuning = |settings| TuneRequest { settings, verify_s: 5 };
     let request = tuning(PoolTuning { connection_limit: Some(100), ..PoolTuning::default() });

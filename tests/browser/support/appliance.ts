@@ -90,6 +90,8 @@ export class Appliance {
       await ended;
       clearTimeout(deadline);
     }
+    // nextest shows it only if the spec fails.
+    if (process.env.NEXTEST) console.error(`--- ballastd\n${this.output.split("\n").slice(-30).join("\n")}`);
     fs.rmSync(this.state, { recursive: true, force: true });
   }
 

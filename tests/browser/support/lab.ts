@@ -122,6 +122,8 @@ export class Lab {
       await ended;
       clearTimeout(deadline);
     }
+    // It ends with excerpts of the nodes' logs. nextest shows it only if the spec fails.
+    if (process.env.NEXTEST) console.error(fs.readFileSync(path.join(this.home, "lab.log"), "utf8"));
     fs.rmSync(this.home, { recursive: true, force: true });
   }
 }

@@ -28,6 +28,7 @@ use anyhow::{Context, Result, bail};
 use crate::process;
 
 mod addresses;
+mod logs;
 mod loopback;
 mod namespaces;
 pub mod pass_program;
@@ -267,28 +268,15 @@ impl Drop for Inner {
             network.remove();
             wire::unmount_below(&self.dir);
         }
+        // A test that returns an error looks like one that passes here. nextest shows the output of failures only.
+        if std::thread::panicking() || std::env::var_os("NEXTEST").is_some() {
+            eprint!("{}", logs::excerpts(&self.dir));
+        }
         if std::thread::panicking() || std::env::var_os("BALLAST_LAB_KEEP").is_some() {
             sweep::mark_kept(&self.dir);
             eprintln!("the lab's files stay in {}", self.dir.display());
         } else {
-            // A test that returns an error looks like one that passes here. nextest shows the output of failures only.
-            if std::env::var_os("NEXTEST").is_some() {
-                print_node_events(&self.dir);
-            }
             drop(fs::remove_dir_all(&self.dir));
-        }
-    }
-}
-
-/// Prints the last warnings, errors and VRRP transitions of each node in the lab at `dir`.
-fn print_node_events(dir: &Path) {
-    const LINE_MAX_COUNT: usize = 10;
-    for host in fs::read_dir(dir).into_iter().flatten().flatten() {
-        let Ok(log) = fs::read_to_string(host.path().join("ballastd.log")) else { continue };
-        let is_event = |line: &&str| ["WARN", "ERROR", " → "].iter().any(|it| line.contains(it));
-        let events: Vec<_> = log.lines().filter(is_event).collect();
-        for line in &events[events.len().saturating_sub(LINE_MAX_COUNT)..] {
-            eprintln!("{}: {line}", host.file_name().to_string_lossy());
         }
     }
 }

@@ -1,6 +1,7 @@
 // The console, driven in a real browser against a real ballastd.
 //
-// One worker: the tests tell one story, of one appliance, from its first start on.
+// The tests of a spec share one appliance and run in order. `specs.rs` runs the specs side by side, each in its own network
+// namespace.
 
 import { defineConfig } from "@playwright/test";
 
@@ -8,8 +9,6 @@ import { launchOptions } from "./support/chromium.js";
 
 export default defineConfig({
   testDir: ".",
-  // Those that tell a whole story of each page take minutes more: `cargo xtask sweep` runs them.
-  testMatch: process.env.BALLAST_SWEEP ? "*.spec.ts" : ["autopilot.spec.ts", "chinese.spec.ts", "console.spec.ts", "domains.spec.ts", "global.spec.ts", "ha.spec.ts", "import.spec.ts", "mesh.spec.ts", "policy.spec.ts"],
   outputDir: "test-results",
   workers: 1,
   fullyParallel: false,

@@ -22,10 +22,7 @@ pub(crate) fn run(
         setup::browser()?;
     }
     let peers = if matches!(name, "l7" | "waf" | "mesh") { setup::peers::current()? } else { None };
-    let tools = ["ballast-cli", "ballast-test-support", "ballast-perf"];
-    build::packages(Profile::Release, &tools)?;
-    // The same build as `cargo install` makes. Together with the tools, it would get their features.
-    build::packages(Profile::Release, &["ballastd"])?;
+    build::packages(Profile::Release, &build::RELEASE_PACKAGES)?;
     let ballastd = Profile::Release.folder().join("ballastd");
     let mut perf = build::program(Profile::Release, "ballast-perf");
     perf.env("BALLASTD", ballastd).env("BALLAST_BROWSER_DIR", workspace::browser_dir()).arg(name);

@@ -11,7 +11,6 @@ use serde_json::Value;
 use crate::console;
 use crate::layout;
 use crate::process::{self, Step};
-use crate::test::HOST_PACKAGES;
 use crate::workspace;
 
 /// Cargo's profiles, by their use.
@@ -41,9 +40,13 @@ impl Profile {
     }
 }
 
-/// What is built together with these two shares its dependencies with the suites. A test, any of few needs, gives them
-/// the features that tests need. `xtask` is there for `unicode-ident`: its manifest says why.
-const AS_THE_SUITES: [&str; 2] = ["--test=lab", "--bin=xtask"];
+/// A development build selects the whole workspace and a test, any with few dependencies. Its dependencies then have the same
+/// features as for the tests, and are compiled only once. `xtask` is there for `unicode-ident`: its manifest says why.
+const AS_THE_SUITES: [&str; 3] = ["--workspace", "--test=lab", "--bin=xtask"];
+
+/// The packages whose optimized builds share their dependencies, through `ballast-features`.
+pub(crate) const RELEASE_PACKAGES: [&str; 4] =
+    ["ballastd", "ballast-cli", "ballast-test-support", "ballast-perf"];
 
 /// The console, `ballastd` and `ballastctl`.
 pub(crate) fn run(profile: Profile) -> Result<()> {
@@ -59,17 +62,10 @@ pub(crate) fn run(profile: Profile) -> Result<()> {
     Ok(())
 }
 
-/// The programs that only the image has. They are built separately, so that their dependencies' features reach no other program.
+/// The programs that only the image has. An optimized build is separate, so that their dependencies' features reach no
+/// other program that is shipped.
 pub(crate) fn kubernetes(profile: Profile) -> Result<()> {
-    let step = Step::start(format!("building the Kubernetes programs ({})", profile.name()));
-    process::run(cargo("build").args([
-        "--package=ballast-bootstrap",
-        "--package=ballast-controller",
-        "--profile",
-        profile.name(),
-    ]))?;
-    step.done();
-    Ok(())
+    packages(profile, &["ballast-bootstrap", "ballast-controller"])
 }
 
 /// The console and the binaries of these packages.
@@ -79,8 +75,7 @@ pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
     let mut cargo = cargo("build");
     cargo.args(["--profile", profile.name()]);
     if profile == Profile::Dev {
-        // With the suites' own selection and features: `test` compiles none of it again, nor does this after `test`.
-        cargo.args(HOST_PACKAGES).args(AS_THE_SUITES);
+        cargo.args(AS_THE_SUITES);
         cargo.args(program_flags(|package| packages.contains(&package))?);
     } else {
         cargo.arg("--bins").args(packages.iter().flat_map(|package| ["--package", package]));
@@ -94,7 +89,7 @@ pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
 }
 
 /// What tells cargo to build the programs of some packages.
-pub(crate) fn program_flags(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+fn program_flags(is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>> {
     let metadata = process::output(cargo("metadata").args(["--no-deps", "--format-version=1"]))?;
     let metadata: Value = serde_json::from_str(&metadata)?;
     let members = metadata["packages"].as_array().into_iter().flatten();
@@ -115,7 +110,7 @@ pub(crate) fn printed_by(kind: &str, name: &str) -> Result<String> {
 /// Builds a program (`--bin`) or an example (`--example`), and returns its path.
 pub(crate) fn built(kind: &str, name: &str) -> Result<PathBuf> {
     let mut cargo = cargo("build");
-    cargo.arg("--quiet").args(HOST_PACKAGES).args(AS_THE_SUITES).args([kind, name]);
+    cargo.arg("--quiet").args(AS_THE_SUITES).args([kind, name]);
     process::run(&mut cargo)?;
     let folder = Profile::Dev.folder();
     let folder = if kind == "--example" { folder.join("examples") } else { folder };
@@ -140,23 +135,17 @@ pub(crate) fn flags(more: &[&str]) -> String {
 
 /// `cargo VERB` in the workspace.
 pub(crate) fn cargo(verb: &str) -> Command {
-    in_workspace("cargo", &[verb])
-}
-
-/// `cargo VERB` with the CPU time that other programs leave.
-pub(crate) fn yielding_cargo(verb: &str) -> Command {
-    in_workspace("nice", &["-n", "19", "cargo", verb])
-}
-
-fn in_workspace(program: &str, arguments: &[&str]) -> Command {
-    let mut command = Command::new(program);
-    command.args(arguments).current_dir(workspace::root());
+    let mut command = Command::new("cargo");
+    command.arg(verb).current_dir(workspace::root());
+    if let Some(folder) = console::uncommitted() {
+        command.env("BALLAST_ADMIN_UI_DIST", folder);
+    }
     // To prepare for later builds makes the first one a fifth longer. Who edits the sources sets this to 1.
     if std::env::var_os("CARGO_INCREMENTAL").is_none() {
         command.env("CARGO_INCREMENTAL", "0");
     }
     // The compiler is a few per cent faster with huge pages. Programs that tests start keep their own settings.
-    if arguments.ends_with(&["build"]) && std::env::var_os("MALLOC_CONF").is_none() {
+    if verb == "build" && std::env::var_os("MALLOC_CONF").is_none() {
         command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
     }
     command

@@ -7,9 +7,9 @@ use anyhow::{Context, Result, bail};
 
 use crate::build::{self, cargo};
 use crate::process::{self, Step};
-use crate::test::HOST_PACKAGES;
 use crate::workspace;
 
+mod build_size;
 mod collection;
 mod dependencies;
 mod layers;
@@ -29,6 +29,10 @@ const KERNEL_PROGRAM: &str = "--manifest-path=node/l4-xdp/Cargo.toml";
 
 /// Runs every check, also those after a failed one; changes nothing.
 pub(crate) fn run() -> Result<()> {
+    run_with(crate::console::check)
+}
+
+fn run_with(mut check_console: fn() -> Result<()>) -> Result<()> {
     let mut failed = Vec::new();
     let mut check = |name: &'static str, result: &mut dyn FnMut() -> Result<()>| {
         let step = Step::start(name);
@@ -49,9 +53,11 @@ pub(crate) fn run() -> Result<()> {
     check("links in documents", &mut links::run);
     check("pure crates stay pure", &mut tidy::pure_crates);
     check("layers of the HTTP data plane", &mut layers::check);
-    check("console", &mut crate::console::check);
+    check("console", &mut check_console);
     check("program for the kernel", &mut crate::xdp::check);
+    check("features of dependencies", &mut build_size::features);
     check("clippy", &mut lint);
+    check("copies of the specs' decoders", &mut build_size::decoders);
     check("OpenAPI drift", &mut openapi_is_current);
     check("Ansible collection", &mut collection::check);
     check("Python", &mut python::check);
@@ -66,10 +72,13 @@ pub(crate) fn fix() -> Result<()> {
     process::run(&mut clippy(&["--fix", "--allow-dirty", "--allow-staged"]))?;
     process::run(cargo("fmt").arg("--all"))?;
     process::run(cargo("fmt").arg(KERNEL_PROGRAM))?;
-    crate::console::build()?;
     crate::xdp::build()?;
     generate()?;
-    run()
+    run_with(|| {
+        // Its binaries are updated once per submission, and not with every fix.
+        crate::console::check().unwrap_or_else(|reminder| eprintln!("! {reminder}"));
+        Ok(())
+    })
 }
 
 /// Rewrites the text files that are generated from the code.
@@ -83,14 +92,14 @@ pub(crate) fn generate() -> Result<()> {
 fn lint() -> Result<()> {
     let compiler = std::env::var_os("RUSTC_WORKSPACE_WRAPPER");
     if compiler.is_some_and(|compiler| compiler == "clippy-driver") {
-        return crate::test::build(&["--examples"]);
+        return crate::test::build();
     }
     process::run(&mut clippy(&[]))
 }
 
 fn clippy(flags: &[&str]) -> Command {
     let mut command = cargo("clippy");
-    command.args(HOST_PACKAGES).arg("--all-targets").args(flags);
+    command.args(["--workspace", "--all-targets"]).args(flags);
     command.args(["--", "-D", "warnings"]);
     command
 }

@@ -1,11 +1,13 @@
 //! Builds the browser console into `api/server/console`, which is committed: whoever only builds `ballastd` needs no
 //! compiler for WebAssembly, and has a console all the same.
 //!
-//! Nothing is built while the sources are those that the committed console was built from.
+//! Nothing is built while the sources are those that the committed console was built from. Otherwise builds use a console
+//! below `target`, and only `cargo xtask console` replaces the committed one: each version adds megabytes to the history.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 
 use anyhow::{Context, Result, bail};
 
@@ -53,19 +55,33 @@ const WASM_FEATURES: &[&str] = &[
     "--enable-multivalue",
 ];
 
-/// Builds the console unless the committed one is up to date.
+/// Builds the console below `target`, unless that one or the committed one is up to date.
 pub(crate) fn build() -> Result<()> {
     let sources = inputs::hash()?;
-    let committed = workspace::console_dir();
-    if stamp::is_current(&committed, &sources) {
-        return Ok(());
+    if ![workspace::console_dir(), fresh_dir()].iter().any(|it| stamp::is_current(it, &sources)) {
+        build_fresh(&sources)?;
     }
-    let fresh = build_fresh(&sources)?;
+    Ok(())
+}
+
+/// The console that builds must embed in place of the committed one, if [`build`] has made one.
+pub(crate) fn uncommitted() -> Option<PathBuf> {
+    let fresh = Some(fresh_dir()).filter(|fresh| fresh.is_dir())?;
+    let sources = inputs::hash().ok()?;
+    let is_current = |folder: &Path| stamp::is_current(folder, &sources);
+    (!is_current(&workspace::console_dir()) && is_current(&fresh)).then_some(fresh)
+}
+
+/// Brings the committed console up to date.
+pub(crate) fn commit() -> Result<()> {
+    build()?;
+    let Some(fresh) = uncommitted() else { return Ok(()) };
+    let committed = workspace::console_dir();
     if committed.exists() {
         fs::remove_dir_all(&committed)?;
     }
     copy_folder(&fresh, &committed)?;
-    eprintln!("  commit {} with what you changed", committed.display());
+    eprintln!("  now commit {}", committed.display());
     Ok(())
 }
 
@@ -76,15 +92,16 @@ pub(crate) fn reproduce() -> Result<()> {
 
 /// Builds the console below `target`, and returns its folder.
 fn build_fresh(sources: &str) -> Result<PathBuf> {
-    setup::console_tools()?;
+    let mut compile = cargo("build")?;
     let step = Step::start("console: compiling for WebAssembly");
-    let module = compile()?;
+    process::run(&mut compile)?;
+    let module = target_dir().join(wasm::TARGET).join(format!("wasm/{PACKAGE}.wasm"));
     let folder = workspace::root().join("target/admin-ui");
     let bound = folder.join("bound");
     let first = split(&module, &bound)?;
     bind(&first, &bound)?;
     optimize(&bound)?;
-    let fresh = folder.join("fresh");
+    let fresh = fresh_dir();
     let files = assemble(&bound, &fresh)?;
     compress(&fresh)?;
     stamp::write(&fresh, sources)?;
@@ -98,7 +115,9 @@ pub(crate) fn check() -> Result<()> {
     if stamp::is_current(&workspace::console_dir(), &inputs::hash()?) {
         return Ok(());
     }
-    bail!("api/server/console is not built from these sources; `cargo xtask fix` builds it")
+    bail!(
+        "api/server/console is not built from these sources; before you submit, run `cargo xtask console` and commit it"
+    )
 }
 
 fn compress(folder: &Path) -> Result<()> {
@@ -106,17 +125,26 @@ fn compress(folder: &Path) -> Result<()> {
     process::run(node.args(["-e", COMPRESS, "--"]).args(workspace::files(folder, &[])))
 }
 
-fn compile() -> Result<PathBuf> {
+fn fresh_dir() -> PathBuf {
+    workspace::root().join("target/admin-ui/fresh")
+}
+
+/// A folder of its own: another compiler's output would evict the host's.
+fn target_dir() -> PathBuf {
+    workspace::root().join("target/wasm")
+}
+
+/// Installs the console's tools, and returns `cargo VERB` for WebAssembly.
+pub(crate) fn cargo(verb: &str) -> Result<Command> {
+    setup::console_tools()?;
     let toolchain = Toolchain::detect()
         .context("no compiler for WebAssembly; `cargo xtask setup` brings one")?;
-    // A folder of its own: another compiler's output would evict the host's.
-    let target = workspace::root().join("target/wasm");
     let mut cargo = Command::new("cargo");
     cargo
-        .args(["build", "--package", PACKAGE, "--features", "app"])
+        .args([verb, "--package", PACKAGE, "--features", "app"])
         .args(["--profile", "wasm", "--target", wasm::TARGET])
         .arg("--target-dir")
-        .arg(&target)
+        .arg(target_dir())
         .current_dir(workspace::root())
         // The section that names the module's features is for wasm-bindgen; wasm-opt drops it later.
         .env("CARGO_PROFILE_WASM_STRIP", "debuginfo")
@@ -126,12 +154,7 @@ fn compile() -> Result<PathBuf> {
         .env_remove("RUSTC_WORKSPACE_WRAPPER")
         .env_remove("RUSTFLAGS");
     toolchain.configure(&mut cargo);
-    process::run(&mut cargo)?;
-    let module = target.join(wasm::TARGET).join("wasm").join(format!("{PACKAGE}.wasm"));
-    if !module.is_file() {
-        bail!("the build left no {}", module.display());
-    }
-    Ok(module)
+    Ok(cargo)
 }
 
 /// Cuts the module where `admin-ui/src/parts.rs` says so: the later parts are in `into` then, with what loads them. Returns
@@ -163,19 +186,28 @@ fn bind(module: &Path, into: &Path) -> Result<()> {
 }
 
 fn optimize(bound: &Path) -> Result<()> {
-    let small = bound.join("small");
-    for module in workspace::files(bound, &["wasm"]) {
-        process::run(
-            Command::new(workspace::browser_dir().join("node_modules/.bin/wasm-opt"))
-                .args(["-Oz", "--strip-debug", "--strip-producers", "--strip-target-features"])
-                .args(WASM_FEATURES)
-                .arg(&module)
-                .arg("-o")
-                .arg(&small),
-        )?;
-        fs::rename(&small, module)?;
-    }
-    Ok(())
+    let mut modules = workspace::files(bound, &["wasm"]);
+    // The largest are taken first, so that both threads end together.
+    modules.sort_by_key(|module| fs::metadata(module).map_or(0, |it| it.len()));
+    let modules = Mutex::new(modules);
+    let next = || modules.lock().ok()?.pop();
+    let work = || std::iter::from_fn(next).try_for_each(|module| optimize_module(&module));
+    let (first, second) = process::both(work, work);
+    first.and(second)
+}
+
+fn optimize_module(module: &Path) -> Result<()> {
+    let small = module.with_extension("small");
+    // Its output is shown only if it fails: it warns about every section of names.
+    process::output(
+        Command::new(workspace::browser_dir().join("node_modules/.bin/wasm-opt"))
+            .args(["-Oz", "--strip-debug", "--strip-producers", "--strip-target-features"])
+            .args(WASM_FEATURES)
+            .arg(module)
+            .arg("-o")
+            .arg(&small),
+    )?;
+    Ok(fs::rename(&small, module)?)
 }
 
 /// Lays the parts out under their final names; returns a line about their sizes.

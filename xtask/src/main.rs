@@ -21,6 +21,7 @@ mod kubernetes;
 mod layout;
 mod package;
 mod process;
+mod reproduce;
 mod setup;
 mod stamp;
 mod sweep;
@@ -57,12 +58,16 @@ enum Task {
         #[arg(long, default_value = "release")]
         profile: Profile,
     },
-    /// Build the committed console anew, where its sources have changed; whatever builds ballastd does so too.
+    /// Update the committed console if its sources have changed; do this once, before you submit your commits.
     Console,
     /// Build the committed program for the kernel anew, where its sources have changed; `fix` does so too.
     Xdp,
     /// Rebuild the committed console and XDP object from source, and compare them byte for byte.
-    Reproduce,
+    Reproduce {
+        /// Skip what this machine has reproduced before from the same inputs.
+        #[arg(long)]
+        changed: bool,
+    },
     /// Pack what users install: a Debian package, and an archive for other distributions.
     Dist {
         /// Cargo profile: what is shipped is dist.
@@ -92,12 +97,14 @@ enum Task {
         #[arg(long)]
         loopback: bool,
     },
-    /// Run every suite: unit, cluster, documentation, browser.
-    Test {
-        /// Passed on to nextest, e.g. a filter.
-        #[arg(last = true)]
-        nextest: Vec<String>,
-    },
+    /// Install the package of the development build in a bare Debian, for the test of the package.
+    #[command(hide = true)]
+    TryPackage,
+    /// Build the clients of released versions, for the test that runs them.
+    #[command(hide = true)]
+    ReleasedClients,
+    /// Run the unit, simulation and in-process tests, and an end-to-end test of each capability.
+    Test(test::Options),
     /// Compare the traffic of HAProxy or nginx with that of the imported configuration; as root.
     Compare {
         /// The product that the files are for.
@@ -204,9 +211,9 @@ fn perform(task: Task) -> Result<()> {
             setup::run(if shipped { Purpose::Bench } else { Purpose::Build })?;
             build::run(profile)
         }
-        Task::Console => console::build(),
+        Task::Console => console::commit(),
         Task::Xdp => xdp::build(),
-        Task::Reproduce => xdp::reproduce().and_then(|()| console::reproduce()),
+        Task::Reproduce { changed } => reproduce::run(changed),
         Task::Dist { profile, try_out, image } => {
             setup::run(if profile == Profile::Dist { Purpose::Bench } else { Purpose::Build })?;
             let package = package::run(profile)?;
@@ -220,7 +227,9 @@ fn perform(task: Task) -> Result<()> {
                 .map(drop)
         }
         Task::Demo { check, loopback } => demo::run(check, loopback),
-        Task::Test { nextest } => test::run(&nextest),
+        Task::TryPackage => package::try_development_build(),
+        Task::ReleasedClients => test::released::build(),
+        Task::Test(options) => test::run(&options),
         Task::Compare { product, configurations } => compare::run(&product, &configurations),
         Task::Conformance { gateway_api, cases } => kubernetes::conformance(&gateway_api, &cases),
         Task::Containers(options) => kubernetes::containers::run(options),

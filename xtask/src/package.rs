@@ -47,6 +47,13 @@ pub(crate) fn run(profile: Profile) -> Result<PathBuf> {
     pack(&programs, &folder, Packing::Small)
 }
 
+/// Packs the programs that were built for the tests, and tries the package.
+pub(crate) fn try_development_build() -> Result<()> {
+    anyhow::ensure!(crate::setup::debian::is_root(), "installing the package needs root");
+    let folder = Profile::Dev.folder();
+    try_out(&pack(&programs_in(&folder), &folder.join("package"), Packing::QuickPackage)?)
+}
+
 /// Where the programs are that cargo has built in `folder`.
 pub(crate) fn programs_in(folder: &Path) -> [PathBuf; 2] {
     PROGRAMS.map(|(name, _)| folder.join(name))

@@ -1,7 +1,6 @@
 //! Running other programs: what is done is shown, how long it took is said, failures name the command.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -80,24 +79,6 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
 /// Runs with our own output and returns how it ended.
 pub(crate) fn status(command: &mut Command) -> Result<ExitStatus> {
     command.status().with_context(|| format!("starting `{}`", quoted(command)))
-}
-
-/// Like [`status`], and also passes each line of output to `on_line`.
-pub(crate) fn status_with_output(
-    mut command: Command,
-    mut on_line: impl FnMut(&str),
-) -> Result<ExitStatus> {
-    let (reader, writer) = std::io::pipe()?;
-    let spawned = command.stdout(writer.try_clone()?).stderr(writer).spawn();
-    let mut child = spawned.with_context(|| format!("starting `{}`", quoted(&command)))?;
-    // It holds the pipe open.
-    drop(command);
-    for line in BufReader::new(reader).split(b'\n').map_while(Result::ok) {
-        let line = String::from_utf8_lossy(&line);
-        eprintln!("{line}");
-        on_line(&line);
-    }
-    Ok(child.wait()?)
 }
 
 /// Runs and returns standard output; an exit other than 0 is an error.

@@ -1,7 +1,5 @@
 //! `sweep`: what `test` does for minutes, for hours: the soak, leaders that fail under concurrent reads and writes,
-//! SIGKILL, the properties with many more cases, every fuzz target, and each page of the console.
-
-mod released;
+//! SIGKILL, the properties with many more cases, and every fuzz target.
 
 use std::process::Command;
 
@@ -19,36 +17,15 @@ const BUILT_ALONE: [&str; 5] =
 const CASE_COUNT: &str = "20000";
 /// Rounds in which stores alone are killed, for each of whole nodes: they take a tenth of the time.
 const STORE_ROUNDS: u32 = 10;
-/// Where the properties are: pure crates, and the codecs of the shells.
-const PROPERTIES: &[&str] = &[
-    "ballast-balance",
-    "ballast-health",
-    "ballast-l4",
-    "ballast-l7",
-    "ballast-model",
-    "ballast-policy",
-    "ballast-raft-store",
-    "ballast-share",
-    "ballast-telemetry",
-    "ballast-virtual-servers",
-    "ballast-vrrp",
-    "ballast-workers",
-];
 
 /// Soaks for so many minutes, lets leaders fail for as long, then fuzzes for as long, all targets together, and kills
 /// nodes in so many rounds; goes on after a failure, and fails then.
 pub(crate) fn run(minutes: u32, kill_rounds: u32) -> Result<()> {
-    test::build(&[])?;
+    test::build()?;
     let mut failed = Vec::new();
     let step = Step::start("packages that are built without the others");
     let alone = |package: &&str| process::run(build::cargo("check").args(["--package", package]));
     note(&mut failed, "packages alone", step, BUILT_ALONE.iter().try_for_each(alone));
-    let step = Step::start("released clients");
-    let clients = released::build().and_then(|programs| {
-        let mut suite = patient_nextest("test(/^released_clients::/)");
-        process::run(suite.args(["--run-ignored", "all"]).env("BALLAST_RELEASED_DIR", programs))
-    });
-    note(&mut failed, "released clients", step, clients);
     let step = Step::start(format!("soak of {minutes} minutes"));
     let mut soak = patient_nextest("test(/^soak::/)");
     soak.env("BALLAST_SOAK_S", (minutes * 60).to_string());
@@ -67,15 +44,9 @@ pub(crate) fn run(minutes: u32, kill_rounds: u32) -> Result<()> {
     stores.arg("--no-capture").env("BALLAST_STORE_KILL_ROUNDS", store_rounds.to_string());
     note(&mut failed, "SIGKILL of stores", step, process::run(&mut stores));
     let step = Step::start(format!("properties, {CASE_COUNT} cases each"));
-    let filters = PROPERTIES.iter().map(|package| format!("package({package})"));
-    let filter = filters.collect::<Vec<_>>().join(" or ");
-    let mut properties = patient_nextest(&filter);
+    let mut properties = patient_nextest(&packages_with_properties()?);
     properties.env("PROPTEST_CASES", CASE_COUNT);
     note(&mut failed, "properties", step, process::run(&mut properties));
-    if let Some(mut browser) = test::browser_command() {
-        let step = Step::start("every page of the console");
-        note(&mut failed, "console", step, process::run(browser.env("BALLAST_SWEEP", "1")));
-    }
     let seconds = minutes * 60 / fuzz::TARGET_COUNT;
     let step = Step::start(format!("fuzzing, {seconds} s each"));
     note(&mut failed, "fuzzing", step, fuzz::run(None, seconds.max(1), false));
@@ -87,8 +58,17 @@ pub(crate) fn run(minutes: u32, kill_rounds: u32) -> Result<()> {
 
 /// Runs these tests, however long they take.
 fn patient_nextest(filter: &str) -> Command {
-    let arguments = ["--profile", "sweep", "--filterset", filter];
-    test::nextest_command(&arguments.map(str::to_owned))
+    let mut command = test::nextest("sweep");
+    command.args(["--filterset", filter]);
+    command
+}
+
+/// A filter for the tests of every package that uses proptest.
+fn packages_with_properties() -> Result<String> {
+    let users = ["--workspace", "--invert=proptest", "--depth=1", "--prefix=none"];
+    let users = process::output(build::cargo("tree").args(users))?;
+    let names = users.lines().skip(1).filter_map(|line| line.split(' ').next());
+    Ok(names.map(|name| format!("package({name})")).collect::<Vec<_>>().join(" or "))
 }
 
 fn note(failed: &mut Vec<String>, name: &str, step: Step, result: Result<()>) {

@@ -1,186 +1,108 @@
-//! `test`: every suite, from a clean checkout, with a summary of what ran and how long it took.
+//! `test`: sets up, builds and runs a tier of the tests. `.config/nextest.toml` defines the tiers and schedules the tests.
 
 use std::env;
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, ensure};
 
 use crate::build::{self, Profile};
 use crate::console;
-use crate::demo;
-use crate::package::{self, Packing};
 use crate::process::{self, Step, both, seconds};
-use crate::setup::{self, Purpose, debian, python};
-use crate::workspace;
+use crate::setup::{self, Purpose, python};
 
-/// All packages, as one selection: another one gets other features of the dependencies, and compiles them again. Of the
-/// console it holds what needs no browser. `build::kubernetes` builds the excluded packages.
-pub(crate) const HOST_PACKAGES: &[&str] =
-    &["--workspace", "--exclude=ballast-bootstrap", "--exclude=ballast-controller"];
+mod full_suite;
+pub(crate) mod released;
+mod slowest;
 
-/// Tests that wait most of the time and need only the programs: they run while the others are compiled.
-const FAILOVER: &str = "binary_id(ballast-tests-failover::suites)";
-const LONG: &str =
-    "(binary(suites) and test(/^(ansible_roles|kill|linearizable|slow|soak|upgrade.*)::/))";
+use full_suite::Shard;
 
-struct Suite {
-    name: &'static str,
-    passed: bool,
-    time: Duration,
-    /// The report of the failures, if later suites have pushed it off the screen.
-    failures: Vec<String>,
+/// Which tests to run.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Also run the slow tests: every failover, cluster and browser test, the soak and the released clients.
+    #[arg(long)]
+    full: bool,
+    /// Run only the Kth of N parts of the full suite.
+    #[arg(long, value_name = "K/N", requires = "full", conflicts_with = "nextest")]
+    shard: Option<Shard>,
+    /// Arguments for nextest, such as a filter. They select from the full suite.
+    #[arg(last = true)]
+    nextest: Vec<String>,
 }
 
-/// How much of a suite's failures is repeated at the end.
-const FAILURE_MAX_LINES: usize = 60;
-
-/// Sets up, builds and runs all suites, also those after a failed one; fails if any failed.
-pub(crate) fn run(nextest: &[String]) -> Result<()> {
+/// Runs the tests, also those after a failed one.
+pub(crate) fn run(options: &Options) -> Result<()> {
     let started = Instant::now();
-    let suites = if nextest.is_empty() {
-        all_suites()?
-    } else {
-        build(&[])?;
-        vec![suite("chosen tests", nextest_command(nextest))?]
-    };
-    report(&suites, started.elapsed())
+    build()?;
+    if !options.nextest.is_empty() {
+        return process::run(nextest("full").args(&options.nextest));
+    }
+    let commit = if options.full { full_suite::clean_commit() } else { None };
+    let (profile, shard) = (if options.full { "full" } else { "quick" }, options.shard);
+    let shard = shard.unwrap_or(Shard::WHOLE);
+    let mut failed = Vec::new();
+    if shard.is_first() && !passes("documentation tests", &mut doctests())? {
+        failed.push("documentation tests");
+    }
+    if !passes("tests", nextest(profile).arg(shard.partition()))? {
+        failed.push("tests");
+    }
+    slowest::print(profile);
+    eprintln!("  {} in all, with set-up and build", seconds(started.elapsed()));
+    if options.full {
+        full_suite::record(commit.as_deref(), shard, failed.is_empty())?;
+    }
+    ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
+    Ok(())
 }
 
-/// Sets up, and builds the programs, the suites and what `more` names.
-pub(crate) fn build(more: &[&str]) -> Result<()> {
+/// Sets up, and builds the programs and the tests.
+pub(crate) fn build() -> Result<()> {
     setup::run(Purpose::Build)?;
     console::build()?;
-    // Installing waits for the network and the disk most of the time.
-    let compiling = || compile(build::cargo("build").arg("--bins").args(more));
-    let (compiled, installed) = both(compiling, || setup::run(Purpose::Test));
+    let compile = || -> Result<()> {
+        let step = Step::start("building programs and tests (dev)");
+        let targets = ["--workspace", "--bins", "--examples", "--lib", "--tests"];
+        process::run(build::cargo("build").args(targets))?;
+        step.done();
+        Ok(())
+    };
+    // Installing mostly waits for the network and the disk.
+    let (compiled, installed) = both(compile, || setup::run(Purpose::Test));
     installed.and(compiled)
 }
 
-/// Sets up, builds and runs everything. The compiler takes the CPU time that the suites of the programs leave.
-fn all_suites() -> Result<Vec<Suite>> {
-    setup::run(Purpose::Build)?;
-    let (built, installed) = both(build_suites_of_programs, || setup::run(Purpose::Test));
-    installed.and(built)?;
-    let listed = list_suites_of_programs()?;
-    let compiling = || {
-        // The console's program runs in browsers alone.
-        let programs = build::program_flags(|package| {
-            !["ballast-admin-ui", "ballast-bootstrap", "ballast-controller"].contains(&package)
-        })?;
-        compile(build::yielding_cargo("build").args(programs))
-    };
-    let failing_over = || early_suite("failover", listed_nextest(&listed, FAILOVER));
-    let trying = || -> Result<[Option<Suite>; 3]> {
-        let browser = browser_command().map(|it| early_suite("browser", it)).transpose()?;
-        let long = early_suite("long", listed_nextest(&listed, &format!("{LONG} - {FAILOVER}")))?;
-        Ok([browser, Some(long), package_suite()])
-    };
-    let (compiled, (failover, tried)) = both(compiling, || both(failing_over, trying));
-    compiled?;
-    let others = format!("--filterset=not ({FAILOVER} or {LONG})");
-    let others = nextest_command(&["--lib", "--bins", "--tests", &others].map(str::to_owned));
-    let mut doctests = build::cargo("test");
-    doctests.args(HOST_PACKAGES).args(["--doc", "--quiet"]);
-    let (others, doctests) =
-        both(|| suite("unit and cluster", others), || suite("documentation", doctests));
-    Ok(tried?.into_iter().flatten().chain([failover?, others?, doctests?]).collect())
-}
-
-/// The suites in `tests/` that start the programs.
-const SUITES_OF_PROGRAMS: &str = "--test=suites";
-
-/// Builds those suites, and every program that they start.
-fn build_suites_of_programs() -> Result<()> {
-    build::packages(Profile::Dev, demo::PACKAGES)?;
-    let step = Step::start("building the suites that start programs (dev)");
-    process::run(build::cargo("build").args(HOST_PACKAGES).arg(SUITES_OF_PROGRAMS))?;
-    step.done();
-    Ok(())
-}
-
-/// Writes down where they are. With that list nextest needs no cargo, which would wait for the compiler.
-fn list_suites_of_programs() -> Result<PathBuf> {
-    let mut list = build::cargo("nextest");
-    list.arg("list").args(HOST_PACKAGES).arg(SUITES_OF_PROGRAMS);
-    list.args(["--list-type=binaries-only", "--message-format=json"]);
-    let file = Profile::Dev.folder().join("suites.json");
-    fs::write(&file, process::output(&mut list)?)?;
-    Ok(file)
-}
-
-/// Builds the suites besides what `cargo` names. They run the programs, and must not find older ones.
-fn compile(cargo: &mut Command) -> Result<()> {
-    let step = Step::start("building programs and suites (dev)");
-    process::run(cargo.args(HOST_PACKAGES).args(["--lib", "--tests"]))?;
-    step.done();
-    Ok(())
-}
-
-/// How many tests run at once, where somebody says so.
-const THREADS: &str = "NEXTEST_TEST_THREADS";
-
-/// nextest with these arguments, over all that is built for this machine.
-pub(crate) fn nextest_command(arguments: &[String]) -> Command {
-    let mut command = nextest();
-    command.args(HOST_PACKAGES).args(arguments);
-    command
-}
-
-/// nextest for some tests of the suites that the file `listed` names.
-fn listed_nextest(listed: &Path, filter: &str) -> Command {
-    let mut command = nextest();
-    command.arg("--binaries-metadata").arg(listed).args(["--filterset", filter]);
-    // Others write to the terminal at the same time.
-    command.env("NEXTEST_HIDE_PROGRESS_BAR", "1").env("NEXTEST_NO_INPUT_HANDLER", "1");
-    command
-}
-
-fn nextest() -> Command {
+/// `cargo nextest run` with one of its profiles, and with the paths of the programs that tests start.
+pub(crate) fn nextest(profile: &str) -> Command {
+    const THREADS: &str = "NEXTEST_TEST_THREADS";
     let mut command = build::cargo("nextest");
-    command.args(["run", "--no-fail-fast"]);
+    command.args(["run", "--workspace", "--no-fail-fast", "--profile", profile]);
     if let (None, Ok(cpus)) = (env::var_os(THREADS), thread::available_parallelism()) {
-        // More than the CPUs: clusters wait for their clocks most of the time.
-        command.env(THREADS, (cpus.get() + 3).to_string());
+        // Most of the time, a test with real processes waits for their timers.
+        command.env(THREADS, (cpus.get() * 4).to_string());
     }
+    // A backtrace in every error that a test returns would bury its message and the logs. Panics keep theirs.
+    command.env("RUST_LIB_BACKTRACE", "0");
     with_programs(command)
 }
 
-/// Packs the programs that were built for the suites, and tries the package, which only root can install.
-fn package_suite() -> Option<Suite> {
-    if !debian::is_root() {
-        eprintln!("! the package was NOT tested: installing it requires root");
-        // CI skips nothing.
-        let failed =
-            Suite { name: "package", passed: false, time: Duration::ZERO, failures: Vec::new() };
-        return env::var_os("CI").map(|_| failed);
-    }
-    let step = Step::start("suite: package");
-    let folder = Profile::Dev.folder();
-    let programs = package::programs_in(&folder);
-    let packed = package::pack(&programs, &folder.join("package"), Packing::QuickPackage);
-    let outcome = packed.and_then(|package| package::try_out(&package));
-    let time = step.elapsed();
-    match &outcome {
-        Ok(()) => step.done(),
-        Err(error) => eprintln!("✗ suite: package: {error:#}"),
-    }
-    Some(Suite { name: "package", passed: outcome.is_ok(), time, failures: Vec::new() })
+fn doctests() -> Command {
+    let mut command = build::cargo("test");
+    command.args(["--workspace", "--doc", "--quiet"]);
+    command
 }
 
-pub(crate) fn browser_command() -> Option<Command> {
-    let folder = workspace::browser_dir();
-    let configured = ["ts", "js", "mjs"]
-        .iter()
-        .any(|extension| folder.join(format!("playwright.config.{extension}")).is_file());
-    configured.then(|| {
-        let mut command = Command::new("npx");
-        command.args(["--no-install", "playwright", "test"]).current_dir(&folder);
-        with_programs(command)
-    })
+fn passes(name: &str, command: &mut Command) -> Result<bool> {
+    let step = Step::start(name);
+    let passed = process::status(command)?.success();
+    if passed {
+        step.done();
+    } else {
+        eprintln!("✗ {name} ({})", seconds(step.elapsed()));
+    }
+    Ok(passed)
 }
 
 /// Says where the built programs are.
@@ -215,57 +137,4 @@ fn with_programs(mut command: Command) -> Command {
         command.env("ANSIBLE_PLAYBOOK", playbook);
     }
     command
-}
-
-fn suite(name: &'static str, mut command: Command) -> Result<Suite> {
-    let step = Step::start(format!("suite: {name}"));
-    let passed = process::status(&mut command)?.success();
-    Ok(finished(name, step, passed, Vec::new()))
-}
-
-/// Runs nextest or Playwright, and keeps its summary: the failed tests and their output.
-fn early_suite(name: &'static str, command: Command) -> Result<Suite> {
-    let step = Step::start(format!("suite: {name}"));
-    let mut failures = Vec::new();
-    let status = process::status_with_output(command, |line| {
-        let starts_summary = ["Summary", "1) "].iter().any(|it| line.trim_start().starts_with(it));
-        if !failures.is_empty() || starts_summary {
-            failures.push(line.to_owned());
-        }
-    })?;
-    Ok(finished(name, step, status.success(), failures))
-}
-
-fn finished(name: &'static str, step: Step, passed: bool, failures: Vec<String>) -> Suite {
-    let time = step.elapsed();
-    if passed {
-        step.done();
-    } else {
-        eprintln!("✗ suite: {name}");
-    }
-    Suite { name, passed, time, failures }
-}
-
-fn report(suites: &[Suite], total: Duration) -> Result<()> {
-    for suite in suites.iter().filter(|suite| !suite.passed && !suite.failures.is_empty()) {
-        println!("\n✗ {}", suite.name);
-        for (number, line) in suite.failures.iter().enumerate() {
-            let names_a_test =
-                ["FAIL", "TIMEOUT", "SIG"].iter().any(|it| line.trim().starts_with(it));
-            if number < FAILURE_MAX_LINES || names_a_test || line.contains('›') {
-                println!("{line}");
-            }
-        }
-    }
-    println!();
-    for suite in suites {
-        let mark = if suite.passed { "✓" } else { "✗" };
-        println!("{mark} {:<20} {}", suite.name, seconds(suite.time));
-    }
-    println!("  {:<20} {}", "all, with set-up", seconds(total));
-    let failed: Vec<&str> = suites.iter().filter(|s| !s.passed).map(|s| s.name).collect();
-    if !failed.is_empty() {
-        bail!("failed: {}", failed.join(", "));
-    }
-    Ok(())
 }

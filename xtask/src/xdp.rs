@@ -26,6 +26,7 @@ const MODEL: &str = "/src/model";
 const INTO: &str = "node/l4-kernel/program";
 
 const TARGET: &str = "bpfel-unknown-none";
+const TARGET_DIR: &str = "target/xdp";
 /// Linux 5.12 has all instructions of it. The types of maps are told by BTF, which is made of debugging information. Short copies
 /// are written out: functions for them would copy byte by byte.
 const FLAGS: [&str; 4] = [
@@ -58,28 +59,34 @@ pub(crate) fn reproduce() -> Result<()> {
     stamp::compare(&workspace::root().join(INTO), &fresh)
 }
 
-/// Compiles the object into `folder`.
-fn compile(folder: &Path) -> Result<()> {
+/// Installs the program's tools, and returns `cargo VERB` for eBPF.
+pub(crate) fn cargo(verb: &str) -> Result<Command> {
     let linker = setup::xdp_tools()?;
-    let step = Step::start("program for the kernel: compiling for eBPF");
-    let target = workspace::root().join("target/xdp");
     let library = format!("--remap-path-prefix={}=", setup::library_source()?.display());
     let mut flags = FLAGS.to_vec();
     flags.push(&library);
-    process::run(
-        Command::new("cargo")
-            .args(["build", "--release", "-Zbuild-std=core", "--target", TARGET, "--target-dir"])
-            .arg(&target)
-            .current_dir(workspace::root().join(FOLDERS[1]))
-            // Only a nightly compiler builds the library for this target without it.
-            .env("RUSTC_BOOTSTRAP", "1")
-            .env("CARGO_TARGET_BPFEL_UNKNOWN_NONE_LINKER", linker)
-            .env("CARGO_ENCODED_RUSTFLAGS", build::flags(&flags))
-            // An incremental build makes other code, which needs more stack than the kernel gives.
-            .env("CARGO_INCREMENTAL", "0")
-            .env_remove("RUSTFLAGS")
-            .env_remove("RUSTC_WORKSPACE_WRAPPER"),
-    )?;
+    let mut cargo = Command::new("cargo");
+    cargo
+        .args([verb, "--release", "-Zbuild-std=core", "--target", TARGET, "--target-dir"])
+        .arg(workspace::root().join(TARGET_DIR))
+        .current_dir(workspace::root().join(FOLDERS[1]))
+        // Only a nightly compiler builds the library for this target without it.
+        .env("RUSTC_BOOTSTRAP", "1")
+        .env("CARGO_TARGET_BPFEL_UNKNOWN_NONE_LINKER", linker)
+        .env("CARGO_ENCODED_RUSTFLAGS", build::flags(&flags))
+        // An incremental build makes other code, which needs more stack than the kernel gives.
+        .env("CARGO_INCREMENTAL", "0")
+        .env_remove("RUSTFLAGS")
+        .env_remove("RUSTC_WORKSPACE_WRAPPER");
+    Ok(cargo)
+}
+
+/// Compiles the object into `folder`.
+fn compile(folder: &Path) -> Result<()> {
+    let mut build = cargo("build")?;
+    let step = Step::start("program for the kernel: compiling for eBPF");
+    process::run(&mut build)?;
+    let target = workspace::root().join(TARGET_DIR);
     fs::create_dir_all(folder)?;
     process::run(
         // The kernel refuses lines of the source for places where no instruction stands, as there are some.

@@ -77,10 +77,10 @@ async fn everything(cluster: &Cluster) -> Result<Vec<Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released programs, which `cargo xtask sweep` builds"]
 async fn released_clients_list_and_export_and_lose_no_setting() -> Result<()> {
-    let folder =
-        PathBuf::from(std::env::var_os("BALLAST_RELEASED_DIR").context("run `cargo xtask sweep`")?);
+    let folder = PathBuf::from(
+        std::env::var_os("BALLAST_RELEASED_DIR").context("run it with `cargo xtask test`")?,
+    );
     // Nothing that the resources name can be reached from a lab's hosts.
     let lab = Lab::namespaces()?;
     let cluster = Cluster::one_node(&lab).await?;

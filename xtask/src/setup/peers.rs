@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use crate::process::{self, Step};
 use crate::workspace;
@@ -62,8 +62,8 @@ fn download(root: &Path, suites: &[&str], packages: &[&str]) -> Result<()> {
     fs::create_dir_all(state.join("lists/partial"))?;
     fs::create_dir_all(state.join("cache/archives/partial"))?;
     let keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
-    let source =
-        |suite| format!("deb [signed-by={keyring}] http://deb.debian.org/debian {suite} main\n");
+    let mirror = mirror()?;
+    let source = |suite| format!("deb [signed-by={keyring}] {mirror} {suite} main\n");
     fs::write(state.join("sources.list"), suites.iter().map(source).collect::<String>())?;
     fs::write(state.join("preferences"), PREFERENCES)?;
     fs::write(state.join("status"), "")?;
@@ -79,6 +79,25 @@ fn download(root: &Path, suites: &[&str], packages: &[&str]) -> Result<()> {
     fs::remove_dir_all(state)?;
     step.done();
     Ok(())
+}
+
+/// The Debian mirror in this machine's apt sources.
+fn mirror() -> Result<String> {
+    let find = || {
+        let mut targets = Command::new("apt-get");
+        // The security archive has another label.
+        targets.args([
+            "indextargets",
+            "--format",
+            "$(REPO_URI)",
+            "Origin: Debian",
+            "Label: Debian",
+        ]);
+        process::output(&mut targets).ok()?.lines().next().map(str::to_owned)
+    };
+    // apt knows the origin of a source only after it has downloaded its lists.
+    let found = find().or_else(|| super::debian::update_lists().and_then(|()| find()));
+    found.context("apt has no Debian mirror among its sources; add one, and run `apt-get update`")
 }
 
 fn apt(state: &Path) -> Command {

@@ -1,0 +1,45 @@
+//! One test for each Playwright spec. `.config/nextest.toml` says which of them only the full suite runs.
+
+use std::fs;
+use std::process::Command;
+
+const FOLDER: &str = env!("CARGO_MANIFEST_DIR");
+
+macro_rules! specs {
+    ($($name:ident)*) => {
+        const SPECS: &[&str] = &[$(stringify!($name)),*];
+        $(
+            #[test]
+            fn $name() {
+                run(stringify!($name));
+            }
+        )*
+    };
+}
+
+specs! {
+    autopilot changes chinese console domains filters finding global ground ha import jobs
+    layout making mesh numbers policy readme scope scripts security site sites
+}
+
+#[test]
+fn every_spec_is_listed() {
+    for entry in fs::read_dir(FOLDER).unwrap() {
+        let file = entry.unwrap().file_name().into_string().unwrap();
+        if let Some(name) = file.strip_suffix(".spec.ts") {
+            assert!(SPECS.contains(&name), "add {name} to tests/browser/specs.rs");
+        }
+    }
+}
+
+fn run(name: &str) {
+    let status = Command::new(format!("{FOLDER}/node_modules/.bin/playwright"))
+        .args(["test", &format!("/{name}.spec.ts"), &format!("--output=test-results/{name}")])
+        .current_dir(FOLDER)
+        .status()
+        .expect("Playwright is missing; `cargo xtask setup` installs it");
+    assert!(
+        status.success(),
+        "{name}.spec.ts failed; its screenshots are in tests/browser/test-results/{name}"
+    );
+}

@@ -59,7 +59,7 @@ pub(crate) fn reproduce() -> Result<()> {
     stamp::compare(&workspace::root().join(INTO), &fresh)
 }
 
-/// Installs the program's tools, and returns `cargo VERB` for eBPF.
+/// Installs the XDP program's tools, and returns `cargo VERB` for eBPF.
 pub(crate) fn cargo(verb: &str) -> Result<Command> {
     let linker = setup::xdp_tools()?;
     let library = format!("--remap-path-prefix={}=", setup::library_source()?.display());

@@ -5,7 +5,7 @@
 //!        └─ beat ─► answer ─ beat ─► answer ─ beat ─► …                      (spare connections)
 //! ```
 //!
-//! A beat is an extra heartbeat beside an append that has no answer yet. Ordinary heartbeats get beats too: on a congested
+//! A beat is an extra heartbeat beside an append that has no response yet. Ordinary heartbeats get beats too: on a congested
 //! link, TCP's retransmissions can hold up one connection for longer than the election timeout.
 //!
 //! Invariant: an entry of any accepted size gets through, however slow the link, and the other node hears of its
@@ -49,7 +49,7 @@ const SLOWEST_BYTES_PER_S: usize = 32 * 1024;
 const BEAT_PAUSE: Duration = Duration::from_millis(150);
 /// How long a beat may take. It allows for a handshake on a congested link, and a timeout costs the beat's connection.
 const BEAT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Beats without an answer in a row after which an append is given up, and sent again.
+/// Beats without a response in a row after which an append is given up, and sent again.
 const BEAT_MISSED_MAX_COUNT: u32 = 3;
 /// Pauses before the next attempt to reach a node that can't be reached. Short ones: a node that
 /// comes back campaigns where it hears nothing for an election timeout.

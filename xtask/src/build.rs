@@ -40,9 +40,12 @@ impl Profile {
     }
 }
 
-/// A development build selects the whole workspace and a test, any with few dependencies. Its dependencies then have the same
-/// features as for the tests, and are compiled only once. `xtask` is there for `unicode-ident`: its manifest says why.
-const AS_THE_SUITES: [&str; 3] = ["--workspace", "--test=lab", "--bin=xtask"];
+/// What every development build selects, so that its dependencies are compiled only once:
+///
+/// - The workspace and a test, any with few dependencies, give them the same features as the tests need.
+/// - Cargo compiles a library again if only macros use it in one build, and programs use it in another. The two programs use
+///   all such libraries. The manifest of `xtask` has an example.
+const AS_THE_SUITES: [&str; 4] = ["--workspace", "--test=lab", "--bin=ballastd", "--bin=xtask"];
 
 /// The packages whose optimized builds share their dependencies, through `ballast-features`.
 pub(crate) const RELEASE_PACKAGES: [&str; 4] =

@@ -8,8 +8,9 @@ use anyhow::{Context, Result, ensure};
 use ballast_client::{ListQuery, Method, Request};
 use ballast_model::Kind;
 use ballast_model::format::ADDED;
-use ballast_test_support::{Cluster, Lab, process};
-use serde_json::Value;
+use ballast_test_support::{Cluster, Lab, geoip, process};
+use ballast_tests_cluster::wait_writable;
+use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Resources by kind, in an order in which they can be created.
@@ -83,7 +84,16 @@ async fn released_clients_list_and_export_and_lose_no_setting() -> Result<()> {
     );
     // Nothing that the resources name can be reached from a lab's hosts.
     let lab = Lab::namespaces()?;
-    let cluster = Cluster::one_node(&lab).await?;
+    let mut cluster = Cluster::one_node(&lab).await?;
+    let database = lab.dir().join("regions.mmdb");
+    let record = json!({
+        "autonomous_system_number": 64_500,
+        "continent": { "code": "EU" },
+        "country": { "iso_code": "TR" },
+    });
+    geoip::write(&database, &json!({ "198.51.100.0/24": record })).await?;
+    geoip::load(&mut cluster.nodes[0], &[database]).await?;
+    wait_writable(&[cluster.client().clone()]).await?;
     for (kind, resource) in resources()? {
         let request = Request::api(Method::POST, [kind.plural()]).json(&resource)?;
         let created = cluster.client().send(&request).await;

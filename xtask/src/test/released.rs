@@ -16,7 +16,8 @@ const TYPED: &str = "tests/cluster/released/typed.rs";
 /// passes their folder on to the test.
 pub(crate) fn build() -> Result<()> {
     let folder = workspace::target_dir().join("released");
-    let (programs, target) = (folder.join("bin"), folder.join("target"));
+    // The programs never change, so they are kept with the tools.
+    let (programs, target) = (workspace::tools_dir()?.join("released"), folder.join("target"));
     let typed = fs::read(workspace::root().join(TYPED))?;
     for commit in COMMITS {
         let (source, archive) = (folder.join(commit), folder.join("source.tar"));

@@ -1,47 +1,40 @@
-//! Puts the console's files into the program, compressed in advance.
+//! Embeds the console's files in the program as they are stored, which is usually compressed with Brotli.
 //!
-//! They are committed in `console`, where `cargo xtask build` renews them; `BALLAST_ADMIN_UI_DIST` names another folder.
+//! They are committed in `console`, where `cargo xtask console` updates them; `BALLAST_ADMIN_UI_DIST` names another folder.
 //! Without them the program is built all the same, and says that it has no console.
 
-use std::fmt::Write as _;
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::{self, Path, PathBuf};
 use std::{env, fs, io};
-
-use brotli_decompressor::Decompressor;
 
 /// Says what the console was built from; nobody asks a node for it.
 const STAMP: &str = "SOURCE";
-/// What is read at once.
-const BUFFER_BYTES: usize = 64 << 10;
 
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-env-changed=BALLAST_ADMIN_UI_DIST");
     println!("cargo::rerun-if-changed=build.rs");
-    let dist = dist_folder();
+    let dist = path::absolute(dist_folder())?;
     println!("cargo::rerun-if-changed={}", dist.display());
-    let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
     let mut files = Vec::new();
     if dist.is_dir() {
         list(&dist, &mut files)?;
     }
-    files.sort();
-    let mut code = String::from("const ASSETS: &[Asset] = &[\n");
-    let mut entries = Vec::new();
-    for (number, file) in files.iter().enumerate() {
+    let mut entries = BTreeMap::new();
+    for file in &files {
         let name = file.strip_prefix(&dist).unwrap_or(file).to_string_lossy().replace('\\', "/");
         if name != STAMP {
-            let name = name.strip_suffix(".br").unwrap_or(&name).to_owned();
-            entries.push((name.clone(), entry(file, &name, &out, number)?));
+            let name = name.strip_suffix(".br").unwrap_or(&name);
+            entries.insert(name.to_owned(), entry(file, name)?);
         }
     }
-    entries.sort();
-    for (_, entry) in entries {
-        code.push_str(&entry);
-    }
-    code.push_str("];\n");
-    fs::write(out.join("console_assets.rs"), code)
+    let count = entries.len();
+    let entries: String = entries.into_values().collect();
+    let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
+    fs::write(
+        out.join("console_assets.rs"),
+        format!("static ASSETS: [Asset; {count}] = [\n{entries}];\n"),
+    )
 }
 
 fn dist_folder() -> PathBuf {
@@ -60,38 +53,18 @@ fn list(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     Ok(())
 }
 
-fn entry(file: &Path, name: &str, out: &Path, number: usize) -> io::Result<String> {
-    let found = fs::read(file)?;
-    let is_compressed = file.extension().is_some_and(|extension| extension == "br");
-    let (content, brotli) = match is_compressed {
-        true => (decompressed(&found)?, found),
-        false => (found, Vec::new()),
-    };
-    let gzip = smaller(gzip(&content)?, &content);
-    let brotli = smaller(brotli, &content);
-    for (extension, bytes) in [("plain", &content), ("gz", &gzip), ("br", &brotli)] {
-        fs::write(out.join(format!("asset-{number}.{extension}")), bytes)?;
-    }
+fn entry(file: &Path, name: &str) -> io::Result<String> {
     let mut hash = DefaultHasher::new();
-    content.hash(&mut hash);
-    let mut code = String::new();
-    let bytes = |extension: &str| {
-        format!("include_bytes!(concat!(env!(\"OUT_DIR\"), \"/asset-{number}.{extension}\"))")
-    };
-    // Writing to a String does not fail.
-    let _written = write!(
-        code,
-        "    Asset {{\n        path: {name:?},\n        content_type: {:?},\n        \
-         is_immutable: {},\n        etag: {:?},\n        plain: {},\n        gzip: {},\n        \
-         brotli: {},\n    }},\n",
+    fs::read(file)?.hash(&mut hash);
+    Ok(format!(
+        "    Asset {{ path: {name:?}, content_type: {:?}, is_immutable: {}, etag: {:?}, \
+         stored: include_bytes!({:?}), is_brotli: {}, decompressed: OnceLock::new() }},\n",
         content_type(name),
         is_hashed(name),
         format!("\"{:016x}\"", hash.finish()),
-        bytes("plain"),
-        bytes("gz"),
-        bytes("br"),
-    );
-    Ok(code)
+        file.to_string_lossy(),
+        file.extension().is_some_and(|extension| extension == "br"),
+    ))
 }
 
 /// Whether a file's name ends with a hash of its content, as in `style-0123456789abcdef.css`.
@@ -115,21 +88,4 @@ fn content_type(name: &str) -> &'static str {
         "woff2" => "font/woff2",
         _ => "application/octet-stream",
     }
-}
-
-/// The compressed form where it gains something, else nothing.
-fn smaller(compressed: Vec<u8>, plain: &[u8]) -> Vec<u8> {
-    if compressed.len() < plain.len() { compressed } else { Vec::new() }
-}
-
-fn gzip(content: &[u8]) -> io::Result<Vec<u8>> {
-    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-    encoder.write_all(content)?;
-    encoder.finish()
-}
-
-fn decompressed(brotli: &[u8]) -> io::Result<Vec<u8>> {
-    let mut content = Vec::new();
-    io::copy(&mut Decompressor::new(brotli, BUFFER_BYTES), &mut content)?;
-    Ok(content)
 }

@@ -51,6 +51,9 @@ const AS_THE_SUITES: [&str; 4] = ["--workspace", "--test=lab", "--bin=ballastd",
 pub(crate) const RELEASE_PACKAGES: [&str; 4] =
     ["ballastd", "ballast-cli", "ballast-test-support", "ballast-perf"];
 
+/// A setting for cargo. Profiles need the names, which `cargo install` leaves out.
+const KEEP_FUNCTION_NAMES: &str = "profile.release.package.ballastd.strip='debuginfo'";
+
 /// The console, `ballastd` and `ballastctl`.
 pub(crate) fn run(profile: Profile) -> Result<()> {
     let ballastd = if profile == Profile::Dist {
@@ -82,6 +85,9 @@ pub(crate) fn packages(profile: Profile, packages: &[&str]) -> Result<()> {
         cargo.args(program_flags(|package| packages.contains(&package))?);
     } else {
         cargo.arg("--bins").args(packages.iter().flat_map(|package| ["--package", package]));
+    }
+    if profile == Profile::Release {
+        cargo.args(["--config", KEEP_FUNCTION_NAMES]);
     }
     if profile == Profile::Dist {
         cargo.env("CARGO_ENCODED_RUSTFLAGS", flags(&[]));

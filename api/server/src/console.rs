@@ -2,6 +2,8 @@
 //!
 //! Whatever is no file and not below `/api` answers the console's page, which reads the path itself.
 
+use std::sync::OnceLock;
+
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -17,12 +19,13 @@ struct Asset {
     /// Whether its name changes with its content.
     is_immutable: bool,
     etag: &'static str,
-    plain: &'static [u8],
-    gzip: &'static [u8],
-    brotli: &'static [u8],
+    stored: &'static [u8],
+    is_brotli: bool,
+    /// Every browser accepts Brotli over TLS, so this stays empty until another client asks for the file.
+    decompressed: OnceLock<Vec<u8>>,
 }
 
-// `ASSETS: &[Asset]`, sorted by path; empty where the console was not built.
+// `ASSETS: [Asset; _]`, sorted by path; empty where the console was not built.
 include!(concat!(env!("OUT_DIR"), "/console_assets.rs"));
 
 /// Nothing from elsewhere, no inline script; WebAssembly may be compiled.
@@ -118,14 +121,22 @@ pub(crate) fn accepts(headers: &HeaderMap, name: &str) -> bool {
     })
 }
 
-fn choose(asset: &Asset, headers: &HeaderMap) -> (Option<&'static str>, &'static [u8]) {
-    if !asset.brotli.is_empty() && accepts(headers, "br") {
-        (Some("br"), asset.brotli)
-    } else if !asset.gzip.is_empty() && accepts(headers, "gzip") {
-        (Some("gzip"), asset.gzip)
-    } else {
-        (None, asset.plain)
+/// The content coding and the body for this client.
+fn choose(asset: &'static Asset, headers: &HeaderMap) -> (Option<&'static str>, &'static [u8]) {
+    if !asset.is_brotli {
+        return (None, asset.stored);
     }
+    if accepts(headers, "br") {
+        return (Some("br"), asset.stored);
+    }
+    let plain = asset.decompressed.get_or_init(|| {
+        let mut plain = Vec::new();
+        if let Err(error) = brotli_decompressor::BrotliDecompress(&mut &*asset.stored, &mut plain) {
+            tracing::error!(path = asset.path, %error, "a file of the console is damaged; build ballastd again");
+        }
+        plain
+    });
+    (None, plain)
 }
 
 fn with_page_headers(mut response: Response) -> Response {
@@ -145,4 +156,32 @@ fn with_page_headers(mut response: Response) -> Response {
 fn not_found(path: &str) -> Response {
     let detail = message!("api.unknown_path", "path {path} does not exist", path);
     Failure::new(404, "not_found", "Not found", detail).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use http_body_util::BodyExt;
+
+    use super::*;
+
+    async fn get(path: &str, accepted: &'static str) -> (Option<HeaderValue>, Vec<u8>) {
+        let accepted = (header::ACCEPT_ENCODING, HeaderValue::from_static(accepted));
+        let (head, body) = answer(path, &HeaderMap::from_iter([accepted])).into_parts();
+        let body = body.collect().await.unwrap().to_bytes().to_vec();
+        (head.headers.get(header::CONTENT_ENCODING).cloned(), body)
+    }
+
+    #[tokio::test]
+    async fn a_client_without_brotli_gets_the_same_page_uncompressed() {
+        let (coding, compressed) = get("index.html", "gzip, br").await;
+        assert_eq!(coding.unwrap(), "br");
+        let mut page = Vec::new();
+        brotli_decompressor::Decompressor::new(&*compressed, 4096).read_to_end(&mut page).unwrap();
+        assert!(page.starts_with(b"<!doctype html>"));
+        for accepted in ["", "gzip", "br;q=0"] {
+            assert_eq!(get("index.html", accepted).await, (None, page.clone()), "{accepted}");
+        }
+    }
 }

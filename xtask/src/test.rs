@@ -80,8 +80,8 @@ pub(crate) fn nextest(profile: &str) -> Command {
     let mut command = build::cargo("nextest");
     command.args(["run", "--workspace", "--no-fail-fast", "--profile", profile]);
     if let (None, Ok(cpus)) = (env::var_os(THREADS), thread::available_parallelism()) {
-        // Most of the time, a test with real processes waits for their timers.
-        command.env(THREADS, (cpus.get() * 4).to_string());
+        // Enough for both test groups of `.config/nextest.toml`, which set the real limits.
+        command.env(THREADS, (8 + cpus.get()).to_string());
     }
     // A backtrace in every error that a test returns would bury its message and the logs. Panics keep theirs.
     command.env("RUST_LIB_BACKTRACE", "0");

@@ -461,6 +461,8 @@ impl Site {
         let members = members.iter().copied().map(MemberSpec::new).collect();
         let mut pool = PoolSpec { members, ..PoolSpec::default() };
         let mut server = VirtualServerSpec::new(Protocol::Http, address, "origin");
+        // A worker that lags because the machine is busy sheds every other priority.
+        server.priority = ballast_model::Priority::High;
         adjust(&mut server, &mut pool);
         let mut site = Self::empty(address, server, pool, AccessLog::off());
         site.apply().await;

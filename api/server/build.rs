@@ -1,7 +1,7 @@
-//! Embeds the console's files in the program as they are stored, which is usually compressed with Brotli.
+//! Embeds the console's files in ballastd as they are stored, which is usually compressed with Brotli.
 //!
 //! They are committed in `console`, where `cargo xtask console` updates them; `BALLAST_ADMIN_UI_DIST` names another folder.
-//! Without them the program is built all the same, and says that it has no console.
+//! Without them ballastd is still built, and says that it has no console.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -1,6 +1,7 @@
 //! Where a packet of TCP or UDP goes: to the member of its flow, back to its client, or on into the kernel.
 //!
-//! Invariant: what no virtual server has is passed on as it came. A flow that is known keeps its member while that serves.
+//! Invariant: what no virtual server has is passed on as it came. A flow that is known keeps its member while that serves,
+//! unless a QUIC connection ID names another.
 
 use crate::begin::begin;
 use crate::bytes::word;
@@ -16,6 +17,7 @@ use crate::oversized::may_fragment;
 use crate::packet::{Packet, marks, protocol, tcp_flags};
 use crate::progress;
 use crate::rate;
+use crate::select::names_another_member;
 use crate::translate::{age, translate};
 use crate::verdict::{Fate, Verdict};
 use crate::way;
@@ -179,7 +181,9 @@ fn from_client<W: World>(
             flow.seen_s = scene.now_s();
             return Ok(Verdict::PASS);
         }
-        if is_good(scene, packet, &flow) {
+        if is_good(scene, packet, &flow)
+            && !names_another_member(frame, world, packet, service, flow.member)
+        {
             limit(scene, packet, served, false)?;
             if may_begin_anew(packet, service, &flow) {
                 return Ok(Verdict::of(Fate::Answer));

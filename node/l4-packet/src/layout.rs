@@ -149,7 +149,7 @@ pub mod service_flags {
     /// Mode `dr` with this node among the members. Other nodes may be members too, so packets leave with a TTL of 1 and no node
     /// forwards them again.
     pub const LAST_HOP: u32 = 1 << 9;
-    /// A new flow goes to the member that its QUIC connection ID names.
+    /// A packet goes to the member that its QUIC connection ID names.
     pub const QUIC_LB: u32 = 1 << 10;
     /// New connections get an entry in `SCANS`.
     pub const SERVER_NAMES: u32 = 1 << 11;

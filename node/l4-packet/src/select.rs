@@ -59,6 +59,22 @@ pub(crate) fn persistent_member(
     is_usable(world, &entry).then_some(entry.member)
 }
 
+/// Whether the connection ID in a packet names a usable member other than `member`. A client has then migrated to the port of
+/// another client's flow.
+#[inline(always)]
+pub(crate) fn names_another_member(
+    frame: &impl Frame,
+    world: &impl World,
+    packet: &Packet,
+    service: &Service,
+    member: u32,
+) -> bool {
+    let server_id = frame.veiled(server_id(frame, packet, service).into()) as u16;
+    server_id != 0
+        && named_member(world, pool_of(world, service, &packet.key.source), server_id)
+            .is_some_and(|named| named != member)
+}
+
 #[inline(always)]
 fn read_ports<W: World>(frame: &mut W::Frame, world: &W, packet: &mut Packet) -> Option<()> {
     if !packet.has(marks::LATER_PART) {

@@ -137,7 +137,9 @@ fn decide<W: Shortcuts, const IS_IPV4: bool, const PROTOCOL: u8, const BYTES: us
         return Some(counted(world, at, Err(Drop::Malformed.into())));
     }
     let service = world.service(at)?;
-    if service.flags & (service_flags::ONE_WAY | service_flags::LAST_HOP) != 0 {
+    if service.flags & (service_flags::ONE_WAY | service_flags::LAST_HOP | service_flags::QUIC_LB)
+        != 0
+    {
         return None;
     }
     if service.deny_list | service.allow_list != 0

@@ -67,11 +67,10 @@ impl<'a> Choice<'a> {
         &self.pool
     }
 
-    /// Prefers the member that the QUIC connection ID in `datagram` names, if there is one.
-    pub(crate) fn follow_connection_id(&mut self, datagram: &[u8]) {
-        let id = datagram.first_chunk().map(ballast_l4_packet::quic::server_id);
+    /// Prefers the member with this QUIC server ID, if there is one.
+    pub(crate) fn follow_server_id(&mut self, id: u16) {
         let mut members = self.pool.members().iter();
-        if let Some(member) = members.find(|it| id.is_some() && it.quic_server_id == id) {
+        if let Some(member) = members.find(|it| it.quic_server_id == Some(id)) {
             self.belonging.member = Some(member.key());
         }
     }

@@ -172,6 +172,15 @@ impl Sessions {
         self.table.borrow_mut().remove(key);
     }
 
+    /// Ends a session whose port another client has taken over.
+    fn end(&self, key: &SessionKey) {
+        let removed = self.table.borrow_mut().remove(key);
+        if let Some((session, task)) = removed {
+            task.abort();
+            session.finish(None);
+        }
+    }
+
     /// Ends all of them at once.
     fn dismiss(&self) {
         for (session, task) in self.table.take().into_values() {
@@ -295,8 +304,12 @@ impl Listening {
             let key = inbox.key(index);
             let before = index.checked_sub(1).filter(|before| inbox.key(*before) == key);
             let owner = before.and_then(|before| self.owners[before].clone());
-            let owner = owner.or_else(|| self.sessions.find(&key));
-            let owner = owner.or_else(|| self.begin(key, inbox.train(index).bytes));
+            let mut owner = owner.or_else(|| self.sessions.find(&key));
+            let first = inbox.train(index).bytes;
+            if owner.take_if(|session| session.is_for_another_member(first)).is_some() {
+                self.sessions.end(&key);
+            }
+            let owner = owner.or_else(|| self.begin(key, first));
             self.owners.push(owner);
         }
         let outbox = &mut *exchange.outbox.borrow_mut();

@@ -34,6 +34,8 @@ mod udp_bounds;
 mod udp_moved;
 #[path = "tcp/udp_paths.rs"]
 mod udp_paths;
+#[path = "tcp/udp_quic.rs"]
+mod udp_quic;
 #[path = "tcp/udp_trains.rs"]
 mod udp_trains;
 #[path = "tcp/unix_socket.rs"]

@@ -140,6 +140,15 @@ fn a_new_flow_goes_to_the_member_that_its_connection_id_names() {
         ] {
             assert_eq!(members(&mut site, payload).len(), 3, "{payload:?}");
         }
+        // A client migrates to ports that have the flows of other clients, and stays with its member.
+        for port in 1_030..1_060 {
+            let client = client(family, 1, port);
+            for payload in [&[0x40, 18, 0x12, 0x34], &[0x40, 18, 0x12, 0x35]] {
+                let packet = Packet { content: payload.to_vec(), ..Packet::udp(&client, server) };
+                site.send(&packet.frame());
+                assert_eq!(site.member_of(17, &client, server), 2, "port {port}");
+            }
+        }
         site.model.members[2].flags = member_flags::SERVES;
         site.write();
         assert!(members(&mut site, &[0x40, 18, 0x12, 0x34]).len() > 1, "its member is down");

@@ -74,6 +74,8 @@ struct Facts {
     earlier_us: u64,
     chosen: Option<(Arc<Pool>, Arc<Member>)>,
     attempt_count: u32,
+    /// The server that its first datagram named; 0 if none.
+    quic_server_id: u16,
 }
 
 /// A session that never came to be.
@@ -193,6 +195,17 @@ impl Session {
         };
         let (delivery, receipt) = Delivery::tracked();
         Ok((MovedSession { socket, facts, delivery }, receipt))
+    }
+
+    /// Whether the QUIC connection ID in `datagram` names another member: its client has migrated to this session's port.
+    pub(crate) fn is_for_another_member(&self, datagram: &[u8]) -> bool {
+        let Facts { admitted, chosen, .. } = &self.facts;
+        let id = if admitted.server.udp.quic_lb { quic_server_id(datagram) } else { 0 };
+        let is_named = |member: &Arc<Member>| member.quic_server_id == Some(id);
+        // If the first datagram named that member too, it was unavailable, and a new session would do no better.
+        ![0, self.facts.quic_server_id].contains(&id)
+            && !chosen.as_ref().is_some_and(|(_, member)| is_named(member))
+            && admitted.server.pool.current().load().members().iter().any(is_named)
     }
 
     /// Sends datagrams of the client to the member. One for which the kernel has no room is lost, and
@@ -375,7 +388,16 @@ impl Unserved {
 
 impl Facts {
     fn new(worker: Rc<TcpWorker>, admitted: Admitted, peer: SocketAddr, start_us: u64) -> Self {
-        Self { worker, admitted, peer, start_us, earlier_us: 0, chosen: None, attempt_count: 0 }
+        Self {
+            worker,
+            admitted,
+            peer,
+            start_us,
+            earlier_us: 0,
+            chosen: None,
+            attempt_count: 0,
+            quic_server_id: 0,
+        }
     }
 
     fn total_us(&self) -> u64 {
@@ -397,7 +419,8 @@ impl Facts {
         let client = self.peer.ip();
         let mut choice = Choice::new(&self.worker, server, &server.pool, client, ATTEMPT_MAX_COUNT);
         if server.udp.quic_lb {
-            choice.follow_connection_id(first);
+            self.quic_server_id = quic_server_id(first);
+            choice.follow_server_id(self.quic_server_id);
         }
         loop {
             // Datagrams don't wait: by the time that there is room they are asked for again.
@@ -471,6 +494,11 @@ impl std::fmt::Debug for Facts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Facts").field("peer", &self.peer).finish_non_exhaustive()
     }
+}
+
+/// The QUIC server that a datagram names; 0 if none.
+fn quic_server_id(datagram: &[u8]) -> u16 {
+    datagram.first_chunk().map_or(0, ballast_l4_packet::quic::server_id)
 }
 
 /// Sends `first` with the announcement in front of its first datagram, in one with it.

@@ -148,10 +148,8 @@ impl Site {
 
     /// How many of these clients are served by the member that they know, at that node.
     async fn count_kept(&self, node: usize, known: &[Known]) -> Result<usize> {
-        let mut clients = [
-            Client::connect(self.address(node, 0)).await?,
-            Client::connect(self.address(node, 1)).await?,
-        ];
+        // Each connection opens when it is needed. The node closes one that sends no request in time.
+        let mut clients = [None, None];
         let mut count = 0;
         for one in known {
             let answer = match one.from {
@@ -159,7 +157,13 @@ impl Site {
                     let mut client = Client::connect_from(from, self.address(node, 2)).await?;
                     client.ask("/", "").await?
                 }
-                None => clients[one.kind].ask("/", &one.field).await?,
+                None => {
+                    let client = match &mut clients[one.kind] {
+                        Some(client) => client,
+                        none => none.insert(Client::connect(self.address(node, one.kind)).await?),
+                    };
+                    client.ask("/", &one.field).await?
+                }
             };
             ensure!(answer.status == 200, "{}", answer.status);
             count += usize::from(answer.member == one.member);

@@ -253,7 +253,7 @@ impl Session {
                 Event::UpdateReceived
             }
             Message::Notification(notification) => {
-                self.fail(format!("the router ended the session: {}", describe(&notification)));
+                self.fail(format!("{ENDED_BY_ROUTER}: {}", describe(&notification)));
                 Event::NotificationReceived(notification)
             }
             Message::RouteRefresh(_) => {
@@ -324,12 +324,16 @@ impl Parameters {
     }
 }
 
+/// How the reason starts if the router has sent a NOTIFICATION.
+pub(crate) const ENDED_BY_ROUTER: &str = "the router ended the session";
+
 fn describe(notification: &NotificationMessage) -> String {
     let (code, subcode) = (notification.code.as_u8(), notification.subcode);
     let hint = match (code, subcode) {
         (2, 2) => "; local_asn must be the AS number that the router expects",
         (2, 6) => "; check hold_time_s",
         (2, 7) => "; enable this address family for the neighbor on the router",
+        (2, 11) => "; BGP roles are not supported, so the router must not require them",
         _ => "",
     };
     format!("{} ({code}/{subcode}){hint}", description(notification.code, subcode))

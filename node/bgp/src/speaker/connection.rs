@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{End, PeerSettings, socket};
 use crate::route::Routes;
-use crate::session::{Parameters, Saved, Session};
+use crate::session::{ENDED_BY_ROUTER, Parameters, Saved, Session};
 
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(8);
@@ -146,6 +146,8 @@ impl Task {
     fn report_failure(&self, error: String) {
         self.status.send_modify(|status| {
             let was_established = status.state == BgpState::Established;
+            let error =
+                with_notification(error, status.last_error.as_deref().filter(|_| !was_established));
             if was_established || status.last_error.as_ref() != Some(&error) {
                 tracing::warn!(peer = status.peer, error, "BGP session is down");
             }
@@ -155,6 +157,16 @@ impl Task {
             (status.state, status.announced, status.last_error) =
                 (BgpState::Idle, Vec::new(), Some(error));
         });
+    }
+}
+
+/// Keeps the router's last NOTIFICATION, which was in `previous`. After sending one, routers reset connections for a
+/// while without a reason.
+fn with_notification(error: String, previous: Option<&str>) -> String {
+    let notification = previous.and_then(|it| Some(&it[it.find(ENDED_BY_ROUTER)?..]));
+    match notification.filter(|_| !error.contains(ENDED_BY_ROUTER)) {
+        Some(notification) => format!("{error}; before that, {notification}"),
+        None => error,
     }
 }
 
@@ -198,4 +210,19 @@ fn lost(session: &Session, error: &io::Error) -> String {
 async fn flush(stream: &mut TcpStream, session: &Session) {
     // The connection is closed either way.
     let _written = timeout(FLUSH_LIMIT, stream.write_all(session.output())).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_notification_outlasts_later_connection_errors() {
+        let refusal = |why| format!("{ENDED_BY_ROUTER}: {why}");
+        let reset = with_notification("reset".into(), Some(&refusal("Bad Peer AS")));
+        let refused = with_notification("refused".into(), Some(&reset));
+        assert_eq!(refused, format!("refused; before that, {}", refusal("Bad Peer AS")));
+        assert_eq!(with_notification(refusal("Cease"), Some(&refused)), refusal("Cease"));
+        assert_eq!(with_notification("reset".into(), Some("refused")), "reset");
+    }
 }

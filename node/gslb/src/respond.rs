@@ -56,7 +56,9 @@ impl Catalog {
         else {
             return count(&self.rejected.malformed);
         };
-        let Some(request) = parse(header, query.bytes) else {
+        let whole = parse(header, query.bytes);
+        let is_whole = whole.is_some();
+        let Some(request) = whole.or_else(|| parse_without_options(query.bytes)) else {
             count(&self.rejected.malformed);
             let code = if header[2] & OPCODE_BITS == 0 {
                 ResponseCode::FormErr
@@ -79,7 +81,7 @@ impl Catalog {
             is_client_specific: false,
         };
         let subnet = client_subnet(&request);
-        match check(&request, subnet) {
+        match check(&request, subnet).and(is_whole.then_some(()).ok_or(ResponseCode::FormErr)) {
             Err(code) => {
                 count(&self.rejected.malformed);
                 response.metadata.response_code = code;
@@ -211,6 +213,21 @@ fn parse(header: &[u8; HEADER_BYTES], bytes: &[u8]) -> Option<Message> {
     let counts = header[4..].chunks_exact(2).map(|it| u16::from_be_bytes([it[0], it[1]]));
     let is_plausible = counts.zip([1, 1, 1, 2]).all(|(count, max)| count <= max);
     is_plausible.then(|| Message::from_vec(bytes).ok()).flatten()
+}
+
+/// Parses a query without the options of its OPT record, which are malformed. Its error must have an OPT record too, or
+/// the resolver concludes that EDNS is not supported (RFC 6891 §7).
+fn parse_without_options(bytes: &[u8]) -> Option<Message> {
+    if bytes.get(4..HEADER_BYTES)? != [0, 1, 0, 0, 0, 0, 0, 1] {
+        return None;
+    }
+    let mut at = HEADER_BYTES;
+    while *bytes.get(at)? != 0 {
+        at += 1 + usize::from(bytes[at]);
+    }
+    // The root label, type and class end the question. The record's name, type, class and TTL precede its data.
+    let (kept, _) = bytes.split_at_checked(at + 5 + 9).filter(|(_, rest)| rest.len() >= 2)?;
+    Message::from_vec(&[kept, &[0, 0]].concat()).ok().filter(|it| it.edns.is_some())
 }
 
 fn check(request: &Message, subnet: Option<&ClientSubnet>) -> Result<(), ResponseCode> {

@@ -155,6 +155,15 @@ fn malformed_queries_get_the_errors_that_the_rfcs_name() {
         let code = respond(&catalog, &query(&bytes)).map(|it| u16::from(it.metadata.response_code));
         assert_eq!(code, expected, "byte {at} is {byte}");
     }
+    for (at, byte) in [(end - 6, 3), (end - 5, 33), (end - 8, 0xff)] {
+        let mut bytes = valid.clone();
+        bytes[at] = byte;
+        let response = respond(&catalog, &query(&bytes)).unwrap();
+        assert_eq!(
+            (response.metadata.response_code, response.edns.is_some()),
+            (ResponseCode::FormErr, true)
+        );
+    }
     assert!(respond(&catalog, &query(&valid[..11])).is_none());
     assert_eq!(ask(&catalog, &Message::query()).metadata.response_code, ResponseCode::FormErr);
 }

@@ -58,6 +58,8 @@ pub(crate) struct Link {
     pub(crate) assignments: SmallVec<[Assignment; 1]>,
     /// The variables of persistent collections that it sets, such as `ip.blocked`.
     pub(crate) external_writes: Vec<String>,
+    /// Whether it is a `SecAction` that runs in phase 1 of every request, as those of `crs-setup.conf` do.
+    pub(crate) is_setup: bool,
 }
 
 impl Link {
@@ -73,6 +75,7 @@ impl Link {
             is_multi_match: false,
             assignments: SmallVec::new(),
             external_writes: Vec::new(),
+            is_setup: false,
         }
     }
 
@@ -88,6 +91,15 @@ pub(crate) struct Assignment {
     pub(crate) name: Name,
     pub(crate) change: Change,
     pub(crate) value: Template,
+}
+
+impl Link {
+    /// Whether `assignment` gives a variable its initial value, which a site's setting replaces.
+    pub(crate) fn initializes(&self, assignment: &Assignment) -> bool {
+        self.is_setup
+            && assignment.change == Change::Set
+            && matches!(assignment.value, Template::Number(_) | Template::Literal(_))
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -7,7 +7,7 @@ use regex_automata::util::pool::Pool;
 
 use crate::compile::{self, Diagnostic};
 use crate::pattern::Caches;
-use crate::rule::Rule;
+use crate::rule::{Name, Rule};
 use crate::template::Symbols;
 use crate::transaction::Stored;
 use crate::transform::UnicodeMap;
@@ -62,8 +62,10 @@ pub struct Settings {
 #[derive(Debug)]
 pub struct Tuning {
     pub(crate) set: Arc<RuleSet>,
-    /// `TX` variables that rules cannot change.
-    pub(crate) pinned: Vec<(usize, Stored)>,
+    /// The `TX` variables whose initial values come from the settings. Rules can still change them for a request.
+    pub(crate) initial: Vec<(usize, Stored)>,
+    /// The slots of the blocking and detection levels, if the settings give them.
+    pub(crate) level_slots: Option<(usize, usize)>,
     pub(crate) masked_names: Vec<String>,
     pub(crate) is_detection_only: bool,
 }
@@ -76,7 +78,21 @@ impl RuleSet {
     pub fn compile<'a>(
         files: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, Diagnostic> {
-        compile::compile(&files.into_iter().collect())
+        let mut set = compile::compile(&files.into_iter().collect())?;
+        set.mark_setup();
+        Ok(set)
+    }
+
+    fn mark_setup(&mut self) {
+        // The rules before this position may be skipped.
+        let mut skipped_until = 0;
+        for (position, index) in self.phases[0].iter().enumerate() {
+            let rule = &mut self.rules[*index];
+            if let [link] = &mut rule.links[..] {
+                link.is_setup = link.targets.is_empty() && position >= skipped_until;
+            }
+            skipped_until = skipped_until.max(rule.next);
+        }
     }
 
     /// The IDs of all rules, in load order.
@@ -118,20 +134,40 @@ impl Tuning {
     pub fn new(set: Arc<RuleSet>, settings: &Settings) -> Self {
         let level = |level: Option<u8>| level.map(|it| Stored::Number(it.into()));
         let methods = settings.allowed_methods.join(" ").into_bytes();
-        let pinned: [(&[&str], _); 4] = [
+        let initial: [(&[&str], _); 4] = [
             (&BLOCKING_LEVEL, level(settings.paranoia_level)),
             (&DETECTION_LEVEL, level(settings.shadow_paranoia_level.max(settings.paranoia_level))),
             (&THRESHOLD, settings.threshold.map(|it| Stored::Number(it.into()))),
             (&METHODS, (!methods.is_empty()).then_some(Stored::Owned(methods))),
         ];
-        let pinned = pinned.into_iter().filter_map(|(names, value)| set.slot(names).zip(value));
+        let initial = initial.into_iter().filter_map(|(names, value)| set.slot(names).zip(value));
         let masked = settings.masked_names.iter().chain(&set.masked_names);
         Self {
-            pinned: pinned.collect(),
+            initial: initial.collect(),
+            level_slots: settings
+                .paranoia_level
+                .and(set.slot(&BLOCKING_LEVEL))
+                .zip(set.slot(&DETECTION_LEVEL)),
             masked_names: masked.map(|name| name.to_ascii_lowercase()).collect(),
             is_detection_only: settings.is_detection_only,
             set,
         }
+    }
+
+    /// Whether a setting replaces the initial value of the variable in `slot`.
+    pub(crate) fn replaces(&self, slot: usize) -> bool {
+        self.initial.iter().any(|(own, _)| *own == slot)
+    }
+
+    /// The ID and file of each rule whose value for a variable is replaced by a setting.
+    pub fn replaced_rules(&self) -> impl Iterator<Item = (u32, &str)> {
+        let rules = self.set.rules.iter().filter(|rule| {
+            rule.links.iter().any(|link| {
+                let mut initial = link.assignments.iter().filter(|it| link.initializes(it));
+                initial.any(|it| matches!(it.name, Name::Slot(slot) if self.replaces(slot)))
+            })
+        });
+        rules.map(|rule| (rule.id, &*rule.file))
     }
 }
 

@@ -33,9 +33,9 @@ struct Parser<'a> {
 
 type Parsed<T> = Result<T, &'static str>;
 
-/// Parses a pattern with the flags that libmodsecurity sets: `s` and `m`.
+/// Parses a pattern with the flags of the ModSecurity reference manual: `DOTALL` and `DOLLAR_ENDONLY`.
 pub(crate) fn parse(source: &str) -> Result<Node, String> {
-    let flags = Flags { ignores_case: false, is_dot_all: true, is_multiline: true };
+    let flags = Flags { ignores_case: false, is_dot_all: true, is_multiline: false };
     let mut parser = Parser { rest: source.as_bytes(), flags, group_count: 0, is_quoting: false };
     let node = parser.choice(0).and_then(|node| match parser.rest {
         [] => Ok(node),
@@ -125,7 +125,7 @@ impl Parser<'_> {
             b'^' if self.flags.is_multiline => Node::Look(Look::StartLF),
             b'^' => Node::Look(Look::Start),
             b'$' if self.flags.is_multiline => Node::Look(Look::EndLF),
-            b'$' => end_or_final_newline(),
+            b'$' => Node::Look(Look::End),
             b'*' | b'+' | b'?' => return Err("nothing to repeat"),
             b'\\' => self.escape()?,
             byte => Node::Class(self.folded(single(byte))),

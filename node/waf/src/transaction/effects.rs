@@ -100,8 +100,9 @@ impl Evaluator<'_> {
                     symbols.slot(&name).ok_or(name)
                 }
             };
+            let levels = self.tuning.level_slots.filter(|(blocking, _)| slot == Ok(*blocking));
             let stored = match slot {
-                Ok(slot) if self.tuning.pinned.iter().any(|pinned| pinned.0 == slot) => continue,
+                Ok(slot) if link.initializes(assignment) && self.tuning.replaces(slot) => continue,
                 Ok(slot) => &mut self.state.store.slots[slot],
                 Err(name) => self.state.store.computed.entry(name).or_default(),
             };
@@ -115,6 +116,13 @@ impl Evaluator<'_> {
                 }
                 Change::Unset => Stored::Unset,
             };
+            // CRS refuses every request whose detection level is below its blocking level.
+            if let Some((blocking, detection)) = levels {
+                let slots = &mut self.state.store.slots;
+                slots[detection] = Stored::Number(
+                    slots[detection].number(symbols).max(slots[blocking].number(symbols)),
+                );
+            }
         }
     }
 

@@ -48,7 +48,7 @@ impl Store {
     pub(super) fn new(tuning: &Tuning) -> Self {
         let mut slots = Vec::new();
         slots.resize_with(tuning.set.symbols.names.len(), Stored::default);
-        tuning.pinned.iter().for_each(|(slot, value)| slots[*slot] = value.clone());
+        tuning.initial.iter().for_each(|(slot, value)| slots[*slot] = value.clone());
         Self { slots, computed: BTreeMap::new() }
     }
 

@@ -93,3 +93,30 @@ fn an_empty_exponent_does_not_hide_sql_injection() {
         assert_eq!(with_argument(text).inspect(&tuning).verdict().is_some(), is_blocked, "{text}");
     }
 }
+
+#[test]
+fn rules_can_change_a_setting_for_a_request() {
+    let rules = r#"
+        SecAction "id:1,phase:1,nolog,setvar:tx.allowed_methods=TRACE"
+        SecRule REQUEST_FILENAME "@beginsWith /dav/" "id:2,phase:1,nolog,setvar:'tx.allowed_methods=%{tx.allowed_methods} PROPFIND'"
+        SecRule REQUEST_FILENAME "!@beginsWith /strict/" "id:3,phase:1,nolog,skipAfter:END"
+        SecAction "id:4,phase:1,nolog,setvar:tx.paranoia_level=4,setvar:tx.blocking_paranoia_level=4"
+        SecMarker END
+    "#;
+    let allowed_methods = vec!["GET".into(), "PUT".into()];
+    let settings = Settings { allowed_methods, paranoia_level: Some(1), ..Settings::default() };
+    let tuning = Arc::new(Tuning::new(crs_with(rules).unwrap(), &settings));
+    for (method, target, status) in [
+        ("PROPFIND", "/dav/files", None),
+        ("PUT", "/dav/files", None),
+        ("PROPFIND", "/files", Some(403)),
+        ("TRACE", "/files", Some(403)),
+        ("GET", "/?a=it%27s%20%28almost%29%20fine%21", None),
+        ("GET", "/strict/?a=it%27s%20%28almost%29%20fine%21", Some(403)),
+        ("GET", "/strict/", None),
+    ] {
+        let result = Sample { method: method.into(), ..Sample::get(target) }.inspect(&tuning);
+        assert_eq!(result.verdict().and_then(|it| it.status), status, "{method} {target}");
+    }
+    assert_eq!(tuning.replaced_rules().map(|(id, _)| id).collect::<Vec<_>>(), [1]);
+}

@@ -104,7 +104,12 @@ fn rule_ids_scores_and_verdicts_agree_with_libmodsecurity() {
         );
     }
     let setup = setup(crs::files().unwrap().values().any(|text| text.contains("\"OWASP_CRS/4.")));
-    let set = crate::crs_with(&setup).unwrap();
+    // libmodsecurity 3 compiles patterns in multiline mode, contrary to the reference manual.
+    let mut files = crs::files().unwrap();
+    files.values_mut().for_each(|text| *text = text.replace("@rx ", "@rx (?m)"));
+    let files = files.iter().map(|(path, text)| (&path[..], &text[..]));
+    let set = ballast_waf::RuleSet::compile(files.chain([("modsecurity.conf", &setup[..])]));
+    let set = Arc::new(set.unwrap());
     let peer =
         Peer::new(&format!("{setup}Include /{}\n", set.load_order()[1..].join("\nInclude /")));
     let tuning = Arc::new(Tuning::new(Arc::clone(&set), &Settings::default()));

@@ -152,3 +152,18 @@ fn credentials_never_appear_in_matches() {
         assert!(matches.contains("rule: 1") && !matches.contains("hunter2"), "{matches}");
     }
 }
+
+#[test]
+fn anchors_match_only_at_the_ends_of_a_value_unless_the_pattern_asks_for_lines() {
+    for (pattern, value, is_blocked) in [
+        (r"^\d+$", "1", false),
+        (r"^\d+$", "1\nx", true),
+        (r"^\d+$", "x\n1", true),
+        (r"^\d+$", "1\n", true),
+        (r"(?m)^\d+$", "1\nx", false),
+    ] {
+        let tuning = tuned(&format!("SecRule ARGS:a \"!{pattern}\" id:1,phase:1,deny"));
+        let verdict = with_argument(value).inspect(&tuning);
+        assert_eq!(verdict.verdict().is_some(), is_blocked, "{pattern} {value:?}");
+    }
+}

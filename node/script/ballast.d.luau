@@ -28,6 +28,7 @@ export type FetchOptions = {
 	headers: Headers?,
 	body: string?,
 	timeout_ms: number?, -- default 1,000, at most 30,000
+	private: boolean?, -- default true: the cache treats the client's request as authenticated
 }
 
 export type Reply = { status: number, headers: { [string]: string }, body: string }
@@ -70,6 +71,8 @@ declare request: {
 	add_header: (name: string, value: string) -> (),
 	cookie: (name: string) -> string?,
 	set_cookie: (name: string, value: string?) -> (),
+	-- Makes the cache treat the request as authenticated.
+	set_private: () -> (),
 	-- In on_request: makes on_request_body run.
 	buffer_body: () -> (),
 	-- In on_request_body. A request without a body cannot be given one.

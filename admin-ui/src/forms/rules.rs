@@ -129,8 +129,8 @@ impl Parsed {
         let when = Some(&rule["when"]).filter(|when| !has_blank(when));
         match when.and_then(|when| ballast_model::json::from_value(when).ok()) {
             Some(when) => {
-                let guards = ["require_jwt", "rate_limits", "deny_regions"].map(|it| &rule[it]);
-                let is_guard = guards.into_iter().any(is_set) || authenticates(rule);
+                let guards = ["require_jwt", "rate_limits", "allow_sources", "deny_regions"];
+                let is_guard = guards.iter().any(|it| is_set(&rule[it])) || authenticates(rule);
                 Self { when, is_final: is_final(rule), is_guard }
             }
             // An incomplete condition shadows nothing.
@@ -146,9 +146,14 @@ impl Parsed {
 /// Maps the name of each guard that another rule of the policy bypasses to that rule's name.
 pub(crate) fn bypassed(rules: &[Value]) -> BTreeMap<String, String> {
     let is_guard = |rule: &Value| {
-        [&rule["require_jwt"], &rule["deny_regions"], &rule["action"]["respond"]]
-            .into_iter()
-            .any(is_set)
+        [
+            &rule["require_jwt"],
+            &rule["allow_sources"],
+            &rule["deny_regions"],
+            &rule["action"]["respond"],
+        ]
+        .into_iter()
+        .any(is_set)
             || authenticates(rule)
     };
     if !rules.iter().any(is_guard) {

@@ -135,7 +135,7 @@ fn WholeCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
             let mut options = ExportOptions::default();
             options.without_defaults = true;
             let document = client.export_with(&options).await?;
-            Ok::<_, ClientError>(format!("{document:#}\n").into_bytes())
+            Ok::<_, ClientError>(json::references::escape(format!("{document:#}\n")).into_bytes())
         };
         download.run("ballast.json".to_owned(), call);
     };

@@ -33,6 +33,8 @@ pub(crate) enum End {
     ExistingFiles,
     /// The connection is closed.
     Closed,
+    /// Clients outside the allowed addresses get 403; the others go on.
+    DeniedAddress,
     /// Clients in denied regions get 403; the others go on.
     DeniedRegion,
     /// Clients without a valid token get 401; the others go on.
@@ -205,6 +207,7 @@ impl Found {
 
 /// The checks of a rule that turn some of its requests away, in the order in which they run.
 fn checks(rule: &Value) -> Vec<End> {
+    let address = (!entries(&rule["allow_sources"]).is_empty()).then_some(End::DeniedAddress);
     let region = (!entries(&rule["deny_regions"]).is_empty()).then_some(End::DeniedRegion);
     let token = rule["require_jwt"].is_object().then_some(End::NoToken);
     let login = authenticates(rule).then_some(End::NotAuthenticated);
@@ -212,7 +215,7 @@ fn checks(rule: &Value) -> Vec<End> {
         requests: limit["requests"].as_u64().unwrap_or_default(),
         interval_s: limit["interval_s"].as_u64().unwrap_or(1),
     });
-    region.into_iter().chain(token).chain(limits).chain(login).collect()
+    address.into_iter().chain(region).chain(token).chain(limits).chain(login).collect()
 }
 
 /// Where a rule sends requests: the end, its pool, and the share in percent.

@@ -50,7 +50,7 @@ options:
     description:
       - >-
         Contents of an htpasswd file, with one C(name:hash) per line. Write-only. Each line adds a user to C(users),
-        or sets the hash of the user with that name.
+        or sets the hash of the user with that name. Locked accounts and repeated names are skipped with a warning.
     type: str
   users:
     description:

@@ -40,6 +40,13 @@ options:
             The action of a rule: the string C("continue"), C("stop") or C("close"), or an object with exactly one
             field, such as C({"pool": "web"}).
         type: raw
+      allow_sources:
+        description:
+          - >-
+            Addresses and networks that may send matching requests (up to 1,024). Other clients get 403, regardless of
+            the action and of their credentials. If omitted, all addresses are allowed.
+        type: list
+        elements: str
       body_max_bytes:
         description:
           - >-
@@ -187,7 +194,8 @@ options:
               - >-
                 A shared HTTP cache (RFC 9111) in each node's memory. It stores responses to C(GET) for as long as
                 C(Cache-Control) or C(Expires) allows. It never stores responses with C(private), C(no-store) or
-                C(Set-Cookie). Responses to authenticated requests need C(public) or C(s-maxage).
+                C(Set-Cookie). Responses to authenticated requests need C(public) or C(s-maxage), unless
+                C(key.per_user) is set.
             type: dict
             suboptions:
               collapse_timeout_ms:
@@ -251,8 +259,8 @@ options:
                   headers:
                     description:
                       - >-
-                        Request headers whose values are added to the key (up to 32). With C(authorization), responses
-                        are stored separately for each credential, and need not be C(public).
+                        Request headers whose values are added to the key (up to 32). Listing C(authorization), or a
+                        header in which a filter passes the user to members, implies C(per_user).
                     type: list
                     elements: str
                   ignore_host:
@@ -269,6 +277,14 @@ options:
                         as in C(utm_*). Members still receive them.
                     type: list
                     elements: str
+                  per_user:
+                    description:
+                      - >-
+                        Whether responses to authenticated requests are stored separately for each user, so that they
+                        need not be C(public). The key then contains every identity of the request: users, API keys,
+                        JWTs, the client certificate and C(Authorization).
+                      - The default is C(false).
+                    type: bool
               max_object_bytes:
                 description:
                   - >-
@@ -1170,8 +1186,8 @@ options:
           across_policies:
             description:
               - >-
-                Whether C(zone) is shared with equal limits in all policies that also set this. Any account that knows
-                the zone's name can then use up its budget.
+                Whether C(zone) is shared with equal limits in all policies that also set this. A scoped account
+                cannot join a zone that a policy outside its scope uses.
               - The default is C(false).
             type: bool
           burst:

@@ -421,7 +421,8 @@ options:
               - >-
                 A shared HTTP cache (RFC 9111) in each node's memory. It stores responses to C(GET) for as long as
                 C(Cache-Control) or C(Expires) allows. It never stores responses with C(private), C(no-store) or
-                C(Set-Cookie). Responses to authenticated requests need C(public) or C(s-maxage).
+                C(Set-Cookie). Responses to authenticated requests need C(public) or C(s-maxage), unless
+                C(key.per_user) is set.
             type: dict
             suboptions:
               collapse_timeout_ms:
@@ -485,8 +486,8 @@ options:
                   headers:
                     description:
                       - >-
-                        Request headers whose values are added to the key (up to 32). With C(authorization), responses
-                        are stored separately for each credential, and need not be C(public).
+                        Request headers whose values are added to the key (up to 32). Listing C(authorization), or a
+                        header in which a filter passes the user to members, implies C(per_user).
                     type: list
                     elements: str
                   ignore_host:
@@ -503,6 +504,14 @@ options:
                         as in C(utm_*). Members still receive them.
                     type: list
                     elements: str
+                  per_user:
+                    description:
+                      - >-
+                        Whether responses to authenticated requests are stored separately for each user, so that they
+                        need not be C(public). The key then contains every identity of the request: users, API keys,
+                        JWTs, the client certificate and C(Authorization).
+                      - The default is C(false).
+                    type: bool
               max_object_bytes:
                 description:
                   - >-
@@ -1905,7 +1914,10 @@ options:
             type: int
           login_paths:
             description:
-              - Paths to which the application's login form is posted (up to 64). C(*) matches one segment.
+              - >-
+                Paths to which the application's login form is posted (up to 64). C(*) matches one segment, and a
+                final C(**) the rest of the path. A path that names a script, such as C(/login.php), also covers the
+                paths below it.
             type: list
             elements: str
           rate_limit_hits:
@@ -2288,9 +2300,9 @@ options:
       quic_lb:
         description:
           - >-
-            Whether a new session goes to the member that its QUIC connection ID names (QUIC-LB), so that a QUIC
-            connection keeps its member when the client's address changes. Members need a C(quic_server_id). Sessions
-            that name no available member are balanced as usual.
+            Whether a packet goes to the member that its QUIC connection ID names (QUIC-LB), so that a QUIC connection
+            keeps its member when the client's address changes. Members need a C(quic_server_id). Sessions that name
+            no available member are balanced as usual.
           - The default is C(false).
         type: bool
       responses:

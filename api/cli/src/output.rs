@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::failure::Failure;
 use crate::text::{safe, safe_json};
 use crate::yaml;
+use ballast_model::json::references;
 
 /// Whether anything was written to standard output.
 static HAS_PRINTED: AtomicBool = AtomicBool::new(false);
@@ -124,7 +125,9 @@ impl Output {
             return self.print(&yaml_of(value)?);
         }
         let text = serde_json::to_string_pretty(value);
-        self.print(&safe_json(&text.map_err(|error| Failure::Output(error.into()))?))
+        self.print(&safe_json(&references::escape(
+            text.map_err(|error| Failure::Output(error.into()))?,
+        )))
     }
 
     /// Prints a failure for programs, unless the command has printed its result: they expect a single document.
@@ -141,7 +144,9 @@ impl Output {
             return self.print(&format!("---\n{}", yaml_of(value)?));
         }
         let text = serde_json::to_string(value);
-        self.print(&safe_json(&text.map_err(|error| Failure::Output(error.into()))?))
+        self.print(&safe_json(&references::escape(
+            text.map_err(|error| Failure::Output(error.into()))?,
+        )))
     }
 }
 

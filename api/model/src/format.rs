@@ -16,7 +16,7 @@ mod downgrade;
 mod rules;
 
 /// The format of log entries that this version reads: the greatest `since` in [`ADDED`].
-pub const FORMAT: u32 = 6;
+pub const FORMAT: u32 = 7;
 /// The first format in which what operators want of members stands apart from what is declared.
 pub const MEMBER_STATES_APART: u32 = 2;
 /// The first format with history, changes under a net, and accounts that are limited or come from a directory.
@@ -27,6 +27,8 @@ pub const ACME: u32 = 4;
 pub const PACKETS: u32 = 5;
 /// The first format with multi-interface traffic groups, safe member changes, and recovery of a two-node pair.
 pub const OPERATIONS: u32 = 6;
+/// The first format with `allow_sources`, caching for each user, and private requests in scripts.
+pub const IDENTITIES: u32 = 7;
 
 /// What resources have learned since the first release: a line for each field, value and wider bound.
 /// A field also needs `#[serde(default, skip_serializing_if = "...")]`: older nodes can then read
@@ -478,8 +480,23 @@ pub const ADDED: &[Added] = &[
     },
     Added { since: OPERATIONS, kind: Kind::Mesh, pointer: "/spec", is_used: |_| true },
     Added { since: OPERATIONS, kind: Kind::MeshService, pointer: "/spec", is_used: |_| true },
+    Added {
+        since: IDENTITIES,
+        kind: Kind::Policy,
+        pointer: "/spec/rules",
+        is_used: |rules| any_has(rules, "/allow_sources") || any_has(rules, PER_USER),
+    },
+    Added {
+        since: IDENTITIES,
+        kind: Kind::VirtualServer,
+        pointer: "/spec/http/filters/cache/key/per_user",
+        is_used: is_true,
+    },
     // more ADDED
 ];
+
+/// The pointer of `per_user` within a rule.
+const PER_USER: &str = "/filters/cache/key/per_user";
 
 /// Whether an element of `list` has a value at `pointer`.
 fn any_has(list: &Value, pointer: &str) -> bool {
@@ -572,7 +589,7 @@ impl State {
     pub(crate) fn check_joining(&self, format: u32) -> Result<(), Rejection> {
         // What all others read may be in the log already.
         let mut in_use =
-            [OPERATIONS, PACKETS, ACME, CONTROL_PLANE, MEMBER_STATES_APART].into_iter();
+            [IDENTITIES, OPERATIONS, PACKETS, ACME, CONTROL_PLANE, MEMBER_STATES_APART].into_iter();
         if in_use.find(|since| self.nodes_before(*since).is_none()) <= Some(format) {
             return Ok(());
         }
@@ -646,6 +663,7 @@ impl State {
             });
         }
         self.check_combinations(edits, &mut errors);
+        self.check_script_calls(edits, &mut errors);
         match errors.is_empty() {
             true => Ok(()),
             false => Err(Rejection::NotUnderstood { errors: errors.into_vec() }),

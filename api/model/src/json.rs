@@ -17,6 +17,7 @@ use crate::message::Message;
 
 mod given;
 mod mismatch;
+pub mod references;
 mod spaces;
 mod stored;
 mod typed;

@@ -33,6 +33,7 @@ use crate::spec::waf_rule_set::WafRuleSetSpec;
 
 mod auth;
 mod cache;
+mod combinations;
 mod exposure;
 mod identity;
 mod ignored;

@@ -163,6 +163,9 @@ impl WafOutcome {
 pub struct WafMatch {
     /// The rule's ID, or 0 for a body that exceeds the filter's limits.
     pub rule_id: u32,
+    /// The name of the rule's set. Empty if `rule_id` is 0, or if the node runs an older version.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub rule_set: String,
     /// The rule's message.
     pub message: String,
     /// Such as `ARGS:text`. Empty if the rule is about the request as a whole.

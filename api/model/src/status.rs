@@ -512,4 +512,10 @@ pub struct VirtualServerStatus {
     /// Number of those recent responses that had a 5xx status.
     #[serde(default)]
     pub recent_5xx_count: u64,
+    /// Memory that it uses now to buffer, compress and inspect bodies, in bytes.
+    #[serde(default)]
+    pub buffered_bytes: u64,
+    /// Whether a request has failed within the last minute because that memory was short.
+    #[serde(default)]
+    pub is_short_of_memory: bool,
 }

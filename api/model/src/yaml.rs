@@ -54,7 +54,14 @@ fn write_fields(
         if i > 0 || !is_begun {
             push_indent(text, indent);
         }
+        let start = text.len();
         write_line(text, key);
+        // A key without the indicator is limited to 1,024 characters (YAML 1.2 §7.4.2).
+        if text.len() - start > 1_000 {
+            text.insert_str(start, "? ");
+            text.push('\n');
+            push_indent(text, indent);
+        }
         text.push(':');
         match value {
             Value::Object(inner) if !inner.is_empty() => {

@@ -83,18 +83,19 @@ pub(crate) async fn plan(call: &Call) -> Answer {
             .and_then(|next| snapshot.state.check_disabled_listeners(&next, &edits).map(|()| next));
         let body = CommandBody::Edit { edits };
         scope::check_command(&scope, &snapshot.state, &body, next.as_ref().ok())?;
-        match next {
+        let checked = match next {
             Ok(next) => {
-                outlook::tell(&mut plan, config, &next, &reports);
-                plan.warn(warnings(&*node, &next, &plan));
-                plan.warn(unconfirmed::warnings(&snapshot.state.cluster, &plan));
-                scope::limit_plan(&scope, config, &next, &mut plan);
+                crate::mesh::check_deletions(&snapshot.state, &next)?;
+                next.check_newer_rules(config, body.edits()).map(|()| next)
             }
-            Err(rejection) => {
-                let failure = write::refused(rejection, found);
-                return Err(scope::without_others(&scope, config, body.edits(), failure));
-            }
-        }
+            refused => refused,
+        };
+        let next =
+            checked.map_err(|it| write::refused_for(&scope, config, body.edits(), it, &found))?;
+        outlook::tell(&mut plan, config, &next, &reports);
+        plan.warn(warnings(&*node, &next, &plan));
+        plan.warn(unconfirmed::warnings(&snapshot.state.cluster, &plan));
+        scope::limit_plan(&scope, config, &next, &mut plan);
         Ok((plan, found))
     });
     let (plan, faults) = planned.await?.map_err(|failure| declared.locate(failure))?;
@@ -424,6 +425,7 @@ impl Declared {
                 );
                 self.warnings.push(plan::Warning::new("dropped_node_omitted", kind, name, message));
             }
+            self.warnings.extend(crate::prepare::skipped(draft));
             prepare(&call.app, &state.config, draft, &mut errors).await?;
         }
         Ok((drafts, errors.into_vec()))

@@ -78,7 +78,7 @@ pub(crate) async fn explain(call: &Call) -> Answer {
     if !errors.is_empty() {
         return Err(Problem::invalid(errors.into_vec()).into());
     }
-    let config = &known.state.config;
+    let (config, name) = (&known.state.config, request.virtual_server.clone());
     let report = if delegate::is_witness(&call.app, config) {
         let nodes = status::reports(&call.app, config).await;
         let addresses = server.map(|server| &server.spec.addresses[..]).unwrap_or_default();
@@ -90,7 +90,12 @@ pub(crate) async fn explain(call: &Call) -> Answer {
     };
     match report {
         Ok(mut report) => {
-            scope::limit_explanation(call.scope(), &call.app.snapshot().state.config, &mut report);
+            scope::limit_explanation(
+                call.scope(),
+                &call.app.snapshot().state.config,
+                &name,
+                &mut report,
+            );
             failure::json(StatusCode::OK, &report)
         }
         Err(why) => Err(Failure::new(409, "not_able", "Cannot explain the request", why)),

@@ -6,6 +6,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ballast_model::api::Page;
+use ballast_model::json::references;
 use ballast_model::pem::without_private_key;
 use ballast_model::{
     FieldErrors, Kind, Message, Problem, Rejection, ResourceRef, Role, message, problem,
@@ -246,7 +247,8 @@ impl IntoResponse for Failure {
 
 /// A JSON answer.
 pub(crate) fn json(status: StatusCode, value: &impl serde::Serialize) -> Answer {
-    let body = serde_json::to_vec(value).map_err(Failure::internal)?;
+    // Callers save responses as configuration files.
+    let body = references::escape(serde_json::to_string(value).map_err(Failure::internal)?);
     Ok((status, [(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ballast_clock::now_s;
 use ballast_model::limits::IDENTITY_TEXT_MAX_BYTES;
+use ballast_model::plan::Warning;
 use ballast_model::spec::user::PASSWORD_MAX_BYTES;
 use ballast_model::{
     AnyDraft, CertificateSpec, Config, Draft, FieldErrors, IdentityProviderSpec, Message,
@@ -28,6 +29,7 @@ use crate::security::rule_sets;
 mod acme;
 mod credentials;
 mod policy;
+mod references;
 
 /// Most certificates in a chain.
 const CHAIN_MAX_COUNT: usize = 16;
@@ -54,6 +56,7 @@ pub(crate) async fn prepare(
         });
         return Ok(None);
     }
+    references::check(config, draft, errors);
     let keys = app.store.keys();
     match draft {
         AnyDraft::AcmeAccount(draft) => {
@@ -145,6 +148,20 @@ pub(crate) async fn prepare(
         | AnyDraft::TrafficGroup(_) => {}
     }
     Ok(None)
+}
+
+/// The warning about what [`prepare`] will leave out of `draft`.
+pub(crate) fn skipped(draft: &AnyDraft) -> Option<Warning> {
+    let AnyDraft::CredentialSet(set) = draft else { return None };
+    let skipped = set.spec.skipped_lines();
+    let lines = skipped.iter().take(20).map(usize::to_string).reduce(|a, b| format!("{a}, {b}"))?;
+    let message = message!(
+        "warning.htpasswd_lines_skipped",
+        "lines of htpasswd are skipped because they are locked accounts or repeat a name ({count} in all): {lines}",
+        count = skipped.len(),
+        lines
+    );
+    Some(Warning::about("htpasswd_lines_skipped", draft.kind(), draft.name(), message))
 }
 
 /// Runs `walk` with all faults attributed to the spec of `draft`.

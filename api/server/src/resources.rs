@@ -253,6 +253,8 @@ async fn put_once(
     let (kind, name) = (draft.kind(), draft.name().to_owned());
     let mut errors = FieldErrors::default();
     before.state.omit_dropped_nodes(&mut draft);
+    let mut own = ballast_model::Plan::default();
+    own.warn(crate::prepare::skipped(&draft));
     let secret = prepare(&call.app, &before.state.config, &mut draft, &mut errors).await?;
     let uid = app::random_id();
     let edit = Edit::put(draft, &uid).only_if(precondition);
@@ -265,7 +267,8 @@ async fn put_once(
     let warnings = app::heavy(if has_rules { usize::MAX } else { 0 }, move || {
         warnings::of_write(&*node, &scope, [&before, &after], kind, &named)
     });
-    answer_write(&done, kind, &name, &uid, secret, warnings.await?)
+    own.warnings.extend(warnings.await?);
+    answer_write(&done, kind, &name, &uid, secret, own.warnings)
 }
 
 /// Makes an edit of a resource that is there, and answers the resource.

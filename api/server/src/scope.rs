@@ -4,6 +4,7 @@
 //! refused. What they read comes from [`seen`], and every edit goes by [`check_command`] before it is proposed.
 
 mod domains;
+mod errors;
 pub(crate) mod history;
 mod listeners;
 mod made;
@@ -12,6 +13,7 @@ mod observed;
 mod requests;
 mod unconfirmed;
 mod warnings;
+mod zones;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -19,17 +21,18 @@ use std::sync::Arc;
 
 use ballast_model::validate::unknown_reference;
 use ballast_model::{
-    AnyDraft, AnyResource, CommandBody, Config, Edit, EditAction, FieldError, FieldErrors, Kind,
-    Message, Precondition, ResourceRef, Scope, Snapshot, Spec, State, message,
+    AnyDraft, AnyResource, CommandBody, Config, Edit, EditAction, FieldErrors, Kind, Message,
+    Precondition, ResourceRef, Scope, Snapshot, Spec, State, message,
 };
 
 use crate::failure::{Answer, Failure};
 
+pub(crate) use errors::without_others;
 pub(crate) use made::check_made_by;
 pub(crate) use observed::{
     limit_diagnostics, limit_event, limit_metrics, limit_node, limit_status, sees,
 };
-pub(crate) use requests::{limit_explanation, limit_packet, limit_record};
+pub(crate) use requests::{limit_explanation, limit_matches, limit_packet, limit_record};
 pub(crate) use unconfirmed::owns_change;
 pub(crate) use warnings::limit_plan;
 
@@ -41,10 +44,6 @@ pub(crate) enum Limited {
     /// It is refused, because it is about the whole cluster.
     Refused,
 }
-
-/// Codes of faults whose messages name the resource that is in the way.
-const CONFLICTS: [&str; 4] =
-    ["address_conflict", "listener_conflict", "mode_conflict", "vrid_conflict"];
 
 /// Why a route can't be called by somebody who is limited.
 pub(crate) fn refused(detail: Message) -> Failure {
@@ -127,6 +126,7 @@ pub(crate) fn check_command(
         if let Some(after) = after {
             listeners::check(scope, before, body.edits(), after)?;
             domains::check(scope, &before.config, body.edits(), after)?;
+            zones::check(scope, &before.config, body.edits(), after)?;
             unconfirmed::check_room(before, body)?;
             unconfirmed::check_deletions(before, body.edits())?;
         }
@@ -307,55 +307,7 @@ pub(crate) fn pin(scope: &Scope, before: &Snapshot, body: &mut CommandBody) {
         }
     }
     listeners::pin(before, edits);
-}
-
-/// Removes the names of hidden resources from the failure of `edits`.
-pub(crate) fn without_others(
-    scope: &Scope,
-    config: &Config,
-    edits: &[Edit],
-    mut failure: Failure,
-) -> Failure {
-    if scope.is_unlimited() {
-        return failure;
-    }
-    let problem = &mut *failure.problem;
-    let count = problem.referrers.len();
-    problem
-        .referrers
-        .retain(|it| config.resource(it.kind, &it.name).is_some_and(|it| scope.sees(it.labels())));
-    if problem.referrers.len() < count {
-        problem.set_message(message!(
-            "scope.referenced",
-            "the resource is in use, including by resources outside your scope"
-        ));
-    }
-    for error in &mut problem.errors {
-        if names_hidden(scope, config, edits, error) {
-            error.set_message(message!(
-                "scope.conflict",
-                "conflicts with a resource outside your scope"
-            ));
-        }
-    }
-    if !problem.errors.is_empty() {
-        problem.summarize_errors();
-    }
-    failure
-}
-
-/// Whether a conflict error may name a hidden resource. Fails closed: an error from an older leader has no key, and
-/// one from a leader that is ahead of `config` can name a resource that is unknown here.
-fn names_hidden(scope: &Scope, config: &Config, edits: &[Edit], error: &FieldError) -> bool {
-    if !CONFLICTS.contains(&error.code.as_str()) {
-        return false;
-    }
-    let is_visible = |named: &ResourceRef| match config.resource(named.kind, &named.name) {
-        Some(resource) => named.kind == Kind::Node || scope.sees(resource.labels()),
-        None => edits.iter().any(|edit| edit.kind == named.kind && edit.name == named.name),
-    };
-    let named = error.to_message().resources();
-    named.is_empty() || !named.iter().all(is_visible)
+    zones::pin(before, edits);
 }
 
 #[cfg(test)]

@@ -18,9 +18,11 @@ use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
 use crate::openapi::schema;
 use crate::route::{Access, Route};
+use crate::scope::limit_matches;
 use crate::scripts::off_runtime;
 
 mod bans;
+pub(crate) mod overrides;
 mod peer;
 pub(crate) mod rule_sets;
 pub(crate) mod warnings;
@@ -119,17 +121,21 @@ async fn report(call: &Call) -> Answer {
 async fn events(call: &Call) -> Answer {
     let query = query(call, call.parameter("virtual_server"))?;
     let (lists, unreachable_nodes) = peer::EVENTS.gather(call, &query).await;
-    let events = newest_first(lists);
+    let events = newest_first(call, lists);
     failure::json(StatusCode::OK, &WafEventList { events, unreachable_nodes })
 }
 
-fn newest_first(lists: Vec<(String, Vec<WafEvent>)>) -> Vec<WafEvent> {
+fn newest_first(call: &Call, lists: Vec<(String, Vec<WafEvent>)>) -> Vec<WafEvent> {
     let mut events = Vec::new();
     for (node, list) in lists {
         events.extend(list.into_iter().map(|event| WafEvent { node: node.clone(), ..event }));
     }
     events.sort_by_key(|event| Reverse(event.at_ms));
     events.truncate(EVENT_MAX_COUNT);
+    let config = &call.snapshot().state.config;
+    for event in &mut events {
+        limit_matches(call.scope(), config, &event.virtual_server, &mut event.matches);
+    }
     events
 }
 
@@ -137,7 +143,7 @@ async fn proposals(call: &Call) -> Answer {
     let query = query(call, call.parameter("virtual_server"))?;
     let ((lists, unreachable_nodes), (large, _)) =
         tokio::join!(peer::GROUPS.gather(call, &query), peer::LARGE_BODIES.gather(call, &query));
-    let (mut large_bodies, mut paths) = (newest_first(large), BTreeSet::new());
+    let (mut large_bodies, mut paths) = (newest_first(call, large), BTreeSet::new());
     large_bodies.retain(|it| paths.insert((it.virtual_server.clone(), it.path.clone())));
     large_bodies.truncate(LARGE_BODY_MAX_COUNT);
     let (snapshot, mut by_server) = (call.snapshot(), BTreeMap::<String, Vec<_>>::new());
@@ -152,6 +158,11 @@ async fn proposals(call: &Call) -> Answer {
         off_runtime(|| by_server.into_iter().filter_map(propose).flatten().collect()).await;
     proposals.sort_by_key(|it| Reverse((it.client_count, it.success_count, it.request_count)));
     proposals.truncate(PROPOSAL_MAX_COUNT);
+    let config = &call.snapshot().state.config;
+    for proposal in &mut proposals {
+        let examples = proposal.evidence.iter_mut().map(|it| &mut it.example);
+        limit_matches(call.scope(), config, &proposal.virtual_server, examples);
+    }
     failure::json(StatusCode::OK, &WafProposalList { proposals, large_bodies, unreachable_nodes })
 }
 

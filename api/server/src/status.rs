@@ -33,6 +33,7 @@ pub(crate) mod audit;
 mod clocks;
 pub(crate) mod lists;
 mod members;
+mod memory;
 pub(crate) mod missing_certificates;
 pub(crate) mod packets;
 mod replication;
@@ -227,6 +228,7 @@ pub(crate) fn problems(
     problems.extend(crate::file_roots::problems(config, nodes));
     problems.extend(crate::scripts::problems(config, nodes));
     problems.extend(crate::security::problems(nodes));
+    problems.extend(memory::problems(nodes));
     problems.extend(server_errors::problems(config, nodes));
     problems.extend(ha::outages(config, nodes));
     let (routing_outages, routing_faults) = routing::problems(config, nodes);

@@ -39,6 +39,15 @@ pub(crate) fn warnings(node: &dyn NodeView, config: &Config, plan: &Plan) -> Vec
     let (servers, policies) = (changed(plan, Kind::VirtualServer), changed(plan, Kind::Policy));
     warnings.extend(plan::unreachable_across_policies(config, &servers, &policies));
     warnings.extend(tls::of_servers(config, &servers));
+    let edited: BTreeSet<_> = plan
+        .items
+        .iter()
+        .filter(|it| matches!(it.action, PlanAction::Create | PlanAction::Update))
+        .map(|it| (it.resource.kind, it.resource.name.as_str()))
+        .collect();
+    let is_edited = |kind, name: &str| edited.contains(&(kind, name));
+    warnings.extend(tls::of_client_certificates(config, &is_edited));
+    warnings.extend(crate::security::overrides::warnings(config, &is_edited));
     warnings.extend(crate::security::warnings::of_servers(node, config, &servers));
     warnings.extend(crate::file_roots::warnings(node, config, |kind, name| match kind {
         Kind::Policy => policies.contains(name),
@@ -98,8 +107,10 @@ pub(crate) fn of_write(
         plan.warn(tls::of_servers(after, &one));
         plan.warn(crate::security::warnings::of_servers(node, after, &one));
     }
+    let is_written = |other_kind: Kind, other: &str| other_kind == kind && other == name;
+    plan.warn(tls::of_client_certificates(after, &is_written));
+    plan.warn(crate::security::overrides::warnings(after, &is_written));
     if matches!(kind, Kind::VirtualServer | Kind::Policy) {
-        let is_written = |other_kind: Kind, other: &str| other_kind == kind && other == name;
         plan.warn(crate::file_roots::warnings(node, after, is_written));
     }
     scope::limit_plan(scope, before, after, &mut plan);
@@ -144,6 +155,9 @@ fn certificates(config: &Config, changed: &BTreeSet<&str>, warnings: &mut Vec<Wa
         let warning = |message: Message| {
             Warning::new("certificate_without_name", Kind::Certificate, name, message)
         };
+        if !facts.addresses.is_empty() {
+            continue;
+        }
         if facts.names.is_empty() {
             let message = message!(
                 "warning.certificate_without_name",

@@ -13,8 +13,8 @@ use axum::response::Response;
 use ballast_model::limits::{CONFIRM_WITHIN_MAX_MS, CONFIRM_WITHIN_MIN_MS};
 use ballast_model::pem::holds_private_key;
 use ballast_model::{
-    AnyDraft, Command, CommandBody, Edit, EditAction, FieldError, Outcome, Problem, Rejection,
-    ResourceRef, Snapshot, State, message,
+    AnyDraft, Command, CommandBody, Config, Edit, EditAction, FieldError, Outcome, Problem,
+    Rejection, ResourceRef, Scope, Snapshot, State, message,
 };
 use ballast_raft_store::Proposal;
 
@@ -141,7 +141,7 @@ async fn attempt(
     };
     let (rehearsed, prepared) = tokio::join!(rehearse(app, bytes, command), preparing);
     let (snapshot, rehearsal) = rehearsed?;
-    let (scope, config) = (call.scope(), &snapshot.state.config);
+    let (scope, config, edits) = (call.scope(), &snapshot.state.config, command.body.edits());
     let after = match &rehearsal {
         Rehearsal::Changes(state) => Some(&state.config),
         Rehearsal::Nothing | Rehearsal::Refused(_) | Rehearsal::Replayed(_) => None,
@@ -155,24 +155,14 @@ async fn attempt(
         crate::mesh::check_deletions(&snapshot.state, after)?;
         // These bring back what an earlier version may have accepted.
         if !matches!(call.route.id.as_str(), "restore" | "roll_back") {
-            after.check_newer_rules(config, command.body.edits()).map_err(|rejection| {
-                scope::without_others(
-                    scope,
-                    config,
-                    command.body.edits(),
-                    refused(rejection, faults.to_vec()),
-                )
-            })?;
+            after
+                .check_newer_rules(config, edits)
+                .map_err(|it| refused_for(scope, config, edits, it, faults))?;
         }
     }
     let done = match rehearsal {
         Rehearsal::Refused(rejection) => {
-            return Err(scope::without_others(
-                scope,
-                config,
-                command.body.edits(),
-                refused(rejection, faults.to_vec()),
-            ));
+            return Err(refused_for(scope, config, edits, rejection, faults));
         }
         _ if !faults.is_empty() => return Err(Problem::invalid(faults.to_vec()).into()),
         Rehearsal::Changes(state) if dry_run => {
@@ -199,9 +189,8 @@ async fn attempt(
             };
             let prepared = prepared.map_err(|rejection| refused(rejection, Vec::new()))?;
             let proposed = propose(app, prepared.rehearsed_on(Arc::clone(&snapshot))).await;
-            return proposed.map_err(|failure| {
-                scope::without_others(scope, config, command.body.edits(), failure)
-            });
+            return proposed
+                .map_err(|failure| scope::without_others(scope, config, edits, &[], failure));
         }
     };
     Ok(Some(done))
@@ -388,6 +377,17 @@ pub(crate) fn refused(rejection: Rejection, mut faults: Vec<FieldError>) -> Fail
         }
     }
     Problem::invalid(faults).into()
+}
+
+/// Like [`refused`], without what `scope` may not see.
+pub(crate) fn refused_for(
+    scope: &Scope,
+    config: &Config,
+    edits: &[Edit],
+    rejection: Rejection,
+    faults: &[FieldError],
+) -> Failure {
+    scope::without_others(scope, config, edits, faults, refused(rejection, faults.to_vec()))
 }
 
 fn holds_plain_secret(edit: &Edit) -> bool {

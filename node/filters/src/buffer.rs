@@ -9,7 +9,7 @@ use ballast_http::{Body, BodyError, BodyEvent, BodySource};
 use ballast_telemetry::FailureReason;
 use bytes::Bytes;
 
-use crate::context::{Context, Reservation};
+use crate::context::{Context, Need, Reservation};
 use crate::filter::Rejection;
 
 /// The smallest amount that is reserved at a time, in bytes.
@@ -30,8 +30,10 @@ pub enum Overflow {
 pub enum Buffered {
     /// The whole content.
     Whole(Bytes),
-    /// The body was not buffered. Only with [`Overflow::Stream`].
-    Streamed,
+    /// The body exceeds the limit. Only with [`Overflow::Stream`].
+    TooLarge,
+    /// The worker's buffering memory is short. Only with [`Overflow::Stream`].
+    OutOfMemory,
 }
 
 /// Why only the beginning of a body was read.
@@ -55,7 +57,7 @@ impl Context<'_> {
         if body.length().is_some_and(|length| length > max_bytes as u64) {
             return self.overflow(overflow, Some(max_bytes));
         }
-        match self.peek(body, max_bytes).await? {
+        match self.peek(body, max_bytes, Need::Required).await? {
             (content, None) => Ok(Buffered::Whole(content)),
             (_, Some(cut)) => self.overflow(overflow, (cut == Cut::Limit).then_some(max_bytes)),
         }
@@ -66,6 +68,7 @@ impl Context<'_> {
         &self,
         body: &mut Body,
         max_bytes: usize,
+        need: Need,
     ) -> Result<(Bytes, Option<Cut>), Rejection> {
         let whole_bytes =
             body.length().and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
@@ -90,7 +93,7 @@ impl Context<'_> {
                     .max(STEP_BYTES)
                     .min(whole_bytes)
                     .clamp(needed, max_bytes);
-                if let Some(reservation) = self.reserve(capacity - content.capacity()) {
+                if let Some(reservation) = self.reserve(capacity - content.capacity(), need) {
                     reservations.push(reservation);
                     content.reserve_exact(capacity - content.len());
                 }
@@ -124,7 +127,7 @@ impl Context<'_> {
         let (status, reason) = match (overflow, limit) {
             (Overflow::Stream, _) => {
                 self.skipped.replace(detail);
-                return Ok(Buffered::Streamed);
+                return Ok(limit.map_or(Buffered::OutOfMemory, |_| Buffered::TooLarge));
             }
             (Overflow::Reject(413), Some(_)) => (413, FailureReason::BodyTooLarge),
             (Overflow::Reject(status), Some(_)) => (status, FailureReason::FilterFailed),
@@ -175,7 +178,7 @@ mod tests {
         let rejected = cx.buffer(&mut chunks(["ab", "cd"]), 3, Overflow::Reject(413)).await;
         assert_eq!(rejected.unwrap_err().reason, FailureReason::BodyTooLarge);
         let mut body = chunks(["ab", "cd", "ef"]);
-        assert_eq!(cx.buffer(&mut body, 3, Overflow::Stream).await.unwrap(), Buffered::Streamed);
+        assert_eq!(cx.buffer(&mut body, 3, Overflow::Stream).await.unwrap(), Buffered::TooLarge);
         assert_eq!(read(body).await.unwrap(), b"abcdef");
         assert!(cx.skipped.borrow().contains("more than 3 bytes"));
     }

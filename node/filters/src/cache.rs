@@ -8,7 +8,8 @@
 //!                               ├─ error ──────────────► stored response, within stale-if-error
 //!                               └─ other ──────────────► the member's response, stored if it may be
 //! ```
-//! Invariant: only `Entry::admit` decides that a response may be shared.
+//! Invariant: only `Entry::admit` decides that a response may be shared. One that is not `public` is stored for an
+//! authenticated request only if the key contains all of the request's [identities](crate::Dependencies).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,9 +26,9 @@ use self::partition::Partition;
 use self::request::{Handling, RequestFacts};
 use self::respond::{Forwarded, Status};
 use self::store::Lookup;
-use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
 
-mod control;
+pub(crate) mod control;
 mod entry;
 mod fetch;
 mod fill;
@@ -86,6 +87,8 @@ impl Filter for CacheFilter {
         let store = Arc::clone(&environment.services.cache);
         Ok(Self { settings: Arc::new(Settings::new(settings, store.max_bytes())), store })
     }
+
+    fn depends_on(&self, _state: &State, _head: &RequestHead, _record: &mut Dependencies) {}
 
     async fn request_head(
         &self,
@@ -148,25 +151,34 @@ impl CacheFilter {
             });
             return Begun::Done(Flow::Continue);
         }
+        if facts.is_per_user && cx.is_dry_run() {
+            // Credentials are not checked, so a lookup would show anyone which pages a user has requested.
+            cx.explain(|| {
+                "responses are stored for each user; they are not looked up here".to_owned()
+            });
+            return Begun::Done(Flow::Continue);
+        }
         let key = Key::new(&self.store, partition, &self.settings, cx, head, &facts);
         let found = self.store.look_up(&key, &head.headers, !cx.is_dry_run()).usable_for(&facts);
         let now_ms = cx.now_ms();
         if cx.is_dry_run() {
             cx.explain(|| explanation(&found, &facts, now_ms));
-            return Begun::Done(match &found {
-                Lookup::Match(entry) if facts.accepts(entry, now_ms) => {
-                    Flow::Respond(Response::new(entry.status))
-                }
-                _ => Flow::Continue,
-            });
         }
         if let Lookup::Match(entry) = &found
             && facts.accepts(entry, now_ms)
         {
             let status = Status::new(entry.result_at(now_ms));
-            state.record(partition, status.result);
+            if !cx.is_dry_run() {
+                state.record(partition, status.result);
+            }
             let response = respond::from_entry(&self.settings, entry, head, &facts, status, now_ms);
             return Begun::Done(Flow::Respond(response));
+        }
+        if cx.is_dry_run() {
+            return Begun::Done(match facts.control.only_if_cached {
+                true => Flow::Respond(Response::new(504)),
+                false => Flow::Continue,
+            });
         }
         Begun::Miss(Box::new(Fetch::new(self, partition, key, head, facts)))
     }
@@ -188,8 +200,7 @@ impl CacheFilter {
             let now_ms = cx.now_ms();
             if let Some(entry) = fetch.stored.clone() {
                 let is_accepted = fetch.facts.accepts(&entry, now_ms);
-                let refreshes =
-                    !is_accepted && fetch.facts.accepts_while_revalidating(&entry, now_ms);
+                let refreshes = !is_accepted && fetch.may_refresh(&entry, now_ms);
                 let is_fallback = landing == Landing::Failed && entry.is_usable_on_error(now_ms);
                 if is_accepted || refreshes || is_fallback {
                     let status = Status {

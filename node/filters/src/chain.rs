@@ -2,12 +2,13 @@
 
 use std::fmt::Debug;
 
-use ballast_http::{Request, Response};
+use ballast_http::{Request, RequestHead, Response};
 use ballast_model::FilterName;
 use ballast_telemetry::FailureReason;
 use futures_util::future::LocalBoxFuture;
 
 use crate::context::{Context, Destination};
+use crate::dependencies::Dependencies;
 use crate::filter::{Filter, Flow, LogFields, Rejection, RunsFor, Selection};
 
 type Step<'a> = LocalBoxFuture<'a, Result<Flow, Rejection>>;
@@ -21,6 +22,7 @@ pub(crate) trait AnyFilter: Debug + Send + Sync {
 /// A filter with its state for one request.
 pub(crate) trait Running {
     fn request<'a>(&'a mut self, cx: &'a Context<'_>, request: &'a mut Request) -> Step<'a>;
+    fn depends_on(&self, head: &RequestHead, record: &mut Dependencies);
     fn select_upstream(&mut self, cx: &Context<'_>, selection: &mut Selection);
     fn response<'a>(&'a mut self, cx: &'a Context<'_>, response: &'a mut Response) -> Step<'a>;
     fn sees_late_errors(&self) -> bool;
@@ -48,6 +50,10 @@ impl<F: Filter> Running for (&F, F::State) {
                 flow => Ok(flow),
             }
         })
+    }
+
+    fn depends_on(&self, head: &RequestHead, record: &mut Dependencies) {
+        self.0.depends_on(&self.1, head, record);
     }
 
     fn select_upstream(&mut self, cx: &Context<'_>, selection: &mut Selection) {
@@ -110,6 +116,7 @@ impl<'a> Chain<'a> {
         let needed = match destination {
             Destination::Pool(_) => RunsFor::Forwarded,
             Destination::Rule => RunsFor::Admitted,
+            Destination::Denied(_) => RunsFor::Denied,
             Destination::Rejected(_) => RunsFor::All,
         };
         let filters = filters.filter(|(_, filter)| filter.runs_for() >= needed);
@@ -127,9 +134,18 @@ impl<'a> Chain<'a> {
         Self::start(vec![(name, filter.start())])
     }
 
+    /// Whether the chain has a cache, which needs [`Context::dependencies`].
+    pub fn caches(&self) -> bool {
+        self.filters.iter().any(|(name, _)| *name == FilterName::Cache)
+    }
+
     /// Runs the request phases.
     pub async fn request(&mut self, cx: &Context<'_>, request: &mut Request) -> Outcome {
-        for (name, filter) in &mut self.filters {
+        for position in 0..self.filters.len() {
+            if position > 0 && self.filters[position].0 == FilterName::Cache {
+                self.record_dependencies(cx, &request.head);
+            }
+            let (name, filter) = &mut self.filters[position];
             cx.current.set(Some(*name));
             cx.has_request_body.set(request.body.length() != Some(0));
             self.started_count += 1;
@@ -146,6 +162,13 @@ impl<'a> Chain<'a> {
             return outcome;
         }
         Outcome::Continue
+    }
+
+    fn record_dependencies(&mut self, cx: &Context<'_>, head: &RequestHead) {
+        let selection = self.select_upstream(cx);
+        let record = &mut *cx.dependencies.borrow_mut();
+        record.select(&selection);
+        self.filters.iter().for_each(|(_, filter)| filter.depends_on(head, record));
     }
 
     /// Runs the upstream selection phase.

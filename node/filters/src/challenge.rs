@@ -15,7 +15,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use subtle::ConstantTimeEq;
 
-use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
 
 const COOKIE: &str = "ballast_challenge=";
 /// The node's pressure at which it counts as overloaded. Load shedding starts at 80.
@@ -92,6 +92,9 @@ impl Filter for ChallengeFilter {
         Ok(Self { settings, key, pages, content_policy })
     }
 
+    /// Passing the challenge does not identify a client.
+    fn depends_on(&self, _state: &bool, _head: &RequestHead, _record: &mut Dependencies) {}
+
     async fn request_head(
         &self,
         is_challenged: &mut bool,
@@ -113,6 +116,7 @@ impl Filter for ChallengeFilter {
         if cx.client.is_grpc {
             return Err(Rejection::new(403, FailureReason::Challenged));
         }
+        cx.set_own_page();
         Ok(Flow::Respond(self.page(cx, bits)))
     }
 

@@ -11,7 +11,9 @@ use crate::transform::etag::{self, CachedTags};
 use crate::transform::media_types::MediaTypes;
 use crate::transform::negotiation::{AcceptEncoding, ContentEncoding};
 use crate::transform::{self, decoder};
-use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+use crate::{
+    Context, Dependencies, Environment, Filter, Flow, LogFields, Need, Rejection, RunsFor,
+};
 
 mod counters;
 mod encoder;
@@ -66,13 +68,17 @@ impl CompressionFilter {
         let headers = &mut response.head.headers;
         let suffix = self.suffixes(&state.accepted).find(|it| state.cached.contains(headers, it));
         // A 304 rarely has a content type, and one `Vary` too many is harmless.
-        if suffix.is_some() || !headers.contains("content-type") || self.varies(headers) {
-            headers.add_to_list("Vary", "Accept-Encoding");
+        if suffix.is_none() && headers.contains("content-type") && !self.varies(headers) {
+            return;
         }
+        headers.add_to_list("Vary", "Accept-Encoding");
+        response.body = Body::omitted(None);
         if let Some(suffix) = suffix {
             headers.remove("content-encoding");
             mark_transformed(headers, suffix);
-            response.body = Body::omitted(None);
+        } else if state.cached.is_empty() && self.suffixes(&state.accepted).next().is_some() {
+            // A date does not say which representation the client has, so the original's tag may be the wrong one.
+            headers.remove("etag");
         }
     }
 
@@ -97,9 +103,9 @@ impl CompressionFilter {
             return;
         }
         let mut profiles = codings.map(|coding| self.profile(coding));
-        let Some((profile, reservation)) =
-            profiles.find_map(|profile| Some((profile, cx.reserve(profile.memory_bytes())?)))
-        else {
+        let Some((profile, reservation)) = profiles.find_map(|profile| {
+            Some((profile, cx.reserve(profile.memory_bytes(), Need::Optional)?))
+        }) else {
             state.lacked_memory = true;
             self.counters.add_skipped();
             return;
@@ -123,7 +129,7 @@ impl CompressionFilter {
 impl Filter for CompressionFilter {
     type Settings = Compression;
     type State = State;
-    const RUNS_FOR: RunsFor = RunsFor::Admitted;
+    const RUNS_FOR: RunsFor = RunsFor::Denied;
 
     fn new(settings: &Compression, environment: &Environment<'_>) -> Result<Self, String> {
         Ok(Self {
@@ -132,6 +138,9 @@ impl Filter for CompressionFilter {
             counters: Arc::clone(&environment.services.compression),
         })
     }
+
+    /// Responses are compressed after they leave the cache.
+    fn depends_on(&self, _state: &State, _head: &RequestHead, _record: &mut Dependencies) {}
 
     async fn request_head(
         &self,
@@ -193,7 +202,8 @@ impl Filter for CompressionFilter {
         let is_decompressed = match ContentEncoding::parse(headers) {
             ContentEncoding::Identity => false,
             ContentEncoding::Known(coding) if !state.accepted.accepts(coding) => {
-                decoder::decompress(cx, response, coding, self.settings.decompress_max_bytes)?;
+                let max_bytes = self.settings.decompress_max_bytes;
+                decoder::decompress(cx, response, coding, max_bytes, Need::Required)?;
                 true
             }
             ContentEncoding::Known(_) | ContentEncoding::Unsupported => return Ok(Flow::Continue),

@@ -13,6 +13,7 @@ use ballast_policy::limiter::{Admission, Rate};
 use ballast_telemetry::FailureReason;
 use futures_util::future::LocalBoxFuture;
 
+use crate::dependencies::Dependencies;
 use crate::filter::Rejection;
 
 /// The client and its original request.
@@ -39,10 +40,19 @@ pub struct Client {
 pub enum Destination {
     /// The request is forwarded to the pool of this name.
     Pool(Arc<str>),
-    /// A rule responds or redirects.
+    /// A rule redirects, or responds with a status below 400.
     Rule,
+    /// A rule responds with this status of 400 or more.
+    Denied(u16),
     /// A rule rejects the request.
     Rejected(FailureReason),
+}
+
+impl Destination {
+    /// For a request that a rule responds to with `status`.
+    pub fn of_response(status: u16) -> Self {
+        if status < 400 { Self::Rule } else { Self::Denied(status) }
+    }
 }
 
 /// How the member's URLs differ from the client's, apart from the host.
@@ -78,6 +88,15 @@ pub struct FetchError {
 /// Memory that counts against the buffering limits until it is dropped.
 pub type Reservation = Box<dyn Any>;
 
+/// What happens to a request if it gets no memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// It is served in another way, for example without compression.
+    Optional,
+    /// It fails with 503.
+    Required,
+}
+
 /// The worker, as filters use it.
 pub trait Host {
     /// See [`Context::fetch`].
@@ -95,7 +114,7 @@ pub trait Host {
     fn check_rate(&self, key: &[u8], rate: Rate) -> Admission;
 
     /// See [`Context::reserve`].
-    fn reserve(&self, bytes: usize) -> Option<Reservation>;
+    fn reserve(&self, bytes: usize, need: Need) -> Option<Reservation>;
 
     /// The time in ms since the Unix epoch.
     fn now_ms(&self) -> u64;
@@ -138,13 +157,11 @@ pub struct Context<'a> {
     pub fingerprint: Option<Rc<str>>,
     /// How close the node is to its limits.
     pub pressure_percent: u8,
-    /// Whether a script has chosen the pool or member, so that the cache must not be used.
-    pub(crate) is_rerouted: Cell<bool>,
-    /// The request headers that scripts have set. They are part of the cache key.
-    pub(crate) variant: std::cell::OnceCell<Vec<u8>>,
+    /// What the response depends on. It is filled only if the chain [caches](crate::Chain::caches).
+    pub dependencies: RefCell<Dependencies>,
     host: &'a dyn Host,
     pub(crate) failure: Cell<Option<FailureReason>>,
-    is_authenticated: Cell<bool>,
+    is_own_page: Cell<bool>,
     pub(crate) has_request_body: Cell<bool>,
     /// The filter that is running.
     pub(crate) current: Cell<Option<FilterName>>,
@@ -172,11 +189,10 @@ impl<'a> Context<'a> {
             guard: None,
             fingerprint: None,
             pressure_percent: 0,
-            is_rerouted: Cell::new(false),
-            variant: std::cell::OnceCell::new(),
+            dependencies: RefCell::default(),
             host,
             failure: Cell::new(None),
-            is_authenticated: Cell::new(false),
+            is_own_page: Cell::new(false),
             has_request_body: Cell::new(false),
             current: Cell::new(None),
             notes: RefCell::default(),
@@ -189,14 +205,14 @@ impl<'a> Context<'a> {
         self.host.now_ms()
     }
 
-    /// Whether the client was authenticated, so that the response may be meant for this client alone.
-    pub fn is_authenticated(&self) -> bool {
-        self.is_authenticated.get()
+    /// Whether a filter has responded with a page of its own in place of the application's, such as a challenge.
+    pub fn is_own_page(&self) -> bool {
+        self.is_own_page.get()
     }
 
-    /// See [`is_authenticated`](Self::is_authenticated).
-    pub fn set_authenticated(&self) {
-        self.is_authenticated.set(true);
+    /// Protects the headers of the filter's response from rules that were written for the application's pages.
+    pub fn set_own_page(&self) {
+        self.is_own_page.set(true);
     }
 
     /// Whether a `name=value` pair of a `Cookie` header is one of Ballast's own persistence cookies.
@@ -255,8 +271,8 @@ impl<'a> Context<'a> {
     }
 
     /// Counts `bytes` against the worker's buffering limit. Returns `None` if memory is short.
-    pub fn reserve(&self, bytes: usize) -> Option<Reservation> {
-        self.host.reserve(bytes)
+    pub fn reserve(&self, bytes: usize, need: Need) -> Option<Reservation> {
+        self.host.reserve(bytes, need)
     }
 
     /// Whether `explain` is asking. The filter must then change no state, count nothing and not wait.

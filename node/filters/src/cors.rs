@@ -4,7 +4,7 @@ use ballast_http::{Headers, Method, RequestHead, Response, ResponseHead};
 use ballast_model::spec::filters::cors::{Cors, OriginPattern};
 use ballast_telemetry::FailureReason;
 
-use crate::{Context, Destination, Environment, Filter, Flow, Rejection, RunsFor};
+use crate::{Context, Dependencies, Destination, Environment, Filter, Flow, Rejection, RunsFor};
 
 const PREFIX: &[u8] = b"access-control-";
 const REQUEST_METHOD: &str = "Access-Control-Request-Method";
@@ -72,6 +72,8 @@ impl Filter for CorsFilter {
         Ok(Self { settings: settings.clone(), allows_any })
     }
 
+    fn depends_on(&self, (): &(), _head: &RequestHead, _record: &mut Dependencies) {}
+
     async fn request_head(
         &self,
         (): &mut (),
@@ -88,11 +90,12 @@ impl Filter for CorsFilter {
         });
         let is_preflight =
             request.method == Method::OPTIONS && request.headers.contains(REQUEST_METHOD);
-        // A preflight request never carries a token. Other rejections stand.
+        // A preflight request never carries credentials. Other rejections stand.
         let is_admitted = match cx.destination {
             Destination::Rejected(reason) => {
                 matches!(reason, FailureReason::TokenRejected | FailureReason::TokenKeysMissing)
             }
+            Destination::Denied(status) => status == 401,
             Destination::Pool(_) | Destination::Rule => true,
         };
         match is_preflight && is_admitted {

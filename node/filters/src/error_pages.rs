@@ -12,7 +12,9 @@ use bytes::Bytes;
 
 use self::file::PageFile;
 use crate::files::Directories;
-use crate::{Context, Destination, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+use crate::{
+    Context, Dependencies, Destination, Environment, Filter, Flow, LogFields, Rejection, RunsFor,
+};
 
 mod file;
 #[cfg(test)]
@@ -80,6 +82,9 @@ impl Filter for ErrorPagesFilter {
         Ok(Self { pages: settings.pages.iter().map(|page| Page::new(page, directories)).collect() })
     }
 
+    fn depends_on(&self, _state: &Option<String>, _head: &RequestHead, _record: &mut Dependencies) {
+    }
+
     async fn request_head(
         &self,
         _state: &mut Option<String>,
@@ -119,7 +124,7 @@ impl Filter for ErrorPagesFilter {
             return Ok(Flow::Continue);
         }
         // A rule that responds with a body has chosen its page.
-        let is_rule = cx.destination == Destination::Rule;
+        let is_rule = matches!(cx.destination, Destination::Rule | Destination::Denied(_));
         let is_own = cx.failure().is_some() || is_rule && response.body.length() == Some(0);
         let Some(page) = self.page(status).filter(|page| is_own || page.intercept && !is_rule)
         else {

@@ -7,6 +7,7 @@ use ballast_model::{Config, Sealed};
 use ballast_telemetry::FailureReason;
 
 use crate::context::Context;
+use crate::dependencies::Dependencies;
 use crate::services::Services;
 
 /// What a filter may use while it is compiled.
@@ -25,8 +26,10 @@ pub struct Environment<'a> {
 pub enum RunsFor {
     /// Requests that the rules send to a pool. For filters that serve content.
     Forwarded,
-    /// Also requests that a rule responds to or redirects. For access control and response changes.
+    /// Also requests that a rule redirects, or responds to with content. For access control.
     Admitted,
+    /// Also requests that a rule responds to with an error status. Such a filter must not check credentials or respond.
+    Denied,
     /// Also requests that a rule rejects.
     All,
 }
@@ -149,7 +152,14 @@ pub trait Filter: Debug + Send + Sync + Sized + 'static {
         Ok(Flow::Continue)
     }
 
-    /// Changes where the request goes, after all request phases.
+    /// Records every identity that the request phases verified, and every header that they set differently for two
+    /// requests of one URL. The target, the host and the result of `select_upstream` are recorded without it. `head` is
+    /// the request as the cache sees it.
+    ///
+    /// There is no default, because the cache serves one client's response to another if something is missing.
+    fn depends_on(&self, state: &Self::State, head: &RequestHead, record: &mut Dependencies);
+
+    /// Changes where the request goes, after all request phases. It can be called more than once.
     fn select_upstream(
         &self,
         _state: &mut Self::State,

@@ -17,7 +17,9 @@
 
 mod buffer;
 mod chain;
+mod conditional;
 mod context;
+mod dependencies;
 pub mod files;
 mod filter;
 mod registry;
@@ -44,7 +46,10 @@ pub use buffer::{Buffered, Overflow};
 pub use cache::{CacheResult, CacheStore, PeerPurge, PurgeQueue};
 pub use chain::{Chain, Outcome};
 pub use compression::CompressionCounters;
-pub use context::{Client, Context, Destination, FetchError, Host, Reservation, Route, Upstream};
+pub use context::{
+    Client, Context, Destination, FetchError, Host, Need, Reservation, Route, Upstream,
+};
+pub use dependencies::Dependencies;
 pub use filter::{Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection};
 pub use registry::FilterSet;
 pub use services::Services;

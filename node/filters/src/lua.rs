@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ballast_http::{Body, Method, Request, RequestHead, Response, ResponseHead};
+use ballast_http::{Body, Headers, Method, Request, RequestHead, Response, ResponseHead};
 use ballast_model::spec::filters::lua::LuaScripts;
 use ballast_script::{
     Client, Decision, Exchange, Failure, Handler, Mode, Reply, Run, Script, Subrequest,
@@ -18,11 +18,14 @@ use ballast_script::{
 use ballast_telemetry::FailureReason;
 
 use crate::buffer::{Buffered, Overflow};
+use crate::conditional;
 use crate::context::{Context, Destination, Upstream};
+use crate::dependencies::Dependencies;
 use crate::filter::{Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection};
 
 /// Headers that describe the bytes of a body.
-const OF_CONTENT: [&str; 5] = ["content-digest", "content-md5", "digest", "etag", "repr-digest"];
+const OF_CONTENT: [&str; 6] =
+    ["content-digest", "content-md5", "digest", "etag", "last-modified", "repr-digest"];
 
 #[derive(Debug)]
 pub(crate) struct LuaFilter {
@@ -38,6 +41,8 @@ pub(crate) struct State {
     runs: Vec<Run>,
     exchange: Exchange,
     reason: Option<FailureReason>,
+    /// The client's conditional headers, if they were withheld from the member.
+    conditions: Headers,
 }
 
 impl Filter for LuaFilter {
@@ -50,6 +55,13 @@ impl Filter for LuaFilter {
         let any = |handler| scripts.iter().any(|script| script.defines(handler));
         let keeps_request = any(Handler::Response) || any(Handler::Log);
         Ok(Self { keeps_request, reads_response_body: any(Handler::ResponseBody), scripts })
+    }
+
+    fn depends_on(&self, state: &State, _head: &RequestHead, record: &mut Dependencies) {
+        record.choose("lua", &state.exchange.variant);
+        if state.exchange.is_private {
+            record.set_private();
+        }
     }
 
     async fn request_head(
@@ -102,13 +114,23 @@ impl Filter for LuaFilter {
         cx: &Context<'_>,
         response: &mut Response,
     ) -> Result<Flow, Rejection> {
-        if !self.keeps_request {
+        if !self.keeps_request && !self.reads_response_body {
             return Ok(Flow::Continue);
         }
         if self.reads_response_body {
             response.head.headers.remove("accept-ranges");
         }
-        state.response(cx, state.runs.len(), response).await
+        let flow = state.response(cx, state.runs.len(), response).await?;
+        // A changed body has lost its validators, so only an unchanged one matches.
+        let Response { head, body } = response;
+        if head.status == 200
+            && !state.conditions.is_empty()
+            && conditional::is_not_modified(&state.conditions, &head.headers, "last-modified")
+        {
+            conditional::make_not_modified(head);
+            *body = Body::omitted(None);
+        }
+        Ok(flow)
     }
 
     fn log(&self, state: &mut State, fields: &mut LogFields) {
@@ -160,10 +182,14 @@ impl LuaFilter {
             // A client could otherwise fetch the original body in parts.
             head.headers.remove("range");
             head.headers.remove("if-range");
+            // A 304 for the original body would hide that a script now changes it.
+            if matches!(head.method, Method::GET | Method::HEAD) {
+                for name in conditional::HEADERS {
+                    head.headers.get_all(name).for_each(|it| state.conditions.append(name, it));
+                    head.headers.remove(name);
+                }
+            }
         }
-        cx.variant.get_or_init(|| std::mem::take(&mut state.exchange.variant));
-        let upstream = &state.exchange.upstream;
-        cx.is_rerouted.set(upstream.pool.is_some() || upstream.member.is_some());
         Ok(Flow::Continue)
     }
 }
@@ -294,10 +320,18 @@ impl State {
             return self.fail(position, &failure, if is_request { 415 } else { 502 });
         }
         let max_bytes = run.script().body_max_bytes();
-        let Buffered::Whole(content) = cx.buffer(body, max_bytes, Overflow::Stream).await? else {
-            let why = format!("{} (limits.body_max_bytes)", cx.skipped.take());
-            let failure = run.fail_body(&why);
-            return self.fail(position, &failure, if is_request { 413 } else { 502 });
+        let content = match cx.buffer(body, max_bytes, Overflow::Stream).await? {
+            Buffered::Whole(content) => content,
+            Buffered::OutOfMemory if !run.script().fails_open() => {
+                let rejection = Rejection::new(503, FailureReason::Overload);
+                return Err(rejection.with_detail(cx.skipped.take()));
+            }
+            cause => {
+                let hint =
+                    if cause == Buffered::TooLarge { " (limits.body_max_bytes)" } else { "" };
+                let failure = run.fail_body(&format!("{}{hint}", cx.skipped.take()));
+                return self.fail(position, &failure, if is_request { 413 } else { 502 });
+            }
         };
         self.exchange.body = content;
         self.call(cx, position, handler).await?;
@@ -339,7 +373,7 @@ async fn fetch(
         let Response { head, mut body } = fetched.map_err(|error| error.reason.code())?;
         match cx.buffer(&mut body, max_bytes, Overflow::Reject(413)).await {
             Ok(Buffered::Whole(body)) => Ok(Reply { head, body }),
-            Ok(Buffered::Streamed) => Err(FailureReason::BodyTooLarge.code()),
+            Ok(_) => Err(FailureReason::BodyTooLarge.code()),
             Err(rejection) => Err(rejection.reason.code()),
         }
     };

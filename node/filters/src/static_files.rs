@@ -24,7 +24,9 @@ use ballast_telemetry::FailureReason;
 use self::lookup::{Found, Lookup, Query};
 use self::representation::Codings;
 use crate::files::Directories;
-use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection};
+use crate::{
+    Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection,
+};
 
 mod listing;
 mod lookup;
@@ -154,6 +156,9 @@ impl Filter for StaticFilesFilter {
             uses_host: roots.any(|root| root.contains(HOST)),
         })
     }
+
+    /// The script is in the target, and its root is a parameter of the selection.
+    fn depends_on(&self, _state: &Self::State, _head: &RequestHead, _record: &mut Dependencies) {}
 
     async fn request_head(
         &self,

@@ -10,7 +10,9 @@ use crate::transform::etag::{self, CachedTags};
 use crate::transform::media_types::MediaTypes;
 use crate::transform::negotiation::{AcceptEncoding, ContentEncoding};
 use crate::transform::{self, decoder};
-use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+use crate::{
+    Context, Dependencies, Environment, Filter, Flow, LogFields, Need, Rejection, RunsFor,
+};
 
 mod replacer;
 #[cfg(test)]
@@ -69,7 +71,7 @@ impl SubstitutionFilter {
 impl Filter for SubstitutionFilter {
     type Settings = Substitution;
     type State = State;
-    const RUNS_FOR: RunsFor = RunsFor::Admitted;
+    const RUNS_FOR: RunsFor = RunsFor::Denied;
 
     fn new(settings: &Substitution, _environment: &Environment<'_>) -> Result<Self, String> {
         let replacements = &settings.replacements;
@@ -81,6 +83,9 @@ impl Filter for SubstitutionFilter {
             suffix: format!("~{:08x}", checksum(replacements)),
         })
     }
+
+    /// The cache keeps a variant for each `Accept-Encoding`.
+    fn depends_on(&self, _state: &State, _head: &RequestHead, _record: &mut Dependencies) {}
 
     async fn request_head(
         &self,
@@ -144,7 +149,13 @@ impl Filter for SubstitutionFilter {
         }
         self.mark_transformed(headers);
         if let ContentEncoding::Known(coding) = encoding {
-            decoder::decompress(cx, response, coding, DECOMPRESS_DEFAULT_MAX_BYTES)?;
+            decoder::decompress(
+                cx,
+                response,
+                coding,
+                DECOMPRESS_DEFAULT_MAX_BYTES,
+                Need::Required,
+            )?;
         }
         if cx.client.request.method == Method::HEAD {
             response.body = Body::omitted(None);

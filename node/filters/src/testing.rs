@@ -19,8 +19,8 @@ use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 
 use crate::{
-    Client, Context, Destination, Environment, FetchError, FilterSet, Host, LogFields, Outcome,
-    Reservation, Services, Upstream,
+    Client, Context, Destination, Environment, FetchError, FilterSet, Host, LogFields, Need,
+    Outcome, Reservation, Services, Upstream,
 };
 
 /// Responds to requests. The first argument is the pool, which is `default` for the client's request.
@@ -79,7 +79,7 @@ impl Host for TestHost {
         self.limiter.borrow_mut().check(key, rate, self.now_ms.get() * 1_000_000)
     }
 
-    fn reserve(&self, _bytes: usize) -> Option<Reservation> {
+    fn reserve(&self, _bytes: usize, _need: Need) -> Option<Reservation> {
         self.has_memory.get().then(|| Box::new(()) as Reservation)
     }
 

@@ -12,6 +12,7 @@ use ballast_policy::normalize::is_ambiguous;
 use ballast_telemetry::FailureReason;
 
 use crate::context::Context;
+use crate::dependencies::Dependencies;
 use crate::filter::{Environment, Filter, Flow, Rejection, RunsFor};
 
 mod cookie;
@@ -50,6 +51,9 @@ impl Filter for UrlMappingFilter {
     fn new(settings: &UrlMapping, _environment: &Environment<'_>) -> Result<Self, String> {
         Ok(Self(settings.clone()))
     }
+
+    /// Only the headers of WebDAV writes change, and those are never stored.
+    fn depends_on(&self, _state: &Vec<u8>, _head: &RequestHead, _record: &mut Dependencies) {}
 
     async fn request_head(
         &self,

@@ -9,12 +9,14 @@ use ballast_model::security::WafMatch;
 use ballast_model::spec::filters::waf::{OnLargeBody, Waf, WafMode};
 use ballast_policy::normalize;
 use ballast_telemetry::FailureReason;
-use ballast_waf::{Settings, Transaction, Tuning};
+use ballast_waf::{Transaction, Tuning};
 use tokio::sync::Semaphore;
 
 use self::event::Pending;
 use crate::context::Reservation;
-use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+use crate::{
+    Context, Dependencies, Environment, Filter, Flow, LogFields, Need, Rejection, RunsFor,
+};
 
 mod content;
 mod event;
@@ -37,6 +39,8 @@ impl Default for InspectionThreads {
 #[derive(Debug)]
 pub(crate) struct WafFilter {
     settings: Waf,
+    /// The name, for events.
+    rule_set: Arc<str>,
     tuning: Arc<Tuning>,
     threads: Arc<Semaphore>,
 }
@@ -56,22 +60,18 @@ impl Filter for WafFilter {
 
     fn new(settings: &Waf, environment: &Environment<'_>) -> Result<Self, String> {
         let services = environment.services;
-        let tuning = Settings {
-            paranoia_level: settings.paranoia_level,
-            shadow_paranoia_level: settings.shadow_paranoia_level,
-            threshold: settings.threshold,
-            allowed_methods: settings.allowed_methods.clone(),
-            masked_names: settings.masked_parameters.clone(),
-            is_detection_only: settings.mode != WafMode::Block,
-        };
+        let tuning = ballast_security::waf_settings(settings);
         let tuning =
             Arc::new(Tuning::new(services.security.rule_sets.find(&settings.rule_set)?, &tuning));
         Ok(Self {
             settings: settings.clone(),
+            rule_set: settings.rule_set.as_str().into(),
             tuning,
             threads: Arc::clone(&services.inspection_threads.0),
         })
     }
+
+    fn depends_on(&self, _state: &State, _head: &RequestHead, _record: &mut Dependencies) {}
 
     async fn request_head(
         &self,
@@ -150,10 +150,9 @@ impl Filter for WafFilter {
             && transaction.reads_response_body()
             && content::is_text(cx, &response.head)
         {
-            let reading = content::read(cx, &response.head.headers, &mut response.body, max_bytes);
-            let content = Box::pin(reading).await?;
-            content.require_memory(transaction)?;
-            text = Some(content.bytes);
+            let (headers, need) = (&response.head.headers, content::need(transaction));
+            let reading = content::read(cx, headers, &mut response.body, max_bytes, need);
+            text = Some(Box::pin(reading).await?.bytes);
         }
         let size_bytes = text.as_ref().map_or(0, |it| it.len());
         self.run(state, cx, size_bytes, move |it| it.inspect_response(text.as_deref())).await?;
@@ -172,7 +171,7 @@ impl WafFilter {
     fn begin(&self, state: &mut State, cx: &Context<'_>) {
         let (client, mut host) = (&cx.client, Vec::new());
         normalize::host(client.request.authority(), &mut host);
-        let event = state.event.insert(Pending::new(cx, &host));
+        let event = state.event.insert(Pending::new(cx, &self.rule_set, &host));
         let request = ballast_waf::Request {
             method: client.request.method.as_str(),
             target: &client.request.target,
@@ -214,8 +213,8 @@ impl WafFilter {
         if is_strict && body.length().is_some_and(|length| length > buffered.1 as u64) {
             return state.exceed(buffered, true);
         }
-        let content = content::read(cx, &cx.client.request.headers, body, buffered.1).await?;
-        content.require_memory(transaction)?;
+        let (headers, need) = (&cx.client.request.headers, content::need(transaction));
+        let content = content::read(cx, headers, body, buffered.1, need).await?;
         if let Some(reason) = content.error {
             transaction.fail_request_body(reason);
         }
@@ -252,7 +251,8 @@ impl WafFilter {
             (work(&mut transaction), transaction.shrink(), transaction)
         };
         let (result, kept_bytes, transaction) = cx.blocking(work).await?;
-        (state.transaction, state.memory) = (Some(transaction), cx.reserve(kept_bytes));
+        (state.transaction, state.memory) =
+            (Some(transaction), cx.reserve(kept_bytes, Need::Optional));
         Ok(result)
     }
 }

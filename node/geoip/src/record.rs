@@ -23,6 +23,14 @@ pub(crate) struct Record<'a> {
     /// Such as `AS64496`.
     #[serde(borrow)]
     asn: Code<'a>,
+    /// In MaxMind's Enterprise database.
+    traits: Traits,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Traits {
+    autonomous_system_number: Option<u32>,
 }
 
 impl Record<'_> {
@@ -38,7 +46,8 @@ impl Record<'_> {
     }
 
     pub(crate) fn asn(&self) -> Option<u32> {
-        self.autonomous_system_number.or_else(|| self.asn.0?.trim_start_matches("AS").parse().ok())
+        let number = self.autonomous_system_number.or(self.traits.autonomous_system_number);
+        number.or_else(|| self.asn.0?.trim_start_matches("AS").parse().ok())
     }
 }
 
@@ -46,21 +55,51 @@ impl Record<'_> {
 #[derive(Clone, Copy, Deserialize)]
 pub(crate) struct Coordinates {
     location: Option<Nested>,
-    latitude: Option<f64>,
-    longitude: Option<f64>,
+    #[serde(alias = "lat")]
+    latitude: Option<Degrees>,
+    #[serde(alias = "lng")]
+    longitude: Option<Degrees>,
 }
 
 #[derive(Clone, Copy, Deserialize)]
 struct Nested {
-    latitude: Option<f64>,
-    longitude: Option<f64>,
+    latitude: Option<Degrees>,
+    longitude: Option<Degrees>,
 }
 
 impl Coordinates {
     pub(crate) fn location(self) -> Option<Location> {
         let Nested { latitude, longitude } =
             self.location.unwrap_or(Nested { latitude: self.latitude, longitude: self.longitude });
-        Some(Location { latitude: latitude?, longitude: longitude? })
+        Some(Location { latitude: latitude?.0?, longitude: longitude?.0? })
+    }
+}
+
+/// A number, which IPinfo writes as a string.
+#[derive(Clone, Copy)]
+struct Degrees(Option<f64>);
+
+impl<'de> Deserialize<'de> for Degrees {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(DegreesVisitor).map(|it| Self(it.filter(|it| it.is_finite())))
+    }
+}
+
+struct DegreesVisitor;
+
+impl Visitor<'_> for DegreesVisitor {
+    type Value = Option<f64>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a number or a string")
+    }
+
+    fn visit_f64<E: de::Error>(self, number: f64) -> Result<Self::Value, E> {
+        Ok(Some(number))
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        Ok(text.parse().ok())
     }
 }
 
@@ -100,5 +139,29 @@ impl<'de> Visitor<'de> for CodeVisitor {
             }
         }
         Ok(code)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_the_layouts_of_ipinfo_and_maxmind_enterprise() {
+        for text in
+            [r#"{"lat": "52.5", "lng": "13.25"}"#, r#"{"latitude": "52.5", "longitude": 13.25}"#]
+        {
+            let found = serde_json::from_str::<Coordinates>(text).unwrap().location().unwrap();
+            assert_eq!(format!("{} {}", found.latitude, found.longitude), "52.5 13.25");
+        }
+        assert!(
+            serde_json::from_str::<Coordinates>(r#"{"lat": "", "lng": ""}"#)
+                .unwrap()
+                .location()
+                .is_none()
+        );
+        let record: Record<'_> =
+            serde_json::from_str(r#"{"traits": {"autonomous_system_number": 64496}}"#).unwrap();
+        assert_eq!(record.asn(), Some(64_496));
     }
 }

@@ -154,7 +154,13 @@ impl Session {
         let Some(tls) = &self.server.tls else { return Ok(Some(Side::plain(client))) };
         self.guard.set_timeout_ms(self.server.tcp.handshake_timeout_ms);
         let challenges = self.server.challenges.as_deref();
-        let accepting = Box::pin(secure::accept(client, tls, challenges, &mut record.server_name));
+        let accepting = Box::pin(secure::accept(
+            client,
+            tls,
+            challenges,
+            self.local.ip(),
+            &mut record.server_name,
+        ));
         let why = match self.guard.until_ended(accepting).await {
             Ok(Ok(None)) => return Ok(None),
             Ok(Ok(Some(stream))) => {

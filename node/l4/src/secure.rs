@@ -30,6 +30,7 @@ pub(crate) async fn accept(
     mut client: TcpStream,
     tls: &TlsProfiles,
     challenges: Option<&Challenges>,
+    local: std::net::IpAddr,
     server_name: &mut Option<String>,
 ) -> io::Result<Option<TlsStream<TcpStream>>> {
     // A reset is no word either.
@@ -40,7 +41,7 @@ pub(crate) async fn accept(
         answer_postgres(&mut client).await?;
     }
     let mut handshake = ClientHandshake::new(client);
-    let accepted = handshake.accept(tls, challenges).await;
+    let accepted = handshake.accept(tls, challenges, local).await;
     *server_name = handshake.server_name;
     Ok(Some(accepted?).filter(|_| !handshake.is_validation))
 }

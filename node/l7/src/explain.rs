@@ -213,11 +213,12 @@ fn pass(
     }
     let destination = match ruled {
         Ok(None) => Destination::Pool(route.slot.current().load().name().into()),
-        Ok(Some(_)) => Destination::Rule,
+        Ok(Some(status)) => Destination::of_response(status),
         Err(failure) => Destination::Rejected(failure.reason),
     };
     if let Some(dry_run) = dry_run
-        && let Some(status) = dry_run.run(destination, runner.now_ms, &mut route, report)?
+        && let Some(status) =
+            dry_run.run((inbound.client, destination), runner.now_ms, &mut route, report)?
     {
         return Ok(Some(status));
     }
@@ -497,7 +498,7 @@ fn tell(policies: &PolicySet, explanation: Explanation, report: &mut ExplainRepo
 
 fn why_denied(denied: &Denied<'_>) -> String {
     match denied {
-        Denied::Region { region, .. } => format!("client is in region {region}"),
+        Denied::Address { cause, .. } => cause.to_string(),
         Denied::RateLimited { retry_after_s, .. } => {
             format!("rate limit exceeded; retry after {retry_after_s} s")
         }

@@ -12,7 +12,7 @@
 use std::rc::Rc;
 
 use ballast_balance::Priority;
-use ballast_filters::{FilterSet, Route};
+use ballast_filters::{Dependencies, FilterSet, Route};
 use ballast_model::spec::policy::RequestTimeouts;
 use ballast_model::{FilterName, Persistence, PoolSpec};
 use ballast_policy::jwt::Claims;
@@ -30,6 +30,7 @@ use crate::upstream::WorkerPool;
 
 mod answer;
 mod changes;
+pub(crate) mod dependencies;
 pub(crate) mod forward;
 pub(crate) mod grpc;
 mod hits;
@@ -75,9 +76,9 @@ pub(crate) struct Routing<'a> {
     pub(crate) host: Vec<u8>,
     /// The filters of the matching rules, in order.
     pub(crate) filters: Vec<&'a CompiledFilters>,
-    /// Whether a rule has required a JWT.
-    pub(crate) requires_token: bool,
-    /// The token's `sub` claim, for the access log.
+    /// What the rules contribute to the cache key, if the request reaches a cache.
+    pub(crate) dependencies: Option<Box<Dependencies>>,
+    /// The `sub` claim of the JWT that a rule has verified, for the access log.
     pub(crate) user: Option<Box<str>>,
     /// All its claims, if a script may read them.
     pub(crate) claims: Option<Rc<Claims>>,
@@ -158,20 +159,8 @@ pub(crate) fn decide<'a>(
             Ruling::ByPolicies(ruling) => {
                 hits::count(inbound.server, worker.context.index, &ruling);
                 routing.obey(worker, &ruling, text);
-                let has_filters = inbound.server.filters.is_some() || !routing.filters.is_empty();
-                if has_filters && !routing.target.is_empty() {
-                    routing.prefixes = Some(Box::new(prefixes(&ruling.decision)));
-                }
-                if has_filters && routing.requires_token {
-                    let sets = inbound
-                        .server
-                        .filters
-                        .as_deref()
-                        .into_iter()
-                        .chain(routing.filters.iter().copied());
-                    if FilterSet::enables(sets.map(|it| &it.set), FilterName::Lua) {
-                        routing.claims = ruling.decision.claims().cloned().map(Rc::new);
-                    }
+                if inbound.server.filters.is_some() || !routing.filters.is_empty() {
+                    routing.prepare_filters(inbound.server, &ruling);
                 }
                 persistence::follow_ruling(traffic.session, inbound, &ruling, routing);
             }
@@ -233,10 +222,7 @@ impl<'a> Routing<'a> {
         let policies: &'a PolicySet = policies;
         self.rule = decision.rules().last();
         self.filters.extend(ruling.filters());
-        self.requires_token = ruling.requires_token();
-        if self.requires_token {
-            self.user = decision.token_subject().map(Box::from);
-        }
+        self.user = decision.token_subject().map(Box::from);
         // Refusals have them too: who asks from another origin could not read them else (CORS).
         self.response.collect(worker, decision, (Side::Response, decision.response_edits()), text);
         let Overrides { body_max_bytes, access_log, keep_alive } = decision.overrides();
@@ -250,6 +236,22 @@ impl<'a> Routing<'a> {
             self.answer = Some(answer);
         } else {
             self.carry_out(worker, policies, decision, text);
+        }
+    }
+
+    /// Copies what the filters need from `ruling`, which does not outlive the request head.
+    fn prepare_filters(&mut self, server: &VirtualServer, ruling: &PolicyRuling<'a, '_>) {
+        let sets = server.filters.as_deref().into_iter().chain(self.filters.iter().copied());
+        let enables = |name| FilterSet::enables(sets.clone().map(|it| &it.set), name);
+        if !self.target.is_empty() {
+            self.prefixes = Some(Box::new(prefixes(&ruling.decision)));
+        }
+        if let Some(claims) = ruling.decision.claims().filter(|_| enables(FilterName::Lua)) {
+            self.claims = Some(Rc::new(claims.clone()));
+        }
+        let edits_request = ruling.decision.request_edits().next().is_some();
+        if (edits_request || ruling.requires_token()) && enables(FilterName::Cache) {
+            self.dependencies = Some(Box::new(dependencies::of_ruling(ruling)));
         }
     }
 

@@ -67,12 +67,10 @@ fn port(text: &[u8], usual: u16) -> Option<u16> {
     match text {
         [] | [b':'] => Some(usual),
         // Without `str::parse`, which costs a request ten times as much.
-        [b':', digits @ ..] if digits.len() <= 5 => {
-            let number = digits.iter().try_fold(0_u32, |number, digit| {
-                digit.is_ascii_digit().then(|| number * 10 + u32::from(digit - b'0'))
-            });
-            u16::try_from(number?).ok()
-        }
+        [b':', digits @ ..] => digits.iter().try_fold(0_u16, |number, digit| {
+            let digit = digit.is_ascii_digit().then(|| u16::from(digit - b'0'))?;
+            number.checked_mul(10)?.checked_add(digit)
+        }),
         _ => None,
     }
 }

@@ -145,6 +145,7 @@ pub(crate) struct Rule {
 /// What a rule does besides its action.
 #[derive(Debug)]
 pub(crate) struct Extras {
+    pub(crate) allow_sources: Option<AddressSet>,
     pub(crate) deny_regions: Vec<Region>,
     pub(crate) limits: Vec<Limit>,
     pub(crate) require_jwt: Option<RequireJwt>,
@@ -285,6 +286,7 @@ impl Rule {
             name: _,
             when: _,
             action: _,
+            allow_sources,
             deny_regions,
             rate_limits,
             require_jwt,
@@ -300,7 +302,8 @@ impl Rule {
             access_log,
             keep_alive,
         } = rule;
-        let has_extras = !(deny_regions.is_empty()
+        let has_extras = !(allow_sources.is_empty()
+            && deny_regions.is_empty()
             && rate_limits.is_empty()
             && require_jwt.is_none()
             && request_headers.is_empty()
@@ -338,6 +341,8 @@ impl Extras {
         let limits = rule.rate_limits.iter().enumerate();
         let variables = rule.variables.iter().map(|it| Assignment::compile(it, scope));
         Ok(Self {
+            allow_sources: (!rule.allow_sources.is_empty())
+                .then(|| AddressSet::new(&rule.allow_sources)),
             deny_regions: regions.find(&rule.deny_regions)?,
             limits: limits.map(|(i, limit)| Limit::new(&rule.name, i, limit)).collect(),
             require_jwt: rule.require_jwt.clone(),

@@ -46,13 +46,42 @@ pub enum Verdict<'p> {
     Respond(&'p Respond),
     /// No response: the connection or stream is closed.
     Close,
-    /// 403: the client is in a region that is denied.
+    /// 403: a rule does not admit the client's address.
     Denied {
         /// The rule that denies it.
         rule: &'p str,
-        /// The region.
-        region: &'p str,
+        /// Why it does.
+        cause: Exclusion<'p>,
     },
+}
+
+impl Verdict<'_> {
+    /// Whether the request gets an error or no response, whatever its credentials are.
+    pub fn is_denial(&self) -> bool {
+        match self {
+            Self::Respond(respond) => respond.status >= 400,
+            Self::Close | Self::Denied { .. } => true,
+            Self::Default | Self::Pool(_) | Self::Split(_) | Self::Redirect(_) => false,
+        }
+    }
+}
+
+/// Why a rule does not admit a client's address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exclusion<'p> {
+    /// It is in this region of `deny_regions`.
+    Region(&'p str),
+    /// It is not in `allow_sources`.
+    Source,
+}
+
+impl std::fmt::Display for Exclusion<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Region(region) => write!(f, "client is in region {region}"),
+            Self::Source => f.write_str("client is not in allow_sources"),
+        }
+    }
 }
 
 /// What is to be done with a request. In order: [`gates`](Self::gates), then the verdict with all that changes it.
@@ -64,7 +93,7 @@ pub struct Decision<'p, 'd, R> {
     pub(crate) policy: &'p CompiledPolicy,
     pub(crate) subject: Subject<'d, R>,
     pub(crate) matched: &'d [u32],
-    /// The position of the rule that denies the client's region.
+    /// The position of the rule that denies the client's address.
     pub(crate) denied_by: Option<u32>,
     verdict: Verdict<'p>,
 }
@@ -173,8 +202,8 @@ impl CompiledPolicy {
             if !(rule.is_settled || rule.when.as_deref().is_none_or(holds)) {
                 continue;
             }
-            if let Some(region) = rule.extras.as_ref().and_then(|e| e.denied_region(&subject)) {
-                verdict = Verdict::Denied { rule: &rule.name, region };
+            if let Some(cause) = rule.extras.as_ref().and_then(|e| e.exclusion(&subject)) {
+                verdict = Verdict::Denied { rule: &rule.name, cause };
                 denied_by = Some(at);
                 break;
             }
@@ -208,13 +237,19 @@ impl CompiledPolicy {
 }
 
 impl Extras {
-    pub(crate) fn denied_region<R: RequestView>(&self, subject: &Subject<'_, R>) -> Option<&str> {
-        if self.deny_regions.is_empty() {
+    pub(crate) fn exclusion<R: RequestView>(
+        &self,
+        subject: &Subject<'_, R>,
+    ) -> Option<Exclusion<'_>> {
+        if self.deny_regions.is_empty() && self.allow_sources.is_none() {
             return None;
         }
         let source = subject.request.source();
+        if self.allow_sources.as_ref().is_some_and(|allowed| !allowed.contains(source)) {
+            return Some(Exclusion::Source);
+        }
         let mut regions = self.deny_regions.iter();
-        regions.find(|(_, region)| region.contains(source)).map(|(name, _)| &**name)
+        regions.find(|(_, region)| region.contains(source)).map(|(name, _)| Exclusion::Region(name))
     }
 }
 
@@ -224,13 +259,13 @@ impl<'p, 'd, R: RequestView> Decision<'p, 'd, R> {
         self.verdict
     }
 
-    /// The rules that matched, in order; one that denies by region is told by the verdict alone.
+    /// The rules that matched, in order. A rule that denies by address appears only in the verdict.
     pub fn rules(&self) -> impl Iterator<Item = &'p str> {
         let policy = self.policy;
         self.matched.iter().map(move |at| &*policy.rules[*at as usize].name)
     }
 
-    /// The position and name of every rule whose condition matched, in order, including one that denies by region.
+    /// The position and name of every rule whose condition matched, in order, including one that denies by address.
     pub fn matches(&self) -> impl Iterator<Item = (usize, &'p str)> {
         let policy = self.policy;
         let positions = self.matched.iter().copied().chain(self.denied_by);

@@ -24,6 +24,9 @@ use crate::template::{Part, Scope, Template};
 /// The length that marks a header that is left out.
 const ABSENT: u32 = u32::MAX;
 
+/// The statuses of the application's own pages, to which `expires_s` applies by default.
+const SUCCESSFUL: [RangeInclusive<u16>; 1] = [200..=399];
+
 /// A change to a header.
 #[derive(Debug)]
 pub enum HeaderEdit {
@@ -44,6 +47,7 @@ pub enum HeaderEdit {
 /// A compiled [`spec::HeaderReplacement`].
 #[derive(Debug)]
 pub struct Replacement {
+    source: Box<str>,
     pattern: Pattern,
     to: Template,
 }
@@ -128,7 +132,15 @@ impl HeaderEdit {
     }
 
     fn apply(&self, mut values: Values<'_>, message: &mut Message<'_>) {
-        let Message { status, headers, text } = message;
+        let Message { status, headers, text, only } = message;
+        if let Some(is_wanted) = *only {
+            match self {
+                Self::ForStatuses(statuses, edit)
+                    if **statuses != SUCCESSFUL && is_wanted(edit.name()) => {}
+                Self::ForTypes(..) => {}
+                _ => return,
+            }
+        }
         if matches!(self, Self::Remove(_) | Self::Set(..)) {
             match status {
                 None => headers.remove_with_aliases(self.name()),
@@ -145,7 +157,7 @@ impl HeaderEdit {
             Self::Replace(name, replacement) => replacement.apply(name, values, headers, text),
             Self::ForStatuses(statuses, edit) => {
                 if status.is_some_and(|status| statuses.iter().any(|it| it.contains(&status))) {
-                    edit.apply(values, message);
+                    edit.apply(values, &mut Message { status: *status, headers, text, only: None });
                 }
             }
             Self::ForTypes(limit, edits) => {
@@ -197,6 +209,8 @@ struct Message<'a> {
     status: Option<u16>,
     headers: &'a mut Headers,
     text: &'a mut Vec<u8>,
+    /// If set, only edits of these headers apply, and only if they list the status.
+    only: Option<&'a dyn Fn(&str) -> bool>,
 }
 
 impl Extras {
@@ -221,6 +235,34 @@ impl<R: RequestView> Decision<'_, '_, R> {
             }
         }
     }
+
+    /// Identifies the request header edits, for the cache key. Two requests get the same result if their edits differ
+    /// only in the client's address, the request ID or the date.
+    pub fn request_variant(&self) -> Vec<u8> {
+        let mut variant = Vec::new();
+        for edit in self.request_edits() {
+            let (kind, pattern, template) = match edit {
+                HeaderEdit::Set(_, template) => (b's', "", Some(template)),
+                HeaderEdit::Add(_, template) => (b'a', "", Some(template)),
+                HeaderEdit::Replace(_, it) => (b'r', &*it.source, Some(&it.to)),
+                // Conditions on the status and the type exist only for responses.
+                HeaderEdit::Remove(_) | HeaderEdit::ForStatuses(..) | HeaderEdit::ForTypes(..) => {
+                    (b'-', "", None)
+                }
+            };
+            variant.push(kind);
+            for text in [edit.name(), pattern] {
+                push_value(&mut variant, |out| {
+                    out.extend(text.as_bytes());
+                    true
+                });
+            }
+            push_value(&mut variant, |out| {
+                template.inspect(|it| it.write_shared(&self.subject, out)).is_some()
+            });
+        }
+        variant
+    }
 }
 
 impl CompiledPolicy {
@@ -233,8 +275,24 @@ impl CompiledPolicy {
         headers: &mut Headers,
         text: &mut Vec<u8>,
     ) {
-        let side = if status.is_some() { Side::Response } else { Side::Request };
-        let (mut values, mut message) = (Values(deferred), Message { status, headers, text });
+        self.apply_to(deferred, Message { status, headers, text, only: None });
+    }
+
+    /// Like [`apply_edits`](Self::apply_edits), but only for the edits that list `status` and whose header `is_wanted`.
+    pub fn apply_listed_edits(
+        &self,
+        deferred: &[u8],
+        status: u16,
+        headers: &mut Headers,
+        is_wanted: &dyn Fn(&str) -> bool,
+    ) {
+        let (status, text) = (Some(status), &mut Vec::new());
+        self.apply_to(deferred, Message { status, headers, text, only: Some(is_wanted) });
+    }
+
+    fn apply_to(&self, deferred: &[u8], mut message: Message<'_>) {
+        let side = if message.status.is_some() { Side::Response } else { Side::Request };
+        let mut values = Values(deferred);
         while let Some(position) = values.number() {
             let rule = self.rules.get(position as usize);
             let Some(extras) = rule.and_then(|rule| rule.extras.as_deref()) else { return };
@@ -297,12 +355,12 @@ pub(crate) fn compile(
     for it in &edits.replace {
         let pattern = Pattern::compile(&it.pattern)?;
         let to = Template::compile(&it.to, scope.without_groups())?;
-        let replacement = Box::new(Replacement { pattern, to });
+        let replacement = Box::new(Replacement { source: it.pattern.as_str().into(), pattern, to });
         all.push(limited(HeaderEdit::Replace(it.name.as_str().into(), replacement)));
     }
     for edit in edits.expires_s.into_iter().flat_map(expiry) {
         all.push(match statuses.is_empty() {
-            true => HeaderEdit::ForStatuses(Box::new([200..=399]), Box::new(edit)),
+            true => HeaderEdit::ForStatuses(Box::new(SUCCESSFUL), Box::new(edit)),
             false => limited(edit),
         });
     }

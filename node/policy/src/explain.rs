@@ -5,7 +5,7 @@ use ballast_model::spec::policy::CertificateField;
 
 use crate::compile::{CompiledPolicy, Extras, Rule, RuleAction};
 use crate::condition::{Condition, Path};
-use crate::decision::{Overrides, Scratch};
+use crate::decision::{Exclusion, Overrides, Scratch};
 use crate::edits::HeaderEdit;
 use crate::index::Candidates;
 use crate::normalize;
@@ -140,8 +140,13 @@ impl CompiledPolicy {
     fn does<R: RequestView>(&self, rule: &Rule, subject: &Subject<'_, R>) -> Vec<String> {
         let mut does = Vec::new();
         if let Some(extras) = &rule.extras {
-            if let Some(region) = extras.denied_region(subject) {
-                return vec![format!("denies clients in region {region} with 403")];
+            if let Some(cause) = extras.exclusion(subject) {
+                return vec![match cause {
+                    Exclusion::Region(region) => {
+                        format!("denies clients in region {region} with 403")
+                    }
+                    Exclusion::Source => "denies clients outside allow_sources with 403".to_owned(),
+                }];
             }
             self.tell_extras(extras, &mut does);
         }
@@ -162,6 +167,9 @@ impl CompiledPolicy {
     }
 
     fn tell_extras(&self, extras: &Extras, does: &mut Vec<String>) {
+        if extras.allow_sources.is_some() {
+            does.push("admits the client, which is in allow_sources".to_owned());
+        }
         if let Some(jwt) = &extras.require_jwt {
             does.push(format!("requires a JWT from provider {}", jwt.provider));
         }
@@ -218,9 +226,7 @@ impl CompiledPolicy {
             }
             Verdict::Respond(respond) => format!("respond with {}", respond.status),
             Verdict::Close => "close without a response".to_owned(),
-            Verdict::Denied { rule, region } => {
-                format!("403 by {rule}: client is in region {region}")
-            }
+            Verdict::Denied { rule, cause } => format!("403 by {rule}: {cause}"),
         }
     }
 }
@@ -233,7 +239,7 @@ impl Rule {
         variables: &mut Variables,
         does: &mut Vec<String>,
     ) -> bool {
-        let extras = self.extras.as_ref().filter(|it| it.denied_region(subject).is_none());
+        let extras = self.extras.as_ref().filter(|it| it.exclusion(subject).is_none());
         for (i, assignment) in extras.iter().flat_map(|it| &it.variables).enumerate() {
             let name = &assignment.name;
             if variables.assign(std::slice::from_ref(assignment), subject, &mut Vec::new()).is_err()
@@ -248,7 +254,7 @@ impl Rule {
     }
 
     fn decides<R: RequestView>(&self, subject: &Subject<'_, R>) -> bool {
-        let denies = self.extras.as_ref().is_some_and(|e| e.denied_region(subject).is_some());
+        let denies = self.extras.as_ref().is_some_and(|e| e.exclusion(subject).is_some());
         denies || !matches!(self.action, RuleAction::Continue)
     }
 }

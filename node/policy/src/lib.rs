@@ -47,7 +47,7 @@ mod variables;
 mod write;
 
 pub use compile::{CompileError, CompiledPolicy, CompiledRegion, PoolIndex, Regions};
-pub use decision::{Decision, Gate, Limit, Overrides, Scratch, Verdict};
+pub use decision::{Decision, Exclusion, Gate, Limit, Overrides, Scratch, Verdict};
 pub use edits::{HeaderEdit, Side};
 pub use explain::{Explanation, Outcome, Step};
 pub use fields::SeenFields;

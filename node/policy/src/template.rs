@@ -120,6 +120,22 @@ impl Template {
         })
     }
 
+    /// Appends the expansion without the variables that are [unique](Variable::is_unique) to a request or client.
+    pub(crate) fn write_shared<R: RequestView>(&self, subject: &Subject<'_, R>, out: &mut Vec<u8>) {
+        let groups = self.path_pattern.as_ref().and_then(|it| it.find(subject.path));
+        for part in &self.parts {
+            match part {
+                Part::Variable(variable) if variable.is_unique() => {
+                    out.extend(variable.as_str().as_bytes());
+                }
+                Part::Capture(group) => {
+                    out.extend(groups.as_ref().map_or(&[][..], |it| it.get(*group)));
+                }
+                part => self.write_part(part, subject, Place::Text, out),
+            }
+        }
+    }
+
     /// Appends the expansion, with the groups of the rule's path regex.
     pub(crate) fn write<R: RequestView>(
         &self,

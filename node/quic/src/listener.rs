@@ -180,6 +180,7 @@ impl Listener {
         let crypto = ServerCrypto {
             initial,
             profiles,
+            local: local.ip(),
             early_data: server.http.quic.early_data,
             records_fingerprint: server.guard.is_watching(),
         };

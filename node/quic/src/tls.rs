@@ -51,6 +51,8 @@ pub(crate) fn initial_crypto() -> io::Result<Arc<dyn crypto::ServerConfig>> {
 pub(crate) struct ServerCrypto {
     pub(crate) initial: Arc<dyn crypto::ServerConfig>,
     pub(crate) profiles: Arc<TlsProfiles>,
+    /// The address that the client connected to.
+    pub(crate) local: std::net::IpAddr,
     pub(crate) early_data: bool,
     pub(crate) records_fingerprint: bool,
 }
@@ -97,15 +99,19 @@ struct Handshake {
 impl Handshake {
     /// Starts TLS for the complete ClientHello in `hello`.
     fn start(&mut self, hello: &[u8]) -> Result<ServerConnection, TransportError> {
-        let ServerCrypto { profiles, early_data, .. } = &*self.settings;
+        let ServerCrypto { profiles, local, early_data, .. } = &*self.settings;
         let name = if profiles.is_uniform() { None } else { server_name(hello) };
         let Some(config) = profiles.of(name.as_deref()).quic_config(*early_data) else {
             let why = "QUIC requires TLS 1.3, which is disabled for this server name";
             return Err(alert(AlertDescription::ProtocolVersion, why.to_owned()));
         };
         let parameters = std::mem::take(&mut self.parameters);
-        let mut tls = ServerConnection::new(Arc::clone(config), quic::Version::V1, parameters)
-            .map_err(|error| alert(AlertDescription::InternalError, error.to_string()))?;
+        let mut tls = ServerConnection::new(
+            profiles.at_address(config, *local),
+            quic::Version::V1,
+            parameters,
+        )
+        .map_err(|error| alert(AlertDescription::InternalError, error.to_string()))?;
         read(&mut tls, hello)?;
         // Both parsers must have seen the same name, or the client would be served under another name's settings.
         if !Arc::ptr_eq(profiles.of(name.as_deref()), profiles.of(tls.server_name())) {

@@ -146,6 +146,8 @@ pub struct Exchange {
     pub upstream: Upstream,
     /// The request headers and cookies that scripts have set, for the cache key.
     pub variant: Vec<u8>,
+    /// Whether the response may depend on who the client is, so that the cache must not share it.
+    pub is_private: bool,
     /// Whether a script has read a string from its shared table.
     pub has_shared_text: bool,
     /// What scripts have logged.

@@ -75,18 +75,26 @@ impl Run {
             return Ok(());
         }
         let before = (self.script.fails_open()).then(|| {
-            (exchange.request.clone(), exchange.response.clone(), exchange.upstream.clone())
+            let Exchange { request, response, upstream, variant, .. } = &*exchange;
+            (request.clone(), response.clone(), upstream.clone(), variant.clone())
         });
         self.time = Duration::ZERO;
         let result = self.drive(handler, exchange, fetch).await;
         if self.mode == Mode::Live {
             self.script.program.bindings.lasting.stats.count_call(handler, self.time);
         }
+        if let (Err(failure), Some(_)) = (&result, &exchange.decision) {
+            // Luau cannot suspend a handler inside a callback, and raises an error instead. The decision stands.
+            if failure.cause != Cause::Error {
+                self.record(failure);
+            }
+            return Ok(());
+        }
         result.inspect_err(|failure| {
             if let Some(before) = before {
-                (exchange.request, exchange.response, exchange.upstream) = before;
+                (exchange.request, exchange.response, exchange.upstream, exchange.variant) = before;
             }
-            (exchange.decision, exchange.new_body, exchange.wants_body) = (None, None, false);
+            (exchange.new_body, exchange.wants_body) = (None, false);
             self.record(failure);
         })
     }

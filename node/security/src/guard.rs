@@ -77,10 +77,9 @@ impl Guard {
             Some(PlacedExclusion { host: it.host.clone(), path, exclusion })
         });
         let mut auto_ban = security.auto_ban.clone();
-        auto_ban
-            .iter_mut()
-            .flat_map(|it| &mut it.login_paths)
-            .for_each(|it| *it = login_form(it.as_bytes()));
+        for paths in auto_ban.iter_mut().map(|it| &mut it.login_paths) {
+            *paths = paths.iter().flat_map(|it| login_patterns(it)).collect();
+        }
         Self {
             server,
             is_configured: auto_ban.is_some()
@@ -271,6 +270,18 @@ pub fn unambiguous_path(path: &[u8]) -> Option<String> {
 
 fn normalized_pattern(pattern: &str) -> String {
     unambiguous_path(pattern.as_bytes()).unwrap_or_else(|| pattern.to_owned())
+}
+
+/// The patterns for one of `login_paths`. A script also runs for the paths below it, and an index for its directory.
+fn login_patterns(path: &str) -> Vec<String> {
+    let path = login_form(path.as_bytes());
+    match path.rsplit_once('/').filter(|(_, name)| name.contains('.')) {
+        Some((directory, name)) if name.starts_with("index.") => {
+            vec![format!("{path}/**"), directory.to_owned()]
+        }
+        Some(_) => vec![format!("{path}/**")],
+        None => vec![path],
+    }
 }
 
 /// Many applications ignore the case and a trailing slash, which must not hide a failed login.

@@ -24,7 +24,7 @@ pub use bans::Bans;
 pub use guard::{Guard, Refusal, client_network, unambiguous_path};
 pub use matches::MatchGroup;
 pub use proposals::propose;
-pub use rule_sets::{RuleSets, compile};
+pub use rule_sets::{RuleSets, compile, waf_settings};
 pub use store::SecurityStore;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

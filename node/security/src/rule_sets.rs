@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use ballast_model::security::WafRuleSetStatus;
+use ballast_model::spec::filters::waf::{Waf, WafMode};
 use ballast_model::{Config, Resource, WafRuleSetSpec};
-use ballast_waf::{Diagnostic, RuleSet};
+use ballast_waf::{Diagnostic, RuleSet, Settings};
 
 const NOTICE_MAX_COUNT: usize = 50;
 
@@ -22,6 +23,18 @@ pub struct RuleSets(ArcSwap<BTreeMap<String, (u64, Compiled)>>);
 /// The first invalid directive.
 pub fn compile(spec: &WafRuleSetSpec) -> Result<RuleSet, Diagnostic> {
     RuleSet::compile(spec.files.iter().map(|(path, text)| (path.as_str(), text.as_str())))
+}
+
+/// The settings of a `waf` filter that tune its rule set.
+pub fn waf_settings(waf: &Waf) -> Settings {
+    Settings {
+        paranoia_level: waf.paranoia_level,
+        shadow_paranoia_level: waf.shadow_paranoia_level,
+        threshold: waf.threshold,
+        allowed_methods: waf.allowed_methods.clone(),
+        masked_names: waf.masked_parameters.clone(),
+        is_detection_only: waf.mode != WafMode::Block,
+    }
 }
 
 impl RuleSets {

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ballast_model::security::{WafEvent, WafMatch, WafOutcome, WafProposal};
 use ballast_model::{Protocol, VirtualServerSpec, WafExclusion};
@@ -135,4 +136,30 @@ fn the_top_source_stands_out_among_many_and_is_forgotten_after_an_hour() {
         later.sources.is_empty()
             && BTreeSet::from_iter(&later.layers["access_rule"]) == [&0].into()
     );
+}
+
+#[test]
+fn failed_logins_count_at_every_path_that_runs_the_script() {
+    for (path, is_login) in [
+        ("/wp-login.php", true),
+        ("/wp-login.php/x/y", true),
+        ("/admin/", true),
+        ("/wp-login.phpx", false),
+        ("/login/help", false),
+    ] {
+        let bans = Arc::<Bans>::default();
+        let server = Arc::new(Server { uid: "u".into(), bans: bans.of("u"), ..Server::default() });
+        let mut spec = VirtualServerSpec::new(Protocol::Http, "0.0.0.0:80".parse().unwrap(), "web");
+        let auto_ban = json!({"login_failures": 1, "login_paths": ["/wp-login.php", "/admin/index.php", "/login"]});
+        spec.security = serde_json::from_value(json!({"auto_ban": auto_ban})).unwrap();
+        let is_counted = Arc::new(AtomicBool::new(false));
+        let seen = Arc::clone(&is_counted);
+        let limiter: ballast_script::Limiter = Arc::new(move |_, _| {
+            seen.store(true, Ordering::Relaxed);
+            Admission::Refused { retry_after_ns: 1 }
+        });
+        Guard::new(server, &spec, Some(&limiter), &bans)
+            .posted(401, &request([192, 0, 2, 1].into(), path));
+        assert_eq!(is_counted.load(Ordering::Relaxed), is_login, "{path}");
+    }
 }

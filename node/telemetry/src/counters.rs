@@ -11,6 +11,7 @@ use std::time::Instant;
 use ballast_model::status::VirtualServerStatus;
 
 use crate::histogram::{Histogram, HistogramShard};
+use crate::memory::MemoryUse;
 use crate::phase::{Phase, Phases};
 use crate::reason::FailureReason;
 use crate::recent::{ResponseWindow, Responses};
@@ -62,6 +63,7 @@ pub struct CounterShard {
     latency: HistogramShard,
     /// Made by the first request that has one: a TCP virtual server has none.
     phases: OnceLock<Box<[HistogramShard; Phase::COUNT]>>,
+    memory: MemoryUse,
 }
 
 /// Classes of status codes: 1xx to 5xx.
@@ -93,11 +95,17 @@ impl Default for CounterShard {
             sent_bytes: Counter::default(),
             latency: HistogramShard::default(),
             phases: OnceLock::new(),
+            memory: MemoryUse::default(),
         }
     }
 }
 
 impl CounterShard {
+    /// The virtual server's use of this worker's buffering memory.
+    pub fn memory(&self) -> &MemoryUse {
+        &self.memory
+    }
+
     /// Counts a client connection that was accepted.
     pub fn connection_opened(&self) {
         self.connections_opened.add(1);
@@ -253,6 +261,8 @@ impl VirtualServerCounters {
         VirtualServerStatus {
             recent_response_count: recent.count,
             recent_5xx_count: recent.error_count,
+            buffered_bytes: self.shards.iter().map(|shard| shard.memory.total_bytes()).sum(),
+            is_short_of_memory: self.shards.iter().any(|shard| shard.memory.is_short()),
             name: self.name.clone(),
             connections: totals.connections,
             connections_total: totals.connections_total,

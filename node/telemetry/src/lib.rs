@@ -12,6 +12,7 @@ pub mod address;
 pub mod clock;
 pub mod counters;
 pub mod histogram;
+pub mod memory;
 pub mod otlp;
 pub mod phase;
 pub mod pool;

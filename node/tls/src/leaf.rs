@@ -3,6 +3,8 @@
 //!
 //! Invariant: nothing here is verified against an authority; that is the clients' business.
 
+use std::net::IpAddr;
+
 use ballast_model::diagnostic::CertificateFault;
 use ballast_model::status::CertificateState;
 use ballast_model::{Message, message};
@@ -24,7 +26,11 @@ pub struct LeafFacts {
     /// Its DNS names, in lower case: those of the subject alternative name, or the common name where there
     /// are none (RFC 6125 §6.4.4).
     pub names: Vec<String>,
-    /// Whether that is the common name, which browsers don't look at any more.
+    /// The IP addresses in its subject alternative name.
+    pub addresses: Vec<IpAddr>,
+    /// Whether it lists its extended key usages, and client authentication is not among them.
+    pub lacks_client_usage: bool,
+    /// Whether `names` is the common name, which browsers don't look at any more.
     pub is_named_by_subject: bool,
     /// From when it is good, in s since the Unix epoch.
     pub not_before_s: i64,
@@ -99,11 +105,16 @@ pub fn facts(chain: &[CertificateDer<'_>]) -> Result<LeafFacts, ChainError> {
         }
         match extension.parsed_extension() {
             ParsedExtension::SubjectAlternativeName(names) => {
-                let names = names.general_names.iter().filter_map(|name| match name {
-                    GeneralName::DNSName(name) => Some(name.to_ascii_lowercase()),
-                    _ => None,
-                });
-                facts.names.extend(names);
+                for name in &names.general_names {
+                    match name {
+                        GeneralName::DNSName(name) => facts.names.push(name.to_ascii_lowercase()),
+                        GeneralName::IPAddress(bytes) => facts.addresses.extend(address(bytes)),
+                        _ => {}
+                    }
+                }
+            }
+            ParsedExtension::ExtendedKeyUsage(usage) => {
+                facts.lacks_client_usage = !usage.client_auth && !usage.any;
             }
             ParsedExtension::AuthorityInfoAccess(access) => {
                 for access in &access.accessdescs {
@@ -124,6 +135,8 @@ pub fn facts(chain: &[CertificateDer<'_>]) -> Result<LeafFacts, ChainError> {
         let names = leaf.subject().iter_common_name().filter_map(|name| name.as_str().ok());
         facts.names =
             names.filter(|name| is_host_name(name)).map(str::to_ascii_lowercase).collect();
+        // A certificate for an address often repeats it as its common name.
+        facts.names.retain(|name| facts.addresses.iter().all(|it| it.to_string() != *name));
         facts.is_named_by_subject = !facts.names.is_empty();
     }
     // An authority that says where its certificate is to be had is none that everybody has.
@@ -159,6 +172,11 @@ impl LeafFacts {
         }
         (CertificateState::Valid, None)
     }
+}
+
+fn address(bytes: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
 /// Whether a common name may be that of a host: it may as well be anything else.

@@ -3,7 +3,7 @@
 //! Invariant: the connection can be taken back while the client's first message is incomplete, to see what came.
 
 use std::io;
-use std::sync::Arc;
+use std::net::IpAddr;
 
 use rustls::server::Acceptor;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -33,6 +33,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> ClientHandshake<S> {
     }
 
     /// Shakes hands, as the server's name asks for, or as an authority wants it that has one of `challenges`.
+    /// `local` is the address that the client connected to.
     ///
     /// # Errors
     /// The handshake failed; [`ballast_tls::fault::describe_client`] tells why.
@@ -40,13 +41,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> ClientHandshake<S> {
         &mut self,
         tls: &TlsProfiles,
         challenges: Option<&Challenges>,
+        local: IpAddr,
     ) -> io::Result<TlsStream<S>> {
         let hello = (&mut self.hello).await?;
         self.server_name = hello.client_hello().server_name().map(str::to_owned);
         let validation = challenges.and_then(|it| it.validation(&hello.client_hello()));
         self.is_validation = validation.is_some();
         let server_name = self.server_name.as_deref();
-        let config = validation.unwrap_or_else(|| Arc::clone(&tls.of(server_name).config));
+        let config =
+            validation.unwrap_or_else(|| tls.at_address(&tls.of(server_name).config, local));
         let mut stream = hello.into_stream(config).await?;
         if self.is_validation {
             tracing::debug!(server_name, "responded to a tls-alpn-01 challenge");

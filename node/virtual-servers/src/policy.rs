@@ -282,6 +282,7 @@ impl PolicyStore {
                 |mut rule| {
                     // Rate limits and splits use the name as a key, so it must be unique.
                     rule.name = format!("{}/{}", policy.name, rule.name);
+                    rule.cover_path_info();
                     rule
                 },
             ));

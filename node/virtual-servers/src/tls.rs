@@ -50,7 +50,7 @@ impl TlsSettings {
         let resolver = Arc::new(Resolver::default());
         let asks = |settings: &ServerTls| settings.client_auth.is_some();
         let asks_some = asks(settings) || settings.by_name.iter().any(|named| asks(&named.tls));
-        let profiles = TlsProfiles::new(settings, |settings| {
+        let profiles = TlsProfiles::new(settings, Arc::clone(&resolver), |settings| {
             let (mut config, clients) = server_config(settings, Arc::<Resolver>::clone(&resolver))?;
             if settings.alpn_protocols.is_empty() {
                 config.alpn_protocols.clone_from(&alpn_protocols);
@@ -95,7 +95,9 @@ impl TlsSettings {
     pub fn misfit(&self, certificates: &[Arc<Certificate>]) -> Option<String> {
         // The first one is for clients that ask for no name, too.
         let is_for_others = |(i, certificate): &(usize, &Arc<Certificate>)| {
-            *i == 0 || !certificate.names().iter().all(|name| self.profiles.is_named(name))
+            *i == 0
+                || !certificate.addresses().is_empty()
+                || !certificate.names().iter().all(|name| self.profiles.is_named(name))
         };
         let mut others = certificates.iter().enumerate().filter(is_for_others);
         let mut named = self.settings.by_name.iter().enumerate();

@@ -169,6 +169,9 @@ impl Line {
     }
 
     fn checks(&mut self, rule: &Value) {
+        if is_set(&rule["allow_sources"]) {
+            self.step("Allow only ", "仅允许 ").list(&rule["allow_sources"]);
+        }
         if is_set(&rule["deny_regions"]) {
             self.step("Deny regions ", "拒绝地区 ").list(&rule["deny_regions"]);
         }

@@ -267,6 +267,13 @@ fn serving(problem: &ServingProblem) -> String {
                 "虚拟服务器 {virtual_server} 在节点 {node} 上过载，该节点的客户端必须通过浏览器验证"
             )
         }
+        ServingProblem::BufferingMemoryShort { virtual_server, node } => format!(
+            "虚拟服务器 {virtual_server}：节点 {node} 的缓冲内存已耗尽，请求收到 503；请调高 node.toml 中的 data_plane.buffering_max_bytes，或调低过滤器的正文大小上限"
+        ),
+        ServingProblem::BufferingMemoryHeld { virtual_server, node, held_bytes } => format!(
+            "虚拟服务器 {virtual_server} 在节点 {node} 上占用的缓冲内存最多：{} KiB",
+            held_bytes / 1024
+        ),
         ServingProblem::ScriptFailing { script, node, fails_open, error } => {
             let effect = if *fails_open { "跳过了该脚本" } else { "被拒绝" };
             format!("脚本 {script} 在节点 {node} 上运行失败，相关请求{effect}：{error}")

@@ -27,6 +27,7 @@ words! {
         all: "All requests", "所有请求";
         closed: "Connection closed", "连接被关闭";
         copies: "Mirrored traffic; responses are discarded", "镜像流量，其响应被丢弃";
+        denied_address: "403 for addresses that are not allowed", "来自不允许的地址时返回 403";
         denied_region: "403 for denied regions", "来自被拒绝地区时返回 403";
         go_on: "Other requests continue", "其他请求继续处理";
         existing_files: "Static files, if a file matches", "有匹配的文件时提供静态文件";
@@ -184,6 +185,7 @@ fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
             </div>
         }
         .into_any(),
+        End::DeniedAddress => check(words.denied_address.to_owned()),
         End::DeniedRegion => check(words.denied_region.to_owned()),
         End::NoToken => check(words.no_token.to_owned()),
         End::AboveRate { requests, interval_s } => check(above_rate(requests, interval_s)),

@@ -81,6 +81,7 @@ OPTIONS = {
                     },
                 },
             },
+            "allow_sources": {"type": "list", "elements": "str"},
             "body_max_bytes": {"type": "int"},
             "deny_regions": {"type": "list", "elements": "str"},
             "filters": {
@@ -145,6 +146,7 @@ OPTIONS = {
                                     "headers": {"type": "list", "elements": "str"},
                                     "ignore_host": {"type": "bool"},
                                     "ignore_parameters": {"type": "list", "elements": "str"},
+                                    "per_user": {"type": "bool"},
                                 },
                             },
                             "max_object_bytes": {"type": "int"},

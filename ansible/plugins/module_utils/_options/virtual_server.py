@@ -128,6 +128,7 @@ OPTIONS = {
                                     "headers": {"type": "list", "elements": "str"},
                                     "ignore_host": {"type": "bool"},
                                     "ignore_parameters": {"type": "list", "elements": "str"},
+                                    "per_user": {"type": "bool"},
                                 },
                             },
                             "max_object_bytes": {"type": "int"},

@@ -136,7 +136,8 @@ fn text_of(document: &Value, in_json: bool) -> Result<String, Failure> {
         return Ok(yaml::write(document));
     }
     let text = serde_json::to_string_pretty(document);
-    text.map(|text| text + "\n").map_err(|error| Failure::io("cannot encode JSON", error.into()))
+    text.map(|text| ballast_model::json::references::escape(text) + "\n")
+        .map_err(|error| Failure::io("cannot encode JSON", error.into()))
 }
 
 /// A name that leads nowhere else: the server is trusted with the configuration, not with this machine's files.

@@ -8,18 +8,12 @@ use std::io::Read;
 use std::path::Path;
 
 use ballast_model::json;
+use ballast_model::json::references::{ENV, FILE, KEYS};
 use serde_json::Value;
 
 use super::places::Places;
 use super::yaml;
 use crate::rule_files;
-
-/// The key of a text with variables of the environment; in YAML the tag `!env`.
-pub(super) const ENV: &str = "$env";
-/// The same where the field takes a number, true or false; in YAML the tag `!env-value`.
-pub(super) const ENV_VALUE: &str = "$env-value";
-/// The key of a file whose text is the value; in YAML the tag `!file`.
-pub(super) const FILE: &str = "$file";
 
 /// Largest file that is a value, in bytes: no field takes as much.
 const FILE_MAX_BYTES: u64 = 1024 * 1024;
@@ -78,7 +72,7 @@ impl Outside<'_> {
         pointer: &mut String,
         all: &mut Asked,
     ) {
-        if let Some((key, argument)) = asked(value) {
+        if let Some((key, argument)) = asked(value, places) {
             let found = match key {
                 FILE if pointer.ends_with("/spec/archive") => {
                     rule_files::archive(&self.directory.join(argument)).map(Value::from)
@@ -114,7 +108,8 @@ impl Outside<'_> {
             let length = pointer.len();
             pointer.push('/');
             pointer.push_str(&segment.replace('~', "~0").replace('/', "~1"));
-            let place = places.within(segment).unwrap_or(places);
+            let same_line = Places::of_line(places.line);
+            let place = places.within(segment).unwrap_or(&same_line);
             self.fill(value, place, pointer, all);
             pointer.truncate(length);
         };
@@ -201,20 +196,11 @@ impl Outside<'_> {
     }
 }
 
-/// Whether `value` takes anything from outside, at any depth.
-pub(super) fn is_tagged(value: &Value) -> bool {
-    match value {
-        Value::Array(list) => list.iter().any(is_tagged),
-        Value::Object(fields) => asked(value).is_some() || fields.values().any(is_tagged),
-        _ => false,
-    }
-}
-
-/// What an object asks for that stands for a value from outside.
-fn asked(value: &Value) -> Option<(&'static str, &str)> {
-    let fields = value.as_object().filter(|fields| fields.len() == 1)?;
+/// What a reference asks for. An object that only looks like one is data.
+fn asked<'v>(value: &'v Value, places: &Places) -> Option<(&'static str, &'v str)> {
+    let fields = value.as_object().filter(|fields| places.is_reference && fields.len() == 1)?;
     let (key, argument) = fields.iter().next()?;
-    let key = [ENV, ENV_VALUE, FILE].into_iter().find(|it| it == key)?;
+    let key = KEYS.into_iter().find(|it| it == key)?;
     Some((key, argument.as_str()?))
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ballast_model::json::references::KEYS;
+
 /// Where a value stands, and what it holds.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Places {
@@ -9,6 +11,8 @@ pub(super) struct Places {
     pub(super) line: usize,
     /// What its author may not know of how it is read.
     pub(super) hint: Option<Box<str>>,
+    /// Whether the author wrote it as a reference to a variable or file: with a tag in YAML, or a literal key in JSON.
+    pub(super) is_reference: bool,
     /// What it holds.
     pub(super) within: Within,
 }
@@ -38,6 +42,16 @@ impl Places {
             Within::List(list) => list.get(segment.parse::<usize>().ok()?),
             Within::Nothing => None,
         }
+    }
+
+    /// Whether the value is a reference or contains one.
+    pub(super) fn has_reference(&self) -> bool {
+        self.is_reference
+            || match &self.within {
+                Within::Fields(fields) => fields.values().any(Self::has_reference),
+                Within::List(list) => list.iter().any(Self::has_reference),
+                Within::Nothing => false,
+            }
     }
 
     /// The place of the value that the segments lead to, or of the last one on the way that there is.
@@ -82,6 +96,13 @@ impl Walker<'_> {
     fn value(&mut self) -> Places {
         let first = self.next();
         let line = self.line;
+        let is_reference = first == Some(b'{') && {
+            let key =
+                self.text.get(self.at + 1..).unwrap_or_default().trim_start().strip_prefix('"');
+            KEYS.iter().any(|known| {
+                key.and_then(|it| it.strip_prefix(known)).is_some_and(|it| it.starts_with('"'))
+            })
+        };
         let within = match first {
             Some(b'{') => self.fields(),
             Some(b'[') => self.list(),
@@ -98,7 +119,7 @@ impl Walker<'_> {
                 Within::Nothing
             }
         };
-        Places { line, within, hint: None }
+        Places { line, within, is_reference, hint: None }
     }
 
     fn fields(&mut self) -> Within {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use ballast_model::json;
 use serde_json::Value;
 
-use super::outside::{Asked, Outside, is_tagged};
+use super::outside::{Asked, Outside};
 use super::places::Places;
 use super::{documents, files, kind_of};
 use crate::failure::Failure;
@@ -42,7 +42,9 @@ impl Tagged {
             let documents = documents(&source)
                 .map_err(|error| unclear(format!("it cannot be parsed: {error}")))?;
             for document in documents {
-                tagged.add(&source.path, &document.value, None).map_err(unclear)?;
+                tagged
+                    .add(&source.path, (&document.value, &document.places), None)
+                    .map_err(unclear)?;
             }
         }
         Ok(tagged)
@@ -53,17 +55,26 @@ impl Tagged {
         self.resources.get(&(list.to_owned(), name.to_owned())).or_else(|| self.files.get(path))
     }
 
-    fn add(&mut self, path: &Path, value: &Value, list: Option<&str>) -> Result<(), String> {
-        if !is_tagged(value) {
+    fn add(
+        &mut self,
+        path: &Path,
+        (value, places): (&Value, &Places),
+        list: Option<&str>,
+    ) -> Result<(), String> {
+        if !places.has_reference() {
             return Ok(());
         }
-        self.files.insert(path.to_owned());
+        let mut add = |value, segment: &str, list| {
+            places.within(segment).map_or(Ok(()), |places| self.add(path, (value, places), list))
+        };
         let is_resource =
             list.is_some() || value.get("kind").is_some() || value.get("spec").is_some();
         match value {
-            Value::Array(values) => values.iter().try_for_each(|it| self.add(path, it, list)),
+            Value::Array(values) => {
+                values.iter().enumerate().try_for_each(|(i, it)| add(it, &i.to_string(), list))
+            }
             Value::Object(lists) if !is_resource => {
-                lists.iter().try_for_each(|(list, it)| self.add(path, it, Some(list)))
+                lists.iter().try_for_each(|(list, it)| add(it, list, Some(list)))
             }
             _ => {
                 let mut resource = value.clone();
@@ -71,13 +82,14 @@ impl Tagged {
                 let outside =
                     Outside { variable, directory: path.parent().unwrap_or(Path::new("")) };
                 let mut all = Asked::default();
-                outside.fill(&mut resource, &Places::default(), &mut String::new(), &mut all);
+                outside.fill(&mut resource, places, &mut String::new(), &mut all);
                 if let Some(missing) = all.missing.iter().find(|it| it.pointer == "/name") {
                     return Err(format!("a resource's name cannot be resolved: {}", missing.why));
                 }
                 let list = list.or_else(|| Some(kind_of(&resource)?.field()));
                 let (list, name) =
                     list.zip(resource["name"].as_str()).ok_or("a resource has no kind or name")?;
+                self.files.insert(path.to_owned());
                 self.resources.insert((list.to_owned(), name.to_owned()), path.to_owned());
                 Ok(())
             }

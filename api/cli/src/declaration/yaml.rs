@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use ballast_model::json::JsonError;
+use ballast_model::json::references::{ENV, ENV_VALUE, FILE};
 use saphyr_parser::{Event, Parser, ScalarStyle, Span, StrInput, Tag};
 use serde_json::{Map, Number, Value};
 
-use super::outside::{ENV, ENV_VALUE, FILE};
 use super::places::{Places, Within};
 use super::strings::takes_string;
 
@@ -140,7 +140,7 @@ impl<'a> Reader<'a> {
             places.push(read.places);
         }
         let within = Within::List(places);
-        let places = Places { line: span.start.line(), within, hint: None };
+        let places = Places { within, ..Places::of_line(span.start.line()) };
         Ok(Read { value: Value::Array(values), places, bytes })
     }
 
@@ -183,7 +183,7 @@ impl<'a> Reader<'a> {
             merge(read, at, &mut fields, &mut places)?;
         }
         let within = Within::Fields(places);
-        let places = Places { line: span.start.line(), within, hint: None };
+        let places = Places { within, ..Places::of_line(span.start.line()) };
         Ok(Read { value: Value::Object(fields), places, bytes })
     }
 }
@@ -281,7 +281,8 @@ fn scalar(
             _ => return Err(unknown(tag, span)),
         },
     };
-    let places = Places { hint, ..Places::of_line(span.start.line()) };
+    let places =
+        Places { hint, is_reference: value.is_object(), ..Places::of_line(span.start.line()) };
     Ok(Read { value, places, bytes: VALUE_BYTES + text.len() })
 }
 

@@ -265,7 +265,9 @@ fn basic_auth(cx: &mut Context<'_>, pass: &Pass<'_, '_>, line: &Directive) -> Co
     );
     let is_weak = |line: &str| {
         line.split_once(':').is_some_and(|it| {
-            !it.0.starts_with('#') && !it.1.starts_with('$') && !it.1.starts_with("{SHA}")
+            !it.0.starts_with('#')
+                && !it.1.starts_with(['$', '!', '*'])
+                && !it.1.starts_with("{SHA}")
         })
     };
     if let Some(at) = cx.files.find(path).and_then(|it| it.text.lines().position(is_weak)) {

@@ -82,7 +82,9 @@ impl Config {
         draft: &Draft<MeshSpec>,
         errors: &mut FieldErrors,
     ) {
-        check_count(Kind::Mesh, self.meshes.len(), 1, errors);
+        if !check_count(Kind::Mesh, self.meshes.len(), 1, errors) {
+            return;
+        }
         if before
             .meshes
             .get(&draft.name)
@@ -103,7 +105,10 @@ impl Config {
     }
 
     fn check_mesh_service(&self, draft: &Draft<MeshServiceSpec>, errors: &mut FieldErrors) {
-        check_count(Kind::MeshService, self.mesh_services.len(), MESH_SERVICE_MAX_COUNT, errors);
+        if !check_count(Kind::MeshService, self.mesh_services.len(), MESH_SERVICE_MAX_COUNT, errors)
+        {
+            return;
+        }
         errors.require(!self.meshes.is_empty(), "spec", "not_allowed", || {
             message!(
                 "mesh.missing",

@@ -53,7 +53,9 @@ impl Config {
     }
 
     pub(super) fn check_bgp_peer(&self, draft: &Draft<BgpPeerSpec>, errors: &mut FieldErrors) {
-        check_count(Kind::BgpPeer, self.bgp_peers.len(), BGP_PEER_MAX_COUNT, errors);
+        if !check_count(Kind::BgpPeer, self.bgp_peers.len(), BGP_PEER_MAX_COUNT, errors) {
+            return;
+        }
         let spec = &draft.spec;
         // A router accepts one session per source address.
         let other = self.bgp_peers.iter().find(|other| {
@@ -70,7 +72,9 @@ impl Config {
     }
 
     pub(super) fn check_dns_zone(&self, draft: &Draft<DnsZoneSpec>, errors: &mut FieldErrors) {
-        check_count(Kind::DnsZone, self.dns_zones.len(), DNS_ZONE_MAX_COUNT, errors);
+        if !check_count(Kind::DnsZone, self.dns_zones.len(), DNS_ZONE_MAX_COUNT, errors) {
+            return;
+        }
         let spec = &draft.spec;
         let overlaps =
             |other: &DnsZoneSpec| spec.contains(&other.domain) || other.contains(&spec.domain);
@@ -101,7 +105,9 @@ impl Config {
         draft: &Draft<GlobalSiteSpec>,
         errors: &mut FieldErrors,
     ) {
-        check_count(Kind::GlobalSite, self.global_sites.len(), GLOBAL_SITE_MAX_COUNT, errors);
+        if !check_count(Kind::GlobalSite, self.global_sites.len(), GLOBAL_SITE_MAX_COUNT, errors) {
+            return;
+        }
         let is_same = |it: &GlobalSiteSpec| {
             it.ca_fingerprints.iter().any(|it| draft.spec.ca_fingerprints.contains(it))
         };
@@ -117,7 +123,9 @@ impl Config {
         draft: &Draft<GlobalNameSpec>,
         errors: &mut FieldErrors,
     ) {
-        check_count(Kind::GlobalName, self.global_names.len(), GLOBAL_NAME_MAX_COUNT, errors);
+        if !check_count(Kind::GlobalName, self.global_names.len(), GLOBAL_NAME_MAX_COUNT, errors) {
+            return;
+        }
         let spec = &draft.spec;
         if let Some(zone) =
             self.dns_zones.get(&spec.zone).filter(|it| !fits(&it.spec, &spec.domain))
@@ -176,7 +184,8 @@ pub(super) fn conflict(pointer: &str, kind: Kind, name: &str, errors: &mut Field
     });
 }
 
-pub(super) fn check_count(kind: Kind, count: usize, max: usize, errors: &mut FieldErrors) {
+/// Returns whether `count` is within the limit. If not, skip the checks that compare each resource with all others.
+pub(super) fn check_count(kind: Kind, count: usize, max: usize, errors: &mut FieldErrors) -> bool {
     if count > max {
         errors.at("/name", "too_many", || {
             message!(
@@ -187,6 +196,7 @@ pub(super) fn check_count(kind: Kind, count: usize, max: usize, errors: &mut Fie
             )
         });
     }
+    count <= max
 }
 
 #[cfg(test)]

@@ -218,6 +218,12 @@ fn serving() -> impl Iterator<Item = ServingProblem> {
             error: error(),
         },
         ServingProblem::ManyRequestsBlocked { virtual_server: "www".to_owned(), percent: 40 },
+        ServingProblem::BufferingMemoryShort { virtual_server: "www".to_owned(), node: node() },
+        ServingProblem::BufferingMemoryHeld {
+            virtual_server: "www".to_owned(),
+            node: node(),
+            held_bytes: 1 << 20,
+        },
         ServingProblem::ChallengeActive { virtual_server: "www".to_owned(), node: node() },
         ServingProblem::ScriptFailing {
             script: "flash-sale".to_owned(),

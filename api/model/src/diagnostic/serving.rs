@@ -59,6 +59,18 @@ diagnoses! {
             virtual_server: String,
             node: String,
         }
+        /// Requests of a virtual server got 503 within the last minute, because a worker had no memory to inspect or
+        /// decompress their bodies.
+        BufferingMemoryShort(Warning, "buffering_memory_short") {
+            virtual_server: String,
+            node: String,
+        }
+        /// The virtual server that holds the most buffering memory on a node where it is short.
+        BufferingMemoryHeld(Warning, "buffering_memory_held") {
+            virtual_server: String,
+            node: String,
+            held_bytes: u64,
+        }
         /// A script has failed within the last minute. With `fail_closed` those clients were refused; with `fail_open`
         /// they were served without the script.
         ScriptFailing(Warning, "script_failing") {
@@ -202,6 +214,8 @@ impl Diagnosis for ServingProblem {
                 _ => return cause.resource.clone(),
             },
             Self::NotListening { virtual_server, node, .. }
+            | Self::BufferingMemoryShort { virtual_server, node }
+            | Self::BufferingMemoryHeld { virtual_server, node, .. }
             | Self::Http3NotListening { virtual_server, node, .. } => {
                 server(virtual_server).on(node)
             }
@@ -272,6 +286,16 @@ impl fmt::Display for ServingProblem {
             Self::ChallengeActive { virtual_server, node } => write!(
                 f,
                 "virtual server {virtual_server} is overloaded on node {node}, whose clients must pass the browser challenge"
+            ),
+            Self::BufferingMemoryShort { virtual_server, node } => write!(
+                f,
+                "virtual server {virtual_server}: requests get 503 on node {node}, because buffering memory is \
+                 exhausted; raise data_plane.buffering_max_bytes in node.toml, or lower the filters' body limits"
+            ),
+            Self::BufferingMemoryHeld { virtual_server, node, held_bytes } => write!(
+                f,
+                "virtual server {virtual_server} holds the most buffering memory on node {node}: {} KiB",
+                held_bytes / 1024
             ),
             Self::ScriptFailing { script, node, fails_open, error } => {
                 let effect = if *fails_open { "served without it" } else { "refused" };

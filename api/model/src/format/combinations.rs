@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::OPERATIONS;
+use super::{IDENTITIES, OPERATIONS};
 use crate::command::{Edit, EditAction};
 use crate::config::{AnyDraft, Kind};
 use crate::message;
@@ -12,6 +12,27 @@ use crate::state::State;
 use crate::validate::FieldErrors;
 
 impl State {
+    /// Notes the scripts that would fail on an older node, because they use a call or option that it lacks.
+    pub(super) fn check_script_calls(&self, edits: &[Edit], errors: &mut FieldErrors) {
+        let Some(nodes) = self.nodes_before(IDENTITIES) else { return };
+        for edit in edits {
+            let EditAction::Put { draft, .. } = &edit.action else { continue };
+            let AnyDraft::Script(script) = &**draft else { continue };
+            let source = script.spec.source.replace(' ', "");
+            if source.contains("request.set_private") || source.contains("private=false") {
+                errors.of(edit.resource(), |errors| {
+                    errors.at("/spec/source", "not_understood", || {
+                        message!(
+                            "format.not_supported",
+                            "is not supported by {nodes} yet; upgrade all nodes first",
+                            nodes
+                        )
+                    });
+                });
+            }
+        }
+    }
+
     /// Notes the edits that would combine `least_connections` with a kernel mode while an older node is in the cluster.
     pub(super) fn check_combinations(&self, edits: &[Edit], errors: &mut FieldErrors) {
         let is_relevant = |edit: &Edit| matches!(edit.kind, Kind::Pool | Kind::VirtualServer);

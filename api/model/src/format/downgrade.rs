@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{ADDED, Added, OPERATIONS};
+use super::{ADDED, Added, IDENTITIES, OPERATIONS};
 use crate::state::State;
 
 mod authentication;
+mod identities;
 mod monitors;
 
 /// Not a valid resource name, so it cannot collide with one.
@@ -26,6 +27,12 @@ impl State {
         // They hold edits, which may use new settings too.
         Arc::make_mut(&mut state.cluster).provisional.clear();
         let mut document = serde_json::to_value(state)?;
+        if format < IDENTITIES {
+            resources(&mut document, "policies")
+                .into_iter()
+                .flatten()
+                .for_each(identities::translate);
+        }
         if format < OPERATIONS {
             authentication::fail_closed(&mut document);
             monitors::reduce(&self.config, &mut document);

@@ -149,8 +149,8 @@ fn an_old_process_gets_everything_but_the_settings_that_it_does_not_know() {
     let mut state = State { config, ..State::default() };
     let added = ADDED.iter().find(|added| added.pointer == "/spec/addresses").unwrap();
     assert_eq!(added.pointer_in(&addresses), "/spec/addresses/0/network");
-    assert_eq!(state.for_format(FORMAT).unwrap(), json!(state));
-    for format in 0..FORMAT {
+    assert_eq!(state.for_format(OPERATIONS).unwrap(), json!(state));
+    for format in 0..OPERATIONS {
         let reduced = state.for_format(format).unwrap();
         let text = reduced.to_string();
         assert!(!text.contains("on_member_down") && !text.contains("network"), "{text}");

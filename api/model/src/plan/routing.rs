@@ -1,5 +1,6 @@
 //! Warnings about BGP traffic groups and global names.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use super::Warning;
@@ -14,14 +15,22 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
         AnyDraft::TrafficGroup(draft) => Some(draft),
         _ => None,
     });
+    let peers = LazyCell::new(|| {
+        merged(&config.bgp_peers, drafts, |it| match it {
+            AnyDraft::BgpPeer(draft) => Some(draft),
+            _ => None,
+        })
+    });
+    let pools = LazyCell::new(|| {
+        merged(&config.pools, drafts, |it| match it {
+            AnyDraft::Pool(draft) => Some(draft),
+            _ => None,
+        })
+    });
     for draft in drafts {
         match draft {
             AnyDraft::TrafficGroup(group) => {
                 let Some(bgp) = &group.spec.bgp else { continue };
-                let peers = merged(&config.bgp_peers, drafts, |it| match it {
-                    AnyDraft::BgpPeer(draft) => Some(draft),
-                    _ => None,
-                });
                 let unannounced =
                     group.spec.addresses.iter().map(|it| it.address).find(|address| {
                         !peers.iter().any(|(name, it)| {
@@ -58,10 +67,6 @@ pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
                 }
             }
             AnyDraft::GlobalName(name) => {
-                let pools = merged(&config.pools, drafts, |it| match it {
-                    AnyDraft::Pool(draft) => Some(draft),
-                    _ => None,
-                });
                 let targets = name.spec.targets.iter().filter(|target| {
                     pools.get(target.pool.as_str()).is_some_and(|it| it.monitors.is_empty())
                 });

@@ -57,6 +57,7 @@ pub fn unreachable_across_policies(
     let (mut bypass_analysis, mut known_bypasses) = (Analysis::default(), BTreeMap::new());
     let mut warnings = super::variables::of_persistence(config, servers, policies);
     warnings.extend(super::identity::warnings(config, servers, policies));
+    warnings.extend(super::combinations::warnings(config, servers, policies));
     for server in affected {
         let (name, used) = (&server.name, &server.spec.policies);
         let found = known.entry(used).or_insert_with(|| across(config, used, &mut analysis));

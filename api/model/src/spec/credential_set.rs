@@ -35,7 +35,7 @@ pub struct CredentialSetSpec {
     /// Users for `basic_auth` (up to 5,000). Removing a user revokes access immediately.
     pub users: Vec<BasicUser>,
     /// Contents of an htpasswd file, with one `name:hash` per line. Write-only. Each line adds a user to `users`, or
-    /// sets the hash of the user with that name.
+    /// sets the hash of the user with that name. Locked accounts and repeated names are skipped with a warning.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub htpasswd: Option<String>,
     /// Keys for `api_key` (up to 5,000). Removing a key revokes access immediately.
@@ -80,6 +80,15 @@ pub struct ApiKey {
     pub expires_at_ms: Option<u64>,
 }
 
+/// The contents of an htpasswd file.
+#[derive(Default)]
+struct Imported<'a> {
+    /// Names and hashes, in order.
+    users: Vec<(&'a str, &'a str)>,
+    locked: BTreeSet<&'a str>,
+    skipped_lines: Vec<usize>,
+}
+
 impl CredentialSetSpec {
     /// Whether it holds a password or key that has not been hashed, or a file that has not been imported.
     pub fn has_plaintext(&self) -> bool {
@@ -88,14 +97,19 @@ impl CredentialSetSpec {
             || self.api_keys.iter().any(|key| key.secret.is_some())
     }
 
-    /// The names and hashes in `htpasswd`, in order. Invalid lines are reported by number, never quoted.
-    fn imported(&self, errors: &mut FieldErrors) -> Vec<(&str, &str)> {
+    /// The numbers of the lines in `htpasswd` that are skipped: locked accounts, and names that have a password already.
+    pub fn skipped_lines(&self) -> Vec<usize> {
+        self.imported(&mut FieldErrors::default()).skipped_lines
+    }
+
+    /// Reads `htpasswd`. Invalid lines are reported by number, never quoted.
+    fn imported(&self, errors: &mut FieldErrors) -> Imported<'_> {
         let has_password =
             |user: &&BasicUser| user.password.is_some() || user.password_hash.is_some();
         let mut taken: BTreeSet<&str> =
             self.users.iter().filter(has_password).map(|user| user.name.as_str()).collect();
         let text = self.htpasswd.as_deref().unwrap_or_default();
-        let mut found = Vec::new();
+        let mut found = Imported::default();
         for (line, text) in (1_usize..).zip(text.trim_start_matches('\u{feff}').lines()) {
             let text = text.trim();
             if text.is_empty() || text.starts_with('#') {
@@ -106,13 +120,22 @@ impl CredentialSetSpec {
             let (name, hash) = (fields.next().unwrap_or_default(), fields.next());
             let problem = match hash.filter(|_| is_name(name)) {
                 None => message!("credentials.invalid_line", "must have the form name:hash"),
+                // The first line of a name counts, as in nginx and Apache.
+                Some(_) if !taken.insert(name) => {
+                    found.skipped_lines.push(line);
+                    continue;
+                }
+                Some(hash) if hash.starts_with(['!', '*']) => {
+                    found.locked.insert(name);
+                    found.skipped_lines.push(line);
+                    continue;
+                }
                 Some(hash) => match HashScheme::of(hash) {
                     Err(problem) => problem,
-                    Ok(_) if taken.insert(name) => {
-                        found.push((name, hash));
+                    Ok(_) => {
+                        found.users.push((name, hash));
                         continue;
                     }
-                    Ok(_) => message!("field.duplicate", "is a duplicate of an earlier entry"),
                 },
             };
             let message = message!("credentials.in_line", "line {line} {problem}", line, problem);
@@ -122,7 +145,8 @@ impl CredentialSetSpec {
     }
 
     fn validate_users(&self, errors: &mut FieldErrors) {
-        let imported: BTreeSet<_> = self.imported(errors).into_iter().map(|it| it.0).collect();
+        let imported: BTreeSet<_> =
+            self.imported(errors).users.into_iter().map(|it| it.0).collect();
         let added = self.users.iter().filter(|user| !imported.contains(user.name.as_str()));
         errors.count("users", added.count() + imported.len(), 0, ENTRY_MAX_COUNT);
         let plain_count = self.users.iter().filter(|user| user.password.is_some()).count();
@@ -232,7 +256,7 @@ impl Spec for CredentialSetSpec {
             hash.make_ascii_lowercase();
         }
         let mut errors = FieldErrors::default();
-        let imported = self.imported(&mut errors);
+        let Imported { users: imported, locked, .. } = self.imported(&mut errors);
         if !errors.is_empty() || imported.len() > ENTRY_MAX_COUNT {
             return;
         }
@@ -246,6 +270,8 @@ impl Spec for CredentialSetSpec {
                 None => users.push(user),
             }
         }
+        // Otherwise a locked user would keep the stored password.
+        users.retain(|user| !locked.contains(user.name.as_str()));
         (self.users, self.htpasswd) = (users, None);
     }
 

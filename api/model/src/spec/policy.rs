@@ -27,6 +27,7 @@ pub mod connection;
 pub mod headers;
 mod looks;
 pub mod modify;
+mod path_info;
 pub mod reach;
 pub mod rewrite;
 mod secrets;
@@ -77,8 +78,9 @@ impl PolicySpec {
 
 /// A condition and what to do with the requests that match it.
 ///
-/// A matching rule applies `deny_regions`, `require_jwt` and `rate_limits` in that order, and then its other settings
-/// unless the request was rejected. Tokens and rate limits are checked in rule order, so a rate limit that follows a
+/// A matching rule applies `allow_sources`, `deny_regions`, `require_jwt` and `rate_limits` in that order, and then its
+/// other settings unless the request was rejected. No credentials are checked for a request that a rule denies.
+/// Tokens and rate limits are checked in rule order, so a rate limit that follows a
 /// JWT check counts only requests with a valid token. If several rules match, their header edits and rewrites are
 /// applied in sequence; for settings with one value, such as `mirror`, `persistence` and each timeout, the last one
 /// wins. Conditions and templates always see the original request; use `variables` to pass a value to later rules.
@@ -92,6 +94,11 @@ pub struct PolicyRule {
     /// Condition that a request must match. If omitted, the rule matches every request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Condition>,
+    /// Addresses and networks that may send matching requests (up to 1,024). Other clients get 403, regardless of the
+    /// action and of their credentials. If omitted, all addresses are allowed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<String>))]
+    pub allow_sources: Vec<Cidr>,
     /// Regions whose clients are denied with 403, regardless of the action (up to 1,024).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deny_regions: Vec<String>,
@@ -154,6 +161,7 @@ impl PolicyRule {
         Self {
             name: name.into(),
             when,
+            allow_sources: Vec::new(),
             deny_regions: Vec::new(),
             rate_limits: Vec::new(),
             require_jwt: None,
@@ -317,6 +325,7 @@ impl PolicyRule {
         if let Some(when) = &self.when {
             errors.within("when", |errors| when.validate(errors));
         }
+        errors.count("allow_sources", self.allow_sources.len(), 0, POLICY_LIST_MAX_COUNT);
         errors.count("deny_regions", self.deny_regions.len(), 0, POLICY_LIST_MAX_COUNT);
         errors.within("deny_regions", |errors| {
             for (i, name) in self.deny_regions.iter().enumerate().take(POLICY_LIST_MAX_COUNT) {

@@ -67,7 +67,8 @@ pub struct AutoBan {
     /// Failed logins within the window (1 to 1,000,000), at an authentication filter or at one of `login_paths`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_failures: Option<u32>,
-    /// Paths to which the application's login form is posted (up to 64). `*` matches one segment.
+    /// Paths to which the application's login form is posted (up to 64). `*` matches one segment, and a final `**`
+    /// the rest of the path. A path that names a script, such as `/login.php`, also covers the paths below it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub login_paths: Vec<String>,
     /// Response statuses that mean a failed login at these paths. Use 200 if the application shows the form again.

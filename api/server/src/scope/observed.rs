@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
+use ballast_model::bgp::BgpStatus;
 use ballast_model::diagnostic::{PacketProblem, ServingProblem, Subject};
 use ballast_model::event::{Event, EventBody};
-use ballast_model::status::{ClusterStatus, NodeStatus};
+use ballast_model::gslb::GslbStatus;
+use ballast_model::ha::HaStatus;
+use ballast_model::status::{ClusterStatus, KernelStatus, NodeStatus, PlaneStatus, RaftStatus};
 use ballast_model::{Config, Diagnostic, Kind, Message, ResourceRef, Scope, message};
 use serde_json::{Map, Value};
 
@@ -13,15 +16,32 @@ use super::warnings::limit_outage;
 use crate::status::sentences;
 
 /// Parameters of problems that hold the names of resources.
-const NAMING: [(&str, Kind); 7] = [
+const NAMING: [(&str, Kind); 17] = [
+    ("caller", Kind::MeshService),
     ("certificate", Kind::Certificate),
     ("group", Kind::TrafficGroup),
+    ("groups", Kind::TrafficGroup),
+    ("mesh", Kind::Mesh),
+    ("peer", Kind::BgpPeer),
     ("policy", Kind::Policy),
     ("pool", Kind::Pool),
     ("pools", Kind::Pool),
+    ("provider", Kind::JwtProvider),
+    ("region", Kind::Region),
+    ("script", Kind::Script),
+    ("service", Kind::MeshService),
+    ("site", Kind::GlobalSite),
     ("virtual_server", Kind::VirtualServer),
     ("virtual_servers", Kind::VirtualServer),
+    ("zone", Kind::DnsZone),
 ];
+
+/// The other parameters that may hold text. A problem that has text in a parameter of neither list loses its details.
+const PLAIN: &str = "active actor address admin_state advertising agent answer awaited by cause causes clients date \
+    device disk_full error error_key excluded_nodes expected fast_node from gateway heard hook host hosts kind left \
+    loss member members missing mode monitor monitors name node nodes operation other output overwritten owner owners \
+    path pattern plane program protocol reason received receiver response role root row serving_status slow_node \
+    state states status sysctl text tls_version undone_by workload workloads writable_nodes";
 
 /// Whether an account sees a resource.
 pub(crate) fn sees(scope: &Scope, config: &Config, kind: Kind, name: &str) -> bool {
@@ -46,7 +66,59 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     if scope.is_unlimited() {
         return;
     }
+    // Every field is listed, so that a new one cannot be shown before someone has decided how it is limited.
+    let NodeStatus {
+        // About the node itself.
+        name: _,
+        node_id: _,
+        role: _,
+        version: _,
+        started_at_ms: _,
+        old_processes: _,
+        geoip_databases: _,
+        // Limited below.
+        raft,
+        planes,
+        listeners: _,
+        members: _,
+        pool_outages: _,
+        unavailable_roots: _,
+        scripts: _,
+        waf_rule_sets: _,
+        defenses: _,
+        virtual_servers: _,
+        jwt_providers: _,
+        certificates: _,
+        dns: _,
+        persistence_tables: _,
+        share_peers: _,
+        kernel: _,
+        ha: _,
+        adaptive_pools: _,
+        bgp: _,
+        gslb: _,
+    } = status;
+    let RaftStatus {
+        state: _,
+        leader_id: _,
+        term: _,
+        last_log_index: _,
+        applied_index: _,
+        voters: _,
+        has_quorum: _,
+        lagging: _,
+        missing_index: _,
+        disk: _,
+        copies,
+        pending_members,
+    } = raft;
     let sees = |kind, name: &str| sees(scope, config, kind, name);
+    copies.clear();
+    pending_members.retain(|it| sees(Kind::Pool, &it.pool));
+    for PlaneStatus { plane: _, applied_index: _, error } in planes {
+        // It may be about anybody's resources.
+        *error = None;
+    }
     status.listeners.retain(|it| sees(Kind::VirtualServer, &it.virtual_server));
     let filter = ErrorFilter::new(scope, config);
     for listener in status.listeners.iter_mut().filter(|it| it.error.is_some()) {
@@ -67,37 +139,56 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     status.persistence_tables.retain(|it| sees(Kind::Pool, &it.pool));
     status.jwt_providers.retain(|it| sees(Kind::JwtProvider, &it.name));
     status.certificates.retain(|it| sees(Kind::Certificate, &it.name));
-    if let Some(kernel) = &mut status.kernel {
-        kernel.virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
-        kernel.ban_drops.retain(|name, _| sees(Kind::VirtualServer, name));
-        kernel.tables.retain(|it| sees(Kind::Pool, &it.pool));
-        kernel.flow_peers.clear();
+    status.share_peers.clear();
+    if let Some(KernelStatus {
+        available: _,
+        problem: _,
+        interfaces: _,
+        flow_count: _,
+        flow_max_count: _,
+        sysctls: _,
+        device_errors: _,
+        device_error_keys: _,
+        attach_phase: _,
+        virtual_servers,
+        ban_drops,
+        tables,
+        flow_peers,
+    }) = &mut status.kernel
+    {
+        virtual_servers.retain(|it| sees(Kind::VirtualServer, &it.name));
+        ban_drops.retain(|name, _| sees(Kind::VirtualServer, name));
+        tables.retain(|it| sees(Kind::Pool, &it.pool));
+        flow_peers.clear();
     }
-    if let Some(bgp) = &mut status.bgp {
-        bgp.routes.retain(|it| sees(Kind::TrafficGroup, &it.group));
-        bgp.sessions.retain(|it| sees(Kind::BgpPeer, &it.peer));
-        for session in &mut bgp.sessions {
-            session.announced.retain(|address| bgp.routes.iter().any(|it| it.address == *address));
+    if let Some(BgpStatus { routes, sessions }) = &mut status.bgp {
+        routes.retain(|it| sees(Kind::TrafficGroup, &it.group));
+        sessions.retain(|it| sees(Kind::BgpPeer, &it.peer));
+        for session in sessions {
+            session.announced.retain(|address| routes.iter().any(|it| it.address == *address));
         }
     }
-    if let Some(gslb) = &mut status.gslb {
-        gslb.zones.retain(|it| sees(Kind::DnsZone, &it.zone));
-        gslb.sites.retain(|it| sees(Kind::GlobalSite, &it.site));
-        gslb.names.retain(|it| sees(Kind::GlobalName, &it.name));
-        gslb.rejected_total.clear();
+    if let Some(GslbStatus { zones, sites, names, rejected_total }) = &mut status.gslb {
+        zones.retain(|it| sees(Kind::DnsZone, &it.zone));
+        sites.retain(|it| sees(Kind::GlobalSite, &it.site));
+        names.retain(|it| sees(Kind::GlobalName, &it.name));
+        rejected_total.clear();
     }
-    status.share_peers.clear();
-    status.raft.copies.clear();
-    status.raft.pending_members.retain(|it| sees(Kind::Pool, &it.pool));
-    for plane in &mut status.planes {
-        // It may be about anybody's resources.
-        plane.error = None;
-    }
-    if let Some(ha) = &mut status.ha {
-        ha.groups.retain(|it| sees(Kind::TrafficGroup, &it.group));
-        ha.heartbeats.clear();
-        limit_diagnostics(scope, config, &mut ha.diagnostics);
-        ha.problems = sentences(&ha.diagnostics);
+    if let Some(HaStatus {
+        availability: _,
+        held_down: _,
+        realtime: _,
+        memory_locked: _,
+        groups,
+        heartbeats,
+        diagnostics,
+        problems,
+    }) = &mut status.ha
+    {
+        groups.retain(|it| sees(Kind::TrafficGroup, &it.group));
+        heartbeats.clear();
+        limit_diagnostics(scope, config, diagnostics);
+        *problems = sentences(diagnostics);
     }
 }
 
@@ -182,11 +273,17 @@ fn without_hidden(
         Some(Value::Array(names)) => names.iter().any(|name| is_hidden(*kind, name)),
         name => name.is_some_and(|name| is_hidden(*kind, name)),
     });
+    let has_unknown_text = diagnostic.parameters.iter().any(|(key, value)| {
+        let is_known =
+            NAMING.iter().any(|(known, _)| known == key) || PLAIN.split(' ').any(|it| it == key);
+        !is_known && matches!(value, Value::String(_) | Value::Array(_) | Value::Object(_))
+    });
     let Some(subject) = diagnostic.resource.clone() else { return diagnostic };
     let Some(kind) = Kind::from_noun(&subject.kind) else { return diagnostic };
     let error = Message::from_parts("", diagnostic.error_key().map(Box::new));
     let named = [diagnostic.to_message().resources(), error.resources()].concat();
     let is_hiding = refers_to_hidden
+        || has_unknown_text
         || named.iter().any(|it| it.kind != Kind::Node && !sees(scope, config, it.kind, &it.name))
         || (kind == Kind::VirtualServer
             && diagnostic.parameters.contains_key("error")

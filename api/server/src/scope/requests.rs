@@ -2,8 +2,11 @@
 //!
 //! Invariant: it learns what a client would get, and nothing of a hidden policy's rules or a hidden pool's members.
 
+use std::collections::BTreeSet;
+
 use ballast_model::explain::{ExplainReport, ExplainStep};
 use ballast_model::packets::PacketVerdict;
+use ballast_model::security::WafMatch;
 use ballast_model::{Config, Kind, Scope, message};
 use serde_json::{Map, Value};
 
@@ -13,10 +16,38 @@ use super::sees;
 const HIDDEN: &str = "(hidden)";
 
 /// Removes hidden rules and members from the result of `explain`.
-pub(crate) fn limit_explanation(scope: &Scope, config: &Config, report: &mut ExplainReport) {
+pub(crate) fn limit_explanation(
+    scope: &Scope,
+    config: &Config,
+    server: &str,
+    report: &mut ExplainReport,
+) {
     if scope.is_unlimited() {
         return;
     }
+    // Every field is listed, so that a new one cannot be shown before someone has decided how it is limited.
+    let ExplainReport {
+        // What a client can observe.
+        index: _,
+        host: _,
+        path: _,
+        http3: _,
+        status: _,
+        reason: _,
+        responding_filter: _,
+        untold_count: _,
+        // Limited below.
+        steps: _,
+        rewritten: _,
+        filters: _,
+        verdict: _,
+        rule: _,
+        pool: _,
+        member: _,
+        why: _,
+        why_key: _,
+        members: _,
+    } = report;
     let sees_policy = |name: &str| sees(scope, config, Kind::Policy, name);
     let mut steps = Vec::<ExplainStep>::new();
     for step in std::mem::take(&mut report.steps) {
@@ -28,14 +59,25 @@ pub(crate) fn limit_explanation(scope: &Scope, config: &Config, report: &mut Exp
             steps.push(ExplainStep { rule, position: 0, condition: None, why: None, does, ..step });
         }
     }
-    if steps.iter().any(|step| !sees_policy(&step.policy)) {
-        // A hidden rule may have configured any of the filters, and their descriptions name paths and pools.
-        for line in &mut report.filters {
-            let name = line.split(':').next().unwrap_or_default();
+    let hidden = hidden_filters(scope, config, server);
+    // A hidden rule may have configured any of the filters, and a hidden script may have changed what later ones see.
+    let has_hidden_rule = steps.iter().any(|step| !sees_policy(&step.policy));
+    let (mut hides_rest, mut hides_verdict) = (has_hidden_rule, false);
+    for line in &mut report.filters {
+        let name = line.split(':').next().unwrap_or_default();
+        hides_rest |= name == "lua" && hidden.contains(name);
+        if hides_rest || hidden.contains(name) {
             *line = format!("{name}: {HIDDEN}");
         }
-        report.filters.dedup();
-        report.rewritten = None;
+    }
+    report.filters.dedup();
+    report.rewritten.take_if(|_| has_hidden_rule);
+    if let Some(name) =
+        report.responding_filter.as_ref().filter(|it| hides_rest || hidden.contains(*it))
+    {
+        report.verdict =
+            format!("decided by filter {name}, which involves a resource outside your scope");
+        hides_verdict = true;
     }
     report.steps = steps;
     let mut is_decided_by_others = false;
@@ -46,16 +88,51 @@ pub(crate) fn limit_explanation(scope: &Scope, config: &Config, report: &mut Exp
         is_decided_by_others = !continues || report.pool.is_none();
         report.rule = Some(format!("{policy}/{HIDDEN}"));
     }
-    if is_decided_by_others {
+    if is_decided_by_others && !hides_verdict {
         "decided by a policy outside your scope".clone_into(&mut report.verdict);
     }
     if report.pool.as_ref().is_some_and(|pool| !sees(scope, config, Kind::Pool, pool)) {
         // Otherwise the name is in a resource that the account can read.
-        report.pool = report.pool.take().filter(|_| !is_decided_by_others);
+        report.pool =
+            report.pool.take().filter(|_| !is_decided_by_others && !hidden.contains("lua"));
         report.member = None;
         report.members.clear();
         report.set_why(message!("scope.hidden_pool", "the pool is outside your scope"));
     }
+}
+
+/// Removes the messages of a hidden rule set. Rule IDs stay, because the virtual server's exclusions need them.
+pub(crate) fn limit_matches<'a>(
+    scope: &Scope,
+    config: &Config,
+    server: &str,
+    matches: impl IntoIterator<Item = &'a mut WafMatch>,
+) {
+    for found in matches.into_iter().filter(|it| it.rule_id != 0 && !scope.is_unlimited()) {
+        let is_visible = match found.rule_set.as_str() {
+            "" => !hidden_filters(scope, config, server).contains("waf"),
+            name => config.waf_rule_sets.get(name).is_some_and(|it| scope.sees(&it.labels)),
+        };
+        if !is_visible {
+            (found.rule_set, found.message) = (String::new(), HIDDEN.to_owned());
+        }
+    }
+}
+
+/// The filters of a virtual server and its rules whose settings refer to a hidden resource.
+fn hidden_filters(scope: &Scope, config: &Config, server: &str) -> BTreeSet<String> {
+    let mut hidden = BTreeSet::new();
+    let Some(server) = config.virtual_servers.get(server) else { return hidden };
+    let policies = server.spec.policies.iter().filter_map(|name| config.policies.get(name));
+    let of_rules = policies.flat_map(|it| &it.spec.rules).map(|rule| &rule.filters);
+    for filters in of_rules.chain([&server.spec.http.filters]) {
+        filters.visit_references(|pointer, kind, name| {
+            if !sees(scope, config, kind, name) {
+                hidden.extend(pointer.split('/').nth(1).map(str::to_owned));
+            }
+        });
+    }
+    hidden
 }
 
 /// Removes a hidden pool's member from the result of `explain` for a packet.
@@ -83,6 +160,11 @@ pub(crate) fn limit_record(scope: &Scope, config: &Config, record: String) -> St
     let pool = fields.get("pool").and_then(Value::as_str);
     if pool.is_some_and(|pool| !sees(scope, config, Kind::Pool, pool)) {
         fields.retain(|name, _| !matches!(name.as_str(), "detail" | "member" | "pool"));
+    }
+    // Scripts log to `detail`, and the WAF names its rules there.
+    let server = fields.get("virtual_server").and_then(Value::as_str).unwrap_or_default();
+    if fields.contains_key("detail") && !hidden_filters(scope, config, server).is_empty() {
+        fields.remove("detail");
     }
     Value::Object(fields).to_string()
 }

@@ -1,4 +1,4 @@
-use ballast_model::{AnyDraft, Problem};
+use ballast_model::{AnyDraft, FieldError, Problem};
 use serde_json::{Value, json};
 
 use super::listeners::ErrorFilter;
@@ -43,7 +43,8 @@ fn a_conflict_is_shown_only_if_every_resource_in_it_is_known_to_be_visible() {
         (Message::verbatim("virtual server secret listens there"), "secret", false),
     ] {
         let error = FieldError::new("/spec/addresses", "listener_conflict", message);
-        let failure = without_others(&scope, &config, &edits, Problem::invalid(vec![error]).into());
+        let failure =
+            without_others(&scope, &config, &edits, &[], Problem::invalid(vec![error]).into());
         let response = serde_json::to_string(&failure.problem).unwrap();
         assert_eq!(response.contains(name), is_shown, "{response}");
     }

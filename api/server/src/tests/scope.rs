@@ -14,6 +14,7 @@ use crate::route::Access;
 use crate::routes::routes;
 use crate::scope::Limited;
 
+mod combinations;
 mod history;
 mod listeners;
 mod mesh;

@@ -73,3 +73,36 @@ async fn a_virtual_server_on_the_cluster_port_is_reported() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_client_certificate_that_members_would_reject_is_reported() {
+    use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    for (usages, is_reported) in
+        [(vec![ServerAuth], true), (vec![ServerAuth, ClientAuth], false), (vec![], false)]
+    {
+        let mut parameters = rcgen::CertificateParams::new(["a.test".to_owned()]).unwrap();
+        parameters.extended_key_usages = usages;
+        let key = rcgen::KeyPair::generate().unwrap();
+        let chain = parameters.self_signed(&key).unwrap().pem();
+        let certificate = json!({ "chain_pem": chain, "private_key_pem": key.serialize_pem() });
+        let mut pool = pool(&["10.0.0.1:443"]);
+        (pool["name"], pool["spec"]["tls"]) =
+            (json!("web"), json!({ "client_certificate": "client", "verify": false }));
+        let declared =
+            json!({ "certificates": [{ "name": "client", "spec": certificate }], "pools": [pool] });
+        let plan = node.post(&admin, "/api/v1/plan", declared).await.expect(200).json();
+        assert_eq!(codes(&plan).contains(&"client_certificate_usage"), is_reported, "{plan}");
+    }
+}
+
+#[tokio::test]
+async fn skipped_htpasswd_lines_are_reported() {
+    let node = Node::start().await;
+    let admin = node.admin().await;
+    let set = json!({ "htpasswd": "bob:$apr1$HikC.w2G$IRQn3TafbX6dNlKRlXard1\nann:!\n" });
+    let declared = json!({ "credential_sets": [{ "name": "staff", "spec": set }] });
+    let plan = node.post(&admin, "/api/v1/plan", declared).await.expect(200).json();
+    assert!(codes(&plan).contains(&"htpasswd_lines_skipped"), "{plan}");
+}

@@ -1,9 +1,10 @@
-//! Warnings about the certificates and CRLs of virtual servers.
+//! Warnings about the certificates and CRLs of virtual servers, and the client certificates of pools.
 
 use std::collections::BTreeSet;
 
 use ballast_model::plan::Warning;
-use ballast_model::{Config, Kind, VirtualServerSpec, message};
+use ballast_model::{Config, Kind, Message, VirtualServerSpec, message};
+use ballast_tls::leaf;
 use ballast_tls::revocation::{self, CrlMismatch};
 
 /// Warnings about the virtual servers in `changed`.
@@ -52,6 +53,38 @@ pub(super) fn of_servers(config: &Config, changed: &BTreeSet<&str>) -> Vec<Warni
         }
     }
     warnings
+}
+
+/// Warnings about the pools whose members would reject their client certificate, if the pool or the certificate
+/// `is_edited`.
+pub(super) fn of_client_certificates(
+    config: &Config,
+    is_edited: &dyn Fn(Kind, &str) -> bool,
+) -> Vec<Warning> {
+    let warnings = config.pools.iter().filter_map(|pool| {
+        let name = pool.spec.tls.as_ref()?.client_certificate.as_deref()?;
+        let is_new = is_edited(Kind::Pool, &pool.name) || is_edited(Kind::Certificate, name);
+        let spec = &config.certificates.get(name).filter(|_| is_new)?.spec;
+        let certificate = Message::resource(Kind::Certificate, name);
+        let message = if spec.acme.is_some() {
+            message!(
+                "warning.client_certificate_from_acme",
+                "{certificate} comes from ACME, and public CAs no longer include the clientAuth usage, so members \
+                 may reject it; use a certificate from a private CA",
+                certificate
+            )
+        } else if leaf::facts_of_pem(&spec.chain_pem)?.lacks_client_usage {
+            message!(
+                "warning.client_certificate_usage",
+                "{certificate} lacks the clientAuth usage, so members will reject it; use a certificate that has it",
+                certificate
+            )
+        } else {
+            return None;
+        };
+        Some(Warning::about("client_certificate_usage", Kind::Pool, &pool.name, message).naming(Kind::Certificate, name))
+    });
+    warnings.collect()
 }
 
 fn has_only_unissued(config: &Config, spec: &VirtualServerSpec) -> bool {

@@ -11,7 +11,7 @@ use ballast_model::status::{Health, NodeStatus};
 use ballast_model::{CommandBody, Edit, EditAction, MemberState, NodeRole};
 use ballast_raft_store::PendingError;
 
-use super::{Done, Rehearsal, Wishes, owners, refused, rehearsed};
+use super::{Done, Rehearsal, Wishes, owners, rehearsed};
 use crate::app::App;
 use crate::call::Call;
 use crate::failure::{Answer, Failure};
@@ -56,12 +56,7 @@ pub(super) async fn edit(call: &Call, edits: &[Edit]) -> Answer<Option<Done>> {
     }
     match rehearsal {
         Rehearsal::Refused(rejection) => {
-            return Err(scope::without_others(
-                scope,
-                config,
-                edits,
-                refused(rejection, Vec::new()),
-            ));
+            return Err(super::refused_for(scope, config, edits, rejection, &[]));
         }
         Rehearsal::Replayed(index) => {
             return Ok(Some(Done {

@@ -10,7 +10,9 @@ use percent_encoding::percent_decode;
 use super::access::Access;
 use super::credentials::Slot;
 use super::{after_scheme, rejected, remove_client_header, set_user_header, single};
-use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection};
+use crate::{
+    Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor, Selection,
+};
 
 /// Admits the API keys of a credential set.
 #[derive(Debug)]
@@ -86,6 +88,12 @@ impl Filter for ApiKeyFilter {
         })
     }
 
+    fn depends_on(&self, state: &Option<String>, _head: &RequestHead, record: &mut Dependencies) {
+        let user = state.as_deref().unwrap_or_default();
+        record.identify("api_key", format!("{} {user}", self.settings.credential_set));
+        self.settings.user_header.iter().for_each(|name| record.identify(name, user));
+    }
+
     async fn request_head(
         &self,
         user: &mut Option<String>,
@@ -103,7 +111,6 @@ impl Filter for ApiKeyFilter {
             self.remove_key(&cx.client.request, head);
         }
         set_user_header(&mut head.headers, self.settings.user_header.as_deref(), name);
-        cx.set_authenticated();
         Ok(Flow::Continue)
     }
 

@@ -12,7 +12,7 @@ use super::access::Access;
 use super::credentials::Slot;
 use super::throttle::Throttle;
 use super::{after_scheme, rejected, remove_client_header, set_user_header, single};
-use crate::{Context, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
+use crate::{Context, Dependencies, Environment, Filter, Flow, LogFields, Rejection, RunsFor};
 
 /// Admits the users of a credential set.
 #[derive(Debug)]
@@ -78,6 +78,12 @@ impl Filter for BasicAuthFilter {
         })
     }
 
+    fn depends_on(&self, state: &Option<String>, _head: &RequestHead, record: &mut Dependencies) {
+        let user = state.as_deref().unwrap_or_default();
+        record.identify("basic_auth", format!("{} {user}", self.settings.credential_set));
+        self.settings.user_header.iter().for_each(|name| record.identify(name, user));
+    }
+
     async fn request_head(
         &self,
         user: &mut Option<String>,
@@ -94,7 +100,6 @@ impl Filter for BasicAuthFilter {
             remove_client_header(&mut head.headers, &cx.client.request, "authorization");
         }
         set_user_header(&mut head.headers, self.settings.user_header.as_deref(), name);
-        cx.set_authenticated();
         Ok(Flow::Continue)
     }
 

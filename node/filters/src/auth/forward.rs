@@ -15,7 +15,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use super::access::Access;
 use super::original::Original;
 use crate::{
-    Context, Environment, Filter, Flow, LogFields, Overflow, Rejection, RunsFor, Upstream,
+    Context, Dependencies, Environment, Filter, Flow, LogFields, Overflow, Rejection, RunsFor,
+    Upstream,
 };
 
 /// Maximum size of the body of the service's response.
@@ -59,7 +60,12 @@ pub(crate) struct ForwardAuthFilter {
 /// The outcome of the subrequest.
 #[derive(Default)]
 pub(crate) struct State {
+    /// The user for the access log and `REMOTE_USER`, which may be truncated.
     user: Option<String>,
+    /// The user exactly as the service named it.
+    identity: Vec<u8>,
+    /// For `explain`, which assumes that the service names a user and sends every header.
+    is_assumed: bool,
     /// Cookies that the service set when it admitted the request.
     cookies: Vec<Vec<u8>>,
     /// The status with which the service denied the request.
@@ -180,6 +186,21 @@ impl Filter for ForwardAuthFilter {
         })
     }
 
+    fn depends_on(&self, state: &State, head: &RequestHead, record: &mut Dependencies) {
+        // Without a name, the service may have told clients apart by anything in their requests.
+        match state.identity.is_empty() && !state.is_assumed {
+            true => record.set_private(),
+            false => record.identify(&self.settings.pool, &state.identity),
+        }
+        for (_, name) in self.settings.copied() {
+            let assumed = state.is_assumed.then_some(&b""[..]);
+            head.headers
+                .get_all(name)
+                .chain(assumed)
+                .for_each(|value| record.identify(name, value));
+        }
+    }
+
     async fn request_head(
         &self,
         state: &mut State,
@@ -192,18 +213,21 @@ impl Filter for ForwardAuthFilter {
             return Err(Rejection::new(503, FailureReason::AuthUnavailable).with_detail(detail));
         }
         cx.explain(|| format!("sends GET {path} to pool {pool}; assumed to admit the request"));
-        let response = match cx.is_dry_run() {
+        state.is_assumed = cx.is_dry_run();
+        let response = match state.is_assumed {
             true => Response::new(200),
             false => self.ask(cx, self.subrequest(cx, head)).await?,
         };
         if !is_admitted(&response) {
             state.denial = Some(response.head.status);
+            cx.set_own_page();
             return Ok(Flow::Respond(self.sign_in(cx, &response.head).unwrap_or(response)));
         }
         let headers = &response.head.headers;
         self.copy_identity(headers, &mut head.headers);
         state.cookies = headers.get_all("set-cookie").map(<[u8]>::to_vec).collect();
         let user = self.user_header.as_ref().and_then(|name| headers.get(name));
+        state.identity = user.unwrap_or_default().to_vec();
         state.user = user.map(|user| {
             String::from_utf8_lossy(&user[..user.len().min(USER_MAX_BYTES)]).into_owned()
         });
@@ -211,7 +235,6 @@ impl Filter for ForwardAuthFilter {
             // The service may have renewed the session, and invalidated the old cookie.
             state.cookies.iter().fold(rejection, |it, cookie| it.with_header("Set-Cookie", cookie))
         })?;
-        cx.set_authenticated();
         Ok(Flow::Continue)
     }
 

@@ -69,7 +69,7 @@ impl CacheControl {
 }
 
 /// The elements of a comma-separated list that may contain quoted strings.
-pub(super) fn elements(line: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn elements(line: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut is_quoted = false;
     let is_separator = move |byte: &u8| {
         is_quoted ^= *byte == b'"';
@@ -94,7 +94,7 @@ pub(super) fn seconds_as_ms(digits: &[u8]) -> Option<u64> {
 }
 
 /// The date in the header `name`, in ms since the Unix epoch.
-pub(super) fn date_ms(headers: &Headers, name: &str) -> Option<u64> {
+pub(crate) fn date_ms(headers: &Headers, name: &str) -> Option<u64> {
     let time = httpdate::parse_http_date(headers.get_str(name)?).ok()?;
     Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs() * 1_000)
 }

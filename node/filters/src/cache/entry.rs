@@ -31,7 +31,6 @@ pub(super) struct Settings {
     /// under settings that would not have stored it.
     pub(super) fingerprint: u64,
     pub(super) ignored_parameters: Arc<[String]>,
-    pub(super) keys_authorization: bool,
     pub(super) shares_despite_cookies: bool,
     pub(super) max_object_bytes: usize,
 }
@@ -46,7 +45,6 @@ impl Settings {
             cache: cache.clone(),
             fingerprint: hasher.finish(),
             ignored_parameters: cache.key.ignore_parameters.as_slice().into(),
-            keys_authorization: keys("authorization"),
             shares_despite_cookies: cache.ignore_cookies || keys("cookie"),
             // One response must not displace most of the cache.
             max_object_bytes: (cache.max_object_bytes as usize).min(node_max_bytes / 4),
@@ -71,6 +69,8 @@ pub(super) struct Entry {
     pub(super) created_ms: u64,
     pub(super) lifetime: Lifetime,
     pub(super) vary: Vary,
+    /// Whether a request with cookies is known to get a response that can replace this one.
+    pub(super) admits_cookies: bool,
     /// What its key leaves out, for purging by URL.
     pub(super) ignored_parameters: Arc<[String]>,
 }
@@ -157,6 +157,7 @@ impl Entry {
             created_ms,
             lifetime,
             vary,
+            admits_cookies: origin.facts.has_cookies || is_public,
             ignored_parameters: Arc::clone(&settings.ignored_parameters),
         })
     }

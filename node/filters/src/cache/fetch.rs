@@ -119,6 +119,12 @@ impl Fetch {
             && !self.store.hints.is_uncacheable(self.hint_id(), now_ms)
     }
 
+    /// Whether `entry` can be served while this request refreshes it. That needs a response that can be stored.
+    pub(super) fn may_refresh(&self, entry: &Entry, now_ms: u64) -> bool {
+        self.facts.accepts_while_revalidating(entry, now_ms)
+            && !self.store.hints.is_uncacheable(self.hint_id(), now_ms)
+    }
+
     pub(super) fn join(&mut self) -> Joined {
         let flights = self.store.flights(&self.key);
         if !self.may_store() {
@@ -193,7 +199,7 @@ impl Fetch {
             }
             // It has become private, so only this client gets it.
             Err(_) => {
-                self.discard_stored();
+                self.give_up(now_ms);
                 let ResponseHead { status, mut headers } = head;
                 headers.remove("age");
                 Arc::new(Entry { status, headers, body, created_ms: now_ms, ..Entry::default() })
@@ -228,16 +234,18 @@ impl Fetch {
         match status {
             _ if !self.may_store() => {}
             _ if is_error(status) => self.fail(now_ms),
-            0..=399 | 401 | 403 | 404 | 410 => self.give_up(now_ms),
-            // Other errors say nothing about the resource.
+            0..=399 | 404 | 410 => self.give_up(now_ms),
+            // Other errors, such as 401 and 403, concern the request and not the resource.
             _ => self.stop_collapsing(now_ms),
         }
         Err(detail)
     }
 
-    /// Handles a new response that cannot be stored.
+    /// Handles a new response that cannot be stored. It outdates the stored one, unless it may be personal.
     pub(super) fn give_up(&mut self, now_ms: u64) {
-        self.discard_stored();
+        if let Some(entry) = self.stored.take().filter(|_| !self.facts.is_personal) {
+            self.store.remove(&self.key, &entry);
+        }
         self.stop_collapsing(now_ms);
     }
 
@@ -304,11 +312,5 @@ impl Fetch {
         let origin =
             Origin { headers: &self.request.headers, facts: &self.facts, sent_ms: self.sent_ms };
         Entry::admit(&self.settings, origin, response, now_ms)
-    }
-
-    fn discard_stored(&mut self) {
-        if let Some(entry) = self.stored.take() {
-            self.store.remove(&self.key, &entry);
-        }
     }
 }

@@ -92,8 +92,12 @@ impl Key {
             push_target(&mut target, &head.target, ignored);
             key.push(b't', &target);
         }
-        if let Some(variant) = cx.variant.get().filter(|variant| !variant.is_empty()) {
-            key.push(b's', variant);
+        let record = cx.dependencies.borrow();
+        if !record.choices().is_empty() {
+            key.push(b's', record.choices());
+        }
+        if facts.is_per_user {
+            key.push(b'u', record.identities());
         }
         key.push_routing_headers(&head.headers, authority);
         key.push_configured(settings, &head.headers, &client.headers);
@@ -101,14 +105,13 @@ impl Key {
     }
 
     fn push_routing_headers(&mut self, headers: &Headers, authority: &[u8]) {
+        headers.get_all("host").filter(|it| *it != authority).for_each(|it| self.push(b'h', it));
         for (name, value) in headers.iter() {
             if name.first().is_some_and(|first| first.eq_ignore_ascii_case(&b'x')) {
                 let is_same = |known: &&[u8]| is_same_to_applications(name, known);
                 if let Some(place) = ROUTING_HEADERS.iter().position(is_same) {
                     self.push(place as u8, if value == authority { b"\n" } else { value });
                 }
-            } else if name.eq_ignore_ascii_case(b"host") && value != authority {
-                self.push(b'h', value);
             } else if name.eq_ignore_ascii_case(b"forwarded") {
                 let pairs = value.split(|byte| b",;".contains(byte)).map(<[u8]>::trim_ascii);
                 let is_address =
@@ -123,8 +126,8 @@ impl Key {
             self.push(b'H', b"");
             let length = self.bytes.len();
             values(forwarded, name.as_bytes()).for_each(|value| self.push(b'v', value));
-            // A rule or filter may have removed the header, or replaced the client's credentials.
-            if self.bytes.len() == length || name.eq_ignore_ascii_case("authorization") {
+            // A rule or filter may have removed the header.
+            if self.bytes.len() == length {
                 values(original, name.as_bytes()).for_each(|value| self.push(b'o', value));
             }
         }

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::key;
 use super::purge_queue::PurgeQueue;
 use super::store::CacheStore;
-use crate::{Context, Environment, Filter, Flow, Rejection, RunsFor};
+use crate::{Context, Dependencies, Environment, Filter, Flow, Rejection, RunsFor};
 
 /// Longer than the control plane waits for a node, so that its error is the one that is reported.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(15);
@@ -54,6 +54,8 @@ impl Filter for PurgeFilter {
         })
     }
 
+    fn depends_on(&self, (): &(), _head: &RequestHead, _record: &mut Dependencies) {}
+
     async fn request_head(
         &self,
         (): &mut (),
@@ -74,7 +76,9 @@ impl Filter for PurgeFilter {
             Some(scope) if cx.is_dry_run() => {
                 let what = if scope.is_prefix { "every URL with this prefix" } else { "the URL" };
                 let nodes = if settings.all_nodes { "every node's" } else { "this node's" };
-                cx.explain(|| format!("{what} is removed from {nodes} cache"));
+                cx.explain(|| {
+                    format!("{what} is removed from {nodes} cache; 404 if nothing is stored")
+                });
                 return Ok(Flow::Respond(Response::new(200)));
             }
             Some(scope) => Box::pin(self.purge(cx, &scope)).await?,

@@ -26,8 +26,12 @@ pub(super) enum Handling {
 pub(super) struct RequestFacts {
     pub(super) handling: Handling,
     pub(super) control: CacheControl,
-    /// The request is authenticated, and the key does not contain its credentials (RFC 9111 §3.5).
+    /// The request is authenticated, and the key does not contain all of its identities (RFC 9111 §3.5).
     pub(super) needs_public: bool,
+    /// The request is authenticated, and the key contains all of its identities.
+    pub(super) is_per_user: bool,
+    /// The response may be for this client alone, so it says nothing about a stored one.
+    pub(super) is_personal: bool,
     /// The member gets cookies that the response may depend on.
     pub(super) has_cookies: bool,
     /// The key leaves out a part of the query.
@@ -45,13 +49,21 @@ impl RequestFacts {
                 if head.method.is_safe() { Handling::OtherMethod } else { Handling::Invalidate };
             return facts;
         }
-        let mut is_bypassed = cx.client.is_upgrade || cx.has_request_body() || cx.is_rerouted.get();
-        let (mut has_control, mut has_pragma, mut has_authorization) = (false, false, false);
+        let record = &mut *cx.dependencies.borrow_mut();
+        let mut is_bypassed = cx.client.is_upgrade || cx.has_request_body() || record.is_rerouted();
+        let (mut has_control, mut has_pragma) = (false, false);
+        // A rule or filter may have removed the client's credentials, or added the same ones for all clients.
+        for value in cx.client.request.headers.get_all("authorization") {
+            record.identify("authorization", value);
+        }
         for (name, value) in head.headers.iter() {
             let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
             has_control |= is("cache-control");
             has_pragma |= is("pragma") && value.eq_ignore_ascii_case(b"no-cache");
-            has_authorization |= is("authorization");
+            if is("authorization") {
+                record.identify("authorization", value);
+            }
+            facts.is_personal |= is("cookie");
             facts.has_cookies |= is("cookie") && has_significant_cookie(settings, cx, value);
             facts.has_range |= is("range");
             facts.is_conditional |= is("if-none-match") || is("if-modified-since");
@@ -73,12 +85,16 @@ impl RequestFacts {
         if settings.cache.ignore_request_directives {
             facts.control = CacheControl { no_store: facts.control.no_store, ..Default::default() };
         }
-        // A rule or filter may have removed the client's credentials, or added the same ones for all clients.
-        let sent_authorization = cx.client.request.headers.contains("authorization");
-        facts.needs_public = match settings.keys_authorization {
-            true => cx.is_authenticated() && !sent_authorization,
-            false => cx.is_authenticated() || sent_authorization || has_authorization,
-        };
+        if record.is_private() || !record.identities().is_empty() {
+            let key = &settings.cache.key;
+            let names_identity = |name: &String| {
+                name.eq_ignore_ascii_case("authorization") || record.has_identity_in(name)
+            };
+            facts.is_per_user =
+                !record.is_private() && (key.per_user || key.headers.iter().any(names_identity));
+            facts.needs_public = !facts.is_per_user;
+        }
+        facts.is_personal |= facts.needs_public;
         facts
     }
 
@@ -93,9 +109,10 @@ impl RequestFacts {
         self.accepts_within(entry, max_stale_ms.unwrap_or(0), now_ms)
     }
 
-    /// Whether `entry` can be served while it is refreshed (RFC 5861 §3).
+    /// Whether `entry` can be served while this request refreshes it (RFC 5861 §3).
     pub(super) fn accepts_while_revalidating(&self, entry: &Entry, now_ms: u64) -> bool {
-        self.accepts_within(entry, entry.lifetime.while_revalidating_ms, now_ms)
+        (!self.has_cookies || entry.admits_cookies)
+            && self.accepts_within(entry, entry.lifetime.while_revalidating_ms, now_ms)
     }
 
     fn accepts_within(&self, entry: &Entry, stale_ms: u64, now_ms: u64) -> bool {

@@ -8,6 +8,7 @@ use super::control;
 use super::entry::{Entry, Settings};
 use super::partition::CacheResult;
 use super::request::RequestFacts;
+use crate::conditional;
 
 /// Why a request was forwarded (RFC 9211 §2.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,11 +95,7 @@ pub(super) fn from_entry(
     let mut head = ResponseHead { status: entry.status, headers: with_room(&entry.headers) };
     let length = entry.body.len();
     let body = if facts.is_conditional && is_not_modified(entry, &request.headers) {
-        head.status = 304;
-        // RFC 9110 §15.4.5
-        for name in ["content-type", "content-encoding", "content-language"] {
-            head.headers.remove(name);
-        }
+        conditional::make_not_modified(&mut head);
         Body::omitted(None)
     } else if request.method == Method::HEAD {
         Body::omitted(Some(length as u64))
@@ -135,21 +132,9 @@ fn with_room(stored: &Headers) -> Headers {
 
 /// RFC 9111 §4.3.2.
 fn is_not_modified(entry: &Entry, request: &Headers) -> bool {
-    fn opaque(tag: &[u8]) -> &[u8] {
-        tag.strip_prefix(b"W/").unwrap_or(tag)
-    }
-    if !(200..300).contains(&entry.status) {
-        return false;
-    }
-    if request.contains("if-none-match") {
-        let stored = entry.headers.get("etag").map(opaque);
-        let mut tags = request.get_all("if-none-match").flat_map(control::elements);
-        return tags.any(|tag| tag == b"*" || Some(opaque(tag)) == stored);
-    }
-    let modified_ms = control::date_ms(&entry.headers, "last-modified")
-        .or_else(|| control::date_ms(&entry.headers, "date"));
-    let since_ms = control::date_ms(request, "if-modified-since");
-    modified_ms.zip(since_ms).is_some_and(|(modified_ms, since_ms)| modified_ms <= since_ms)
+    let headers = &entry.headers;
+    let date = if headers.contains("last-modified") { "last-modified" } else { "date" };
+    (200..300).contains(&entry.status) && conditional::is_not_modified(request, headers, date)
 }
 
 /// The requested bytes, which are empty if the range is unsatisfiable. Returns `None` if the whole body is sent, as it

@@ -9,7 +9,7 @@ use zlib_rs::{Inflate, InflateFlush, Status};
 use zstd_safe::{DCtx, DParameter, InBuffer, OutBuffer};
 
 use super::{Operation, Progress, Transform, with_scratch};
-use crate::{Context, Rejection, Reservation};
+use crate::{Context, Need, Rejection, Reservation};
 
 /// zlib's `window_bits` for the zlib format with a 32 KiB window.
 pub(crate) const ZLIB_WINDOW_BITS: u8 = 15;
@@ -27,6 +27,7 @@ pub(crate) fn decompress(
     response: &mut Response,
     coding: ContentCoding,
     max_bytes: u64,
+    need: Need,
 ) -> Result<(), Rejection> {
     response.head.headers.remove("content-encoding");
     if cx.client.request.method == Method::HEAD {
@@ -40,8 +41,8 @@ pub(crate) fn decompress(
     let reservation = match coding {
         // About 40 KiB, which is no more than the buffers of a connection.
         ContentCoding::Gzip | ContentCoding::Deflate => None,
-        ContentCoding::Zstd => Some(cx.reserve(9 << 20).ok_or_else(no_memory)?),
-        ContentCoding::Brotli => Some(cx.reserve(20 << 20).ok_or_else(no_memory)?),
+        ContentCoding::Zstd => Some(cx.reserve(9 << 20, need).ok_or_else(no_memory)?),
+        ContentCoding::Brotli => Some(cx.reserve(20 << 20, need).ok_or_else(no_memory)?),
     };
     let decoder = Decoder {
         engine: Engine::new(coding).ok_or_else(no_memory)?,

@@ -57,6 +57,11 @@ impl CachedTags {
         Self(headers.get_all(IF_NONE_MATCH).flatten().copied().collect())
     }
 
+    /// Whether the request had no tags.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Whether the client has the representation whose tag is that of `response` with `suffix`.
     pub(crate) fn contains(&self, response: &Headers, suffix: &str) -> bool {
         let tag = response.get("etag").map(|tag| tag.strip_prefix(b"W/").unwrap_or(tag));

@@ -9,7 +9,7 @@ use crate::buffer::Cut;
 use crate::context::Reservation;
 use crate::transform::decoder::decompress;
 use crate::transform::negotiation::ContentEncoding;
-use crate::{Context, Rejection};
+use crate::{Context, Need, Rejection};
 
 #[derive(Default)]
 pub(super) struct Content {
@@ -21,24 +21,35 @@ pub(super) struct Content {
     memory: Vec<Reservation>,
 }
 
-impl Content {
-    /// In `block` mode, a lack of memory must not let a body pass uninspected.
-    pub(super) fn require_memory(&self, transaction: &Transaction) -> Result<(), Rejection> {
-        if self.lacks_memory && !transaction.is_detection_only() {
-            let detail = "waf cannot inspect the body: buffering memory is exhausted";
-            return Err(Rejection::new(503, FailureReason::Overload).with_detail(detail));
-        }
-        Ok(())
-    }
+/// In `block` mode, a lack of memory must not let a body pass uninspected.
+pub(super) fn need(transaction: &Transaction) -> Need {
+    if transaction.is_detection_only() { Need::Optional } else { Need::Required }
 }
 
+/// Reads up to `max_bytes`. With [`Need::Required`], a lack of memory is an error.
 pub(super) async fn read(
     cx: &Context<'_>,
     headers: &Headers,
     body: &mut Body,
     max_bytes: usize,
+    need: Need,
 ) -> Result<Content, Rejection> {
-    let (bytes, cut) = cx.peek(body, max_bytes).await?;
+    let content = read_available(cx, headers, body, max_bytes, need).await?;
+    if content.lacks_memory && need == Need::Required {
+        let detail = "waf cannot inspect the body: buffering memory is exhausted";
+        return Err(Rejection::new(503, FailureReason::Overload).with_detail(detail));
+    }
+    Ok(content)
+}
+
+async fn read_available(
+    cx: &Context<'_>,
+    headers: &Headers,
+    body: &mut Body,
+    max_bytes: usize,
+    need: Need,
+) -> Result<Content, Rejection> {
+    let (bytes, cut) = cx.peek(body, max_bytes, need).await?;
     let mut content = Content {
         bytes,
         is_whole: cut.is_none(),
@@ -52,12 +63,12 @@ pub(super) async fn read(
         _ => return Ok(Content { error: Some("unsupported Content-Encoding"), ..content }),
     };
     let (mut copy, mut plain) = (Response::new(200).with_body(content.bytes.clone()), Vec::new());
-    content.lacks_memory |= decompress(cx, &mut copy, coding, u64::MAX).is_err();
+    content.lacks_memory |= decompress(cx, &mut copy, coding, u64::MAX, need).is_err();
     while plain.len() <= max_bytes && !content.lacks_memory {
         match copy.body.next_event().await {
             Ok(BodyEvent::Data(data)) => {
                 content.lacks_memory =
-                    cx.reserve(data.len()).map(|it| content.memory.push(it)).is_none();
+                    cx.reserve(data.len(), need).map(|it| content.memory.push(it)).is_none();
                 plain.extend_from_slice(&data);
             }
             end => {

@@ -42,6 +42,7 @@ pub(super) struct Pending {
     /// `None` in a dry run.
     guard: Option<Arc<Guard>>,
     virtual_server: Arc<str>,
+    rule_set: Arc<str>,
     client: IpAddr,
     method: Method,
     host: String,
@@ -52,7 +53,7 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    pub(super) fn new(cx: &Context<'_>, host: &[u8]) -> Self {
+    pub(super) fn new(cx: &Context<'_>, rule_set: &Arc<str>, host: &[u8]) -> Self {
         let request = &cx.client.request;
         Self {
             id: RandomState::new().hash_one(0_u8),
@@ -66,6 +67,7 @@ impl Pending {
                 .inspect(|guard| guard.inspected())
                 .cloned(),
             virtual_server: Arc::clone(cx.virtual_server),
+            rule_set: Arc::clone(rule_set),
             client: cx.client.address.ip(),
             method: request.method.clone(),
             host: String::from_utf8_lossy(&host[..host.len().min(255)]).into_owned(),
@@ -85,7 +87,7 @@ impl Pending {
 
     pub(super) fn record(&mut self, transaction: &Transaction) {
         let matches: Vec<_> =
-            self.oversize.clone().into_iter().chain(matches(transaction)).collect();
+            self.oversize.clone().into_iter().chain(matches(transaction, &self.rule_set)).collect();
         let is_notable = !matches.is_empty() || transaction.verdict().is_some();
         let Some(guard) = self.guard.as_ref().filter(|_| is_notable) else { return };
         let scores = transaction.scores();
@@ -132,7 +134,7 @@ pub(super) fn explain(cx: &Context<'_>, transaction: &Transaction) {
     if !cx.is_dry_run() {
         return;
     }
-    for WafMatch { rule_id, message, target, score, is_shadow, .. } in matches(transaction) {
+    for WafMatch { rule_id, message, target, score, is_shadow, .. } in matches(transaction, "") {
         let shadow = if is_shadow { ", shadow" } else { "" };
         let target = if target.is_empty() { "the request" } else { &target };
         cx.explain(|| format!("rule {rule_id} matches {target} (+{score}{shadow}): {message}"));
@@ -160,12 +162,13 @@ fn outcome(transaction: &Transaction) -> WafOutcome {
 }
 
 /// Shadow matches come last.
-fn matches(transaction: &Transaction) -> impl Iterator<Item = WafMatch> {
+fn matches(transaction: &Transaction, rule_set: &str) -> impl Iterator<Item = WafMatch> {
     let of = |is_shadow| {
         transaction.matches().iter().filter(move |it| it.is_shadow == is_shadow && !it.is_summary())
     };
     of(false).chain(of(true)).cloned().map(|it| WafMatch {
         rule_id: it.rule,
+        rule_set: rule_set.to_owned(),
         message: it.message,
         target: it.target,
         excerpt: it.excerpt,

@@ -13,6 +13,7 @@ use h2::ext::Protocol;
 use http::request::Parts;
 use http::{HeaderValue, header};
 
+use super::framing::decimal;
 use super::http2::{Accept, accept_of, is_padded};
 use crate::codec::framing::BodyLength;
 use crate::codec::head::HeadError;
@@ -283,13 +284,6 @@ impl ClientHead {
         self.accept = Some(accept_of(key.as_bytes()));
         Ok(())
     }
-}
-
-/// RFC 9110 §8.6: only digits.
-fn decimal(value: &[u8]) -> Option<u64> {
-    let is_plain = (1..=18).contains(&value.len()) && value.iter().all(u8::is_ascii_digit);
-    let number = |number: u64, digit: &u8| number * 10 + u64::from(digit - b'0');
-    is_plain.then(|| value.iter().fold(0, number))
 }
 
 #[cfg(test)]

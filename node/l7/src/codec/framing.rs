@@ -163,7 +163,7 @@ impl FramingFields {
 
 /// RFC 9110 §8.6: `1*DIGIT`, without sign or space, below 2^63 so that sums don't overflow.
 pub(super) fn decimal(value: &[u8]) -> Option<u64> {
-    if value.is_empty() || value.len() > 19 {
+    if value.is_empty() {
         return None;
     }
     let mut number: u64 = 0;

@@ -60,6 +60,8 @@ struct Asked<'r> {
     request: &'r ParsedRequest,
     routing: Option<&'r Routing<'r>>,
     is_subrequest: bool,
+    /// The headers of the error that has replaced the member's response.
+    own_page: Option<&'r Headers>,
 }
 
 /// What became of a response head from the member.
@@ -126,7 +128,13 @@ impl Exchange<'_> {
             accepts_repeated_length: chosen.pool.spec().accept_repeated_length,
         };
         let routing = routing.as_ref();
-        let asked = Asked { session, request: parsed, routing, is_subrequest: *is_subrequest };
+        let asked = Asked {
+            session,
+            request: parsed,
+            routing,
+            is_subrequest: *is_subrequest,
+            own_page: None,
+        };
         let begin_us = clock.coarse_us();
         let mut relay =
             Relay::new(session, self.client, member, &chosen.member.state, body, settings);
@@ -349,6 +357,9 @@ impl Asked<'_> {
             own.remove_replaced(raw, fields, body.is_streamed() && !request.is_http_10);
             own.add_to(added, response.has_date);
             own.apply_deferred(status, (raw, fields, added));
+            if let Some(page) = self.own_page {
+                own.protect_page(status, page.view(), (raw, fields, added));
+            }
             if let Some(chosen) = &record.chosen {
                 persistence::add_cookie((raw, fields, added), session, routing, chosen);
             }
@@ -380,14 +391,17 @@ impl Asked<'_> {
         head: ResponseHead,
     ) -> Result<Option<(Sent, Option<Box<FilteredBody>>)>, Failure> {
         let filtered = filters.member_response(record, relay, self.request, original, head).await?;
-        let Some(FilteredResponse { parsed, headers, body }) = filtered else { return Ok(None) };
+        let Some(FilteredResponse { parsed, headers, body, is_error }) = filtered else {
+            return Ok(None);
+        };
         record.status = parsed.status;
         let fields = &mut *self.session.worker.fields.borrow_mut();
         fields.clear();
         fields.extend_from_slice(headers.view().fields);
         let upload = (relay.owes_rest(original), relay.is_sent());
+        let asked = Asked { own_page: is_error.then_some(&headers), ..self };
         let sent =
-            self.send_final(record, relay.client, &parsed, headers.lines(), fields, upload)?;
+            asked.send_final(record, relay.client, &parsed, headers.lines(), fields, upload)?;
         Ok(Some((sent, body)))
     }
 }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
+use ballast_filters::Need;
 use ballast_http::Headers;
 
 use super::transfer::TURN_BYTES;
@@ -31,7 +32,7 @@ pub(super) struct Backlog {
 impl Backlog {
     pub(super) fn new(session: &Session, max_bytes: u32) -> Self {
         Self {
-            lease: Lease::of_connection(session),
+            lease: Lease::of_connection(session, Need::Optional),
             buffers: Rc::clone(&session.worker.buffers),
             queue: VecDeque::new(),
             max_count: (max_bytes as usize).div_ceil(BUFFER_BYTES),

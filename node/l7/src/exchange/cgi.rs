@@ -49,10 +49,11 @@ impl Exchange<'_> {
         let (Some(cgi), Some(head)) = (&request.cgi, &request.head) else { return Ok(()) };
         request.pool.with_spec(|pool| cgi.encode(pool, head, 0))?;
         request.upgrade = None;
-        if request.hold.is_none() && request.body.length.is_streamed() {
+        if request.body.length.is_streamed() {
             let max_bytes = self.session.server.http.buffering.request_max_bytes;
             let max_bytes = max_bytes.unwrap_or(BUFFERED_MAX_BYTES);
-            request.hold = Some(Hold::new(self.session, &mut request.parsed, max_bytes));
+            let hold = || Hold::new(self.session, &mut request.parsed, max_bytes);
+            request.hold.get_or_insert_with(hold).require(self.session);
         }
         // These protocols have no interim responses.
         if std::mem::take(&mut request.parsed.expects_continue) {

@@ -12,6 +12,7 @@ use std::task::Poll;
 
 use ballast_filters::{Chain, Context, Destination, FilterSet, LogFields, Outcome, Rejection};
 use ballast_http::{Body, Headers, Response, ResponseHead};
+use ballast_model::FilterName;
 use ballast_policy::target;
 use ballast_telemetry::FailureReason;
 use ballast_virtual_servers::CompiledFilters;
@@ -28,7 +29,7 @@ use crate::codec::response::ParsedResponse;
 use crate::io::peer::why_left;
 use crate::routing::grpc::GrpcForm;
 use crate::routing::stages::Inbound;
-use crate::routing::{Answer, Routing, key, member_has_tls, persistence};
+use crate::routing::{Routing, dependencies, key, member_has_tls, persistence};
 use crate::session::Session;
 use crate::session::failure::Failure;
 use crate::session::pace::Pace;
@@ -62,10 +63,12 @@ impl<'a> PendingFilters<'a> {
             return None;
         }
         let sets = own.into_iter().chain(of_rules.iter().copied());
-        let destination = match routing.and_then(|it| it.answer.as_ref()).map(Answer::failure) {
+        let destination = match routing.and_then(|it| it.answer.as_ref()) {
             None => Destination::Pool(pool.name()),
-            Some(None) => Destination::Rule,
-            Some(Some(failure)) => Destination::Rejected(failure.reason),
+            Some(answer) => match answer.failure() {
+                None => Destination::of_response(answer.status()),
+                Some(failure) => Destination::Rejected(failure.reason),
+            },
         };
         let chain = FilterSet::chain(sets.map(|filters| &filters.set), &destination)?;
         let client =
@@ -90,6 +93,8 @@ pub(super) struct FilteredResponse {
     pub(super) headers: Headers,
     /// `None` if the member's body is relayed as it is.
     pub(super) body: Option<Box<FilteredBody>>,
+    /// Whether one of Ballast's errors has replaced the member's response.
+    pub(super) is_error: bool,
 }
 
 impl Filtering<'_> {
@@ -99,6 +104,16 @@ impl Filtering<'_> {
 
     pub(super) fn expects_response(&self) -> bool {
         self.chain.expects_response()
+    }
+
+    /// Whether a filter has responded with a page of Ballast's own, such as a challenge.
+    pub(super) fn is_own_page(&self) -> bool {
+        self.cx.is_own_page()
+    }
+
+    /// Whether the cache has responded in place of a member.
+    pub(super) fn is_cached(&self) -> bool {
+        self.chain.responder() == Some(FilterName::Cache)
     }
 
     pub(super) fn discard_response(&mut self) {
@@ -178,7 +193,12 @@ impl Filtering<'_> {
         let body =
             (!is_relayed).then(|| Box::new(FilteredBody::new(body, Some(feed), Some(detail))));
         relay.begin_body(if is_relayed { original.body } else { parsed.body });
-        Ok(Some(FilteredResponse { parsed, headers: head.headers, body }))
+        Ok(Some(FilteredResponse {
+            parsed,
+            headers: head.headers,
+            body,
+            is_error: failure.is_some(),
+        }))
     }
 
     fn log(&mut self) -> LogFields {
@@ -220,12 +240,16 @@ impl Exchange<'_> {
         cx.claims = request.routing.as_mut().and_then(|routing| routing.claims.take());
         cx.route.member_has_tls =
             request.pool.with_spec(|pool| member_has_tls(pool, cx.client.scheme));
-        if request.is_authenticated
-            || session.authenticated_member().is_some()
-            || session.facts.identity_lines.is_some()
-            || request.routing.as_ref().is_some_and(|routing| routing.requires_token)
-        {
-            cx.set_authenticated();
+        if chain.caches() {
+            let record = cx.dependencies.get_mut();
+            if let Some(of_rules) = request.routing.as_mut().and_then(|it| it.dependencies.take()) {
+                *record = *of_rules;
+            }
+            dependencies::add_client(record, &session.facts);
+            // With NTLM and Negotiate, only the member knows the user.
+            if request.is_authenticated || session.authenticated_member().is_some() {
+                record.set_private();
+            }
         }
         let (grpc, response_ms) = (request.grpc, request.response_ms(session));
         let filters =

@@ -5,6 +5,7 @@
 use std::future::poll_fn;
 use std::task::{Context, Poll};
 
+use ballast_filters::Need;
 use ballast_telemetry::FailureReason;
 
 use super::relay::upload_failure;
@@ -48,8 +49,13 @@ impl Hold {
     /// Buffers up to `max_bytes`.
     pub(super) fn new(session: &Session, request: &mut ParsedRequest, max_bytes: u32) -> Box<Self> {
         let expects_continue = std::mem::take(&mut request.expects_continue);
-        let lease = Lease::of_connection(session);
+        let lease = Lease::of_connection(session, Need::Optional);
         Box::new(Self { lease, max_bytes: max_bytes as usize, expects_continue })
+    }
+
+    /// Makes the request fail if it cannot be buffered. Call it before any of the body is read.
+    pub(super) fn require(&mut self, session: &Session) {
+        self.lease = Lease::of_connection(session, Need::Required);
     }
 
     /// Whether buffering stopped because the connection or the worker has reached its memory limit.

@@ -14,9 +14,9 @@ use crate::codec::framing::BodyLength;
 use crate::codec::request::Method;
 use crate::codec::response::ParsedResponse;
 use crate::codec::trailer::TrailerOf;
-use crate::routing::HeaderChanges;
 use crate::routing::grpc::{self, GrpcForm};
 use crate::routing::own::OwnFields;
+use crate::routing::persistence;
 use crate::session::Session;
 use crate::session::failure::Failure;
 
@@ -24,7 +24,7 @@ use crate::session::failure::Failure;
 const OWN_RESPONSE_MS: u64 = 5_000;
 
 /// What a response depends on besides its content.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) struct Reply<'r> {
     pub(super) method: Method,
     pub(super) grpc: Option<GrpcForm>,
@@ -36,8 +36,12 @@ pub(super) struct Reply<'r> {
     pub(super) body_idle_ms: u64,
     /// The longest wait for response filters, in ms.
     pub(super) response_ms: u64,
-    /// The response header edits of the rules.
-    pub(super) changes: Option<&'r HeaderChanges>,
+    /// `None` if it was refused before the rules ran.
+    request: Option<&'r Request<'r>>,
+    /// Whether a filter has responded with a page of Ballast's own.
+    is_own_page: bool,
+    /// Whether the cache has responded in place of a member.
+    is_cached: bool,
 }
 
 impl<'r> Reply<'r> {
@@ -51,7 +55,9 @@ impl<'r> Reply<'r> {
             is_http_10: false,
             body_idle_ms: OWN_RESPONSE_MS,
             response_ms: OWN_RESPONSE_MS,
-            changes: None,
+            request: None,
+            is_own_page: false,
+            is_cached: false,
         }
     }
 
@@ -65,7 +71,9 @@ impl<'r> Reply<'r> {
             is_http_10: parsed.is_http_10,
             body_idle_ms: request.body_idle_ms(session),
             response_ms: request.response_ms(session),
-            changes: request.routing.as_ref().map(|routing| &routing.response),
+            request: Some(request),
+            is_own_page: false,
+            is_cached: false,
         }
     }
 
@@ -166,17 +174,20 @@ impl Exchange<'_> {
     /// Passes a response through the filters that are due, and sends it.
     pub(super) async fn respond(
         &mut self,
-        reply: Reply<'_>,
+        mut reply: Reply<'_>,
         mut local: LocalResponse,
         filters: Option<&mut Filtering<'_>>,
     ) -> Ending {
         let detail = filters.as_ref().map(|filters| filters.detail());
         local.is_filtered |= filters.is_some();
-        if let Some(filters) = filters.filter(|filters| filters.expects_response()) {
-            match Box::pin(self.filter_local_response(filters, reply, local)).await {
-                Some(filtered) => local = filtered,
-                None => return Ending::Abort,
+        if let Some(filters) = filters {
+            if filters.expects_response() {
+                match Box::pin(self.filter_local_response(filters, reply, local)).await {
+                    Some(filtered) => local = filtered,
+                    None => return Ending::Abort,
+                }
             }
+            (reply.is_own_page, reply.is_cached) = (filters.is_own_page(), filters.is_cached());
         }
         let mut sent = self.send_local(reply, local, detail).await;
         if let Err(failure) = sent
@@ -242,10 +253,24 @@ impl Exchange<'_> {
         fields.extend_from_slice(headers.fields);
         added.clear();
         let tells_id = is_error || session.server.http.request_id.to_client;
-        let own = OwnFields::new(session, reply.changes, tells_id.then_some(&*self.record));
+        let routing = reply.request.and_then(|request| request.routing.as_ref());
+        let changes = routing.map(|routing| &routing.response);
+        let own = OwnFields::new(session, changes, tells_id.then_some(&*self.record));
         own.remove_replaced(headers.bytes, fields, parsed.body.is_streamed() && !reply.is_http_10);
         own.add_to(added, parsed.has_date);
         own.apply_deferred(parsed.status, (headers.bytes, fields, added));
+        if is_error || reply.is_own_page {
+            own.protect_page(parsed.status, headers, (headers.bytes, fields, added));
+        } else if let Some(Request { pool, wanted, .. }) = reply.request.filter(|_| reply.is_cached)
+        {
+            persistence::keep_in_split(
+                (headers.bytes, fields, added),
+                session,
+                routing,
+                pool,
+                wanted,
+            );
+        }
         let head = OutgoingResponse {
             status: parsed.status,
             status_text: b"",

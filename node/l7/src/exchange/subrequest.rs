@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 
 use ballast_balance::CookieCodec;
-use ballast_filters::{FetchError, Host, Reservation, Upstream};
+use ballast_filters::{FetchError, Host, Need, Reservation, Upstream};
 use ballast_http::{
     Body, BodyError, BodyEvent, BodySource, Bytes, Headers, Response, ResponseHead,
 };
@@ -104,8 +104,8 @@ impl Host for WorkerHost<'_> {
         self.session.worker.rate_limits.check_key(key, rate)
     }
 
-    fn reserve(&self, bytes: usize) -> Option<Reservation> {
-        let mut lease = Lease::of_worker(&self.session.worker);
+    fn reserve(&self, bytes: usize, need: Need) -> Option<Reservation> {
+        let mut lease = Lease::of_worker(self.session, need);
         lease.grow(bytes).then(|| Box::new(lease) as Reservation)
     }
 

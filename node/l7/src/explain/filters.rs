@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use ballast_filters::{
-    Client, Context, Destination, FetchError, FilterSet, Host, Outcome, Reservation, Route,
-    Upstream,
+    Client, Context, Dependencies, Destination, FetchError, FilterSet, Host, Need, Outcome,
+    Reservation, Route, Upstream,
 };
 use ballast_http::{Request, RequestHead, Response};
 use ballast_model::ForwardedFor;
@@ -19,7 +19,8 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use crate::routing::stages::{Inbound, PolicyRuling};
-use crate::routing::{member_has_tls, prefixes};
+use crate::routing::{dependencies, member_has_tls, prefixes};
+use crate::session::client::ClientFacts;
 use crate::session::failure::Failure;
 
 /// A host that does nothing.
@@ -46,7 +47,7 @@ impl Host for DryHost<'_> {
         Admission::Passed
     }
 
-    fn reserve(&self, _bytes: usize) -> Option<Reservation> {
+    fn reserve(&self, _bytes: usize, _need: Need) -> Option<Reservation> {
         Some(Box::new(()))
     }
 
@@ -74,8 +75,7 @@ pub(super) struct DryRun<'a> {
     route: Route,
     tls: Option<ballast_filters::Tls>,
     claims: Option<Rc<Claims>>,
-    /// Whether the client has a certificate, or a rule has required a JWT.
-    is_authenticated: bool,
+    dependencies: Dependencies,
 }
 
 impl<'a> DryRun<'a> {
@@ -99,11 +99,10 @@ impl<'a> DryRun<'a> {
                 head.headers.append(name, value);
             }
         }
-        let is_authenticated = inbound.client.identity_lines.is_some();
         Self {
             server,
             sets: server.filters.as_deref().into_iter().collect(),
-            is_authenticated,
+            dependencies: Dependencies::default(),
             client,
             head,
             route: Route::default(),
@@ -115,7 +114,7 @@ impl<'a> DryRun<'a> {
     /// Adds the filters of the matching rules, and applies their edits.
     pub(super) fn apply(&mut self, ruling: &PolicyRuling<'a, '_>, report: &mut ExplainReport) {
         self.sets.extend(ruling.filters());
-        self.is_authenticated |= ruling.requires_token();
+        self.dependencies = dependencies::of_ruling(ruling);
         self.claims = ruling.decision.claims().cloned().map(Rc::new);
         let (decision, head, mut edits) = (&ruling.decision, &mut self.head, Vec::new());
         decision.defer_edits(Side::Request, &mut edits);
@@ -141,12 +140,12 @@ impl<'a> DryRun<'a> {
     /// Returns the status if a filter responds. Updates `choice` with what the filters select.
     pub(super) fn run(
         self,
-        destination: Destination,
+        (facts, destination): (&ClientFacts, Destination),
         now_ms: u64,
         choice: &mut super::Route<'a>,
         report: &mut ExplainReport,
     ) -> Result<Option<u16>, Failure> {
-        let Self { server, sets, is_authenticated, client, head, mut route, tls, claims } = self;
+        let Self { server, sets, mut dependencies, client, head, mut route, tls, claims } = self;
         let pool = &mut choice.slot;
         route.member_has_tls = member_has_tls(pool.current().load().spec(), client.scheme);
         let is_forwarded = matches!(destination, Destination::Pool(_));
@@ -159,9 +158,8 @@ impl<'a> DryRun<'a> {
         let host = DryHost { sets: &sets, now_ms };
         let mut cx = Context::new(&host, &server.name, client, destination);
         (cx.route, cx.tls, cx.claims, cx.guard) = (route, tls, claims, Some(&server.guard));
-        if is_authenticated {
-            cx.set_authenticated();
-        }
+        dependencies::add_client(&mut dependencies, facts);
+        cx.dependencies.replace(dependencies);
         let mut request = Request::from(head);
         let outcome = chain.request(&cx, &mut request).now_or_never();
         if let Some(Outcome::Continue) = outcome {

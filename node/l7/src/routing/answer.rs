@@ -53,7 +53,7 @@ impl<'a> Refusal<'a> {
     pub(super) fn of(denied: &Denied<'a>, policies: &PolicySet) -> Self {
         let refusal = Self::from(Failure::from(denied));
         match *denied {
-            Denied::Region { .. } | Denied::KeysMissing { .. } => refusal,
+            Denied::Address { .. } | Denied::KeysMissing { .. } => refusal,
             Denied::RateLimited { retry_after_s, .. } => {
                 Self { retry_after_s: Some(retry_after_s), ..refusal }
             }

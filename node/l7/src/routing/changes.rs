@@ -131,6 +131,19 @@ impl HeaderChanges {
         }
     }
 
+    /// Applies the edits that list `status`, and whose header `is_wanted`.
+    pub(crate) fn apply_listed(
+        &self,
+        session: &Session,
+        status: u16,
+        headers: &mut Headers,
+        is_wanted: &dyn Fn(&str) -> bool,
+    ) {
+        if let (Edits::Deferred(values), Some(policies)) = (&self.edits, &session.server.policies) {
+            policies.policy().apply_listed_edits(values, status, headers, is_wanted);
+        }
+    }
+
     /// Returns its memory to the worker's free lists.
     pub(crate) fn release(&mut self, worker: &HttpWorker) {
         worker.give_text(std::mem::take(&mut self.dropped));

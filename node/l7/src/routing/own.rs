@@ -2,6 +2,7 @@
 //!
 //! Invariant: a field that a rule sets or removes is not added by Ballast as well.
 
+use ballast_filters::BLOCK_ID_HEADER;
 use ballast_http::{Field, FieldName, Headers, HeadersRef};
 use ballast_model::QuicSettings;
 
@@ -11,6 +12,26 @@ use crate::session::record::Record;
 
 const HSTS: &[u8] = b"Strict-Transport-Security";
 const ALT_SVC: &[u8] = b"Alt-Svc";
+/// Headers that decide how one of Ballast's own pages is cached and shown.
+const PAGE_HEADERS: [&str; 7] = [
+    "cache-control",
+    "cdn-cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-type",
+    "expires",
+    "surrogate-control",
+];
+/// Headers that such a page needs if it has them. A rule can add them to the other pages.
+const NEEDED_HEADERS: [&str; 7] = [
+    "allow",
+    "content-security-policy",
+    "location",
+    "retry-after",
+    "set-cookie",
+    "www-authenticate",
+    BLOCK_ID_HEADER,
+];
 
 /// The additions to one response. The default adds nothing.
 #[derive(Clone, Copy, Debug, Default)]
@@ -98,6 +119,33 @@ impl<'a> OwnFields<'a> {
         {
             merge(session, raw, fields, added);
             changes.apply_deferred(session, Some(status), added);
+        }
+    }
+
+    /// For one of Ballast's own pages, whose headers were `page`: reverts the edits of the headers that it needs, unless
+    /// their rule lists `status`. Call it after [`apply_deferred`](Self::apply_deferred).
+    #[cold]
+    pub(crate) fn protect_page(
+        &self,
+        status: u16,
+        page: HeadersRef<'_>,
+        (raw, fields, added): (&[u8], &mut Vec<Field>, &mut Headers),
+    ) {
+        let changes = self.changes.filter(|changes| changes.is_any());
+        let Some((session, changes)) = self.session.zip(changes) else { return };
+        let is_protected = |name: &[u8]| {
+            let is_same = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+            PAGE_HEADERS.into_iter().any(is_same)
+                || NEEDED_HEADERS.into_iter().any(|it| is_same(it) && page.get(it).is_some())
+        };
+        merge(session, raw, fields, added);
+        let had_directives = added.contains("cache-control");
+        added.retain(|name, _| !is_protected(name));
+        added.extend_from(page, |field| is_protected(field.name_of(page.bytes)));
+        changes.apply_listed(session, status, added, &|name| is_protected(name.as_bytes()));
+        // The rule may have been written to keep responses out of caches.
+        if had_directives && !added.contains("cache-control") {
+            added.append("Cache-Control", "no-store");
         }
     }
 }

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use ballast_balance::{CookieTag, InFlight, Known, MemberKey, NoMember, PersistenceTable, Pool};
 use ballast_filters::Selection;
-use ballast_http::{Field, FieldName};
+use ballast_http::{Field, FieldName, Headers};
 use ballast_model::Persistence;
 use ballast_policy::Verdict;
 
@@ -179,6 +179,27 @@ pub(crate) fn note_split(
     if let Some(known) = wanted.known {
         let now_ms = session.worker.context.clock.coarse_unix_ms();
         pool.with_table(|table| mark_split(table, routing, known, now_ms));
+    }
+}
+
+/// Keeps a client in its pool of a split although no member has served it, because the cache has. The response consists
+/// of `fields` of `raw`, and `added`.
+pub(crate) fn keep_in_split<'a>(
+    response: (&[u8], &mut Vec<Field>, &mut Headers),
+    session: &'a Session,
+    routing: Option<&Routing<'a>>,
+    pool: &WorkerPool,
+    wanted: &Wanted,
+) {
+    if routing.is_none_or(|routing| routing.affinity.split_id.is_none()) {
+        return;
+    }
+    note_split(session, routing, pool, wanted);
+    if matches!(setting(session, routing), Persistence::Cookie { .. })
+        && let Some(mut chosen) = pool.assign(&session.worker.context, wanted)
+    {
+        chosen.is_persistent &= !wanted.needs_cookie;
+        add_cookie(response, session, routing, &chosen);
     }
 }
 

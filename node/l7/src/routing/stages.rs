@@ -95,7 +95,7 @@ pub(crate) struct PolicyRuling<'a, 'd> {
 }
 
 impl<'a> PolicyRuling<'a, '_> {
-    /// Whether a rule has required a JWT. Unless the request is denied, it has a valid one.
+    /// Whether a rule has required a JWT. If the request is forwarded, it has a valid one.
     #[inline]
     pub(crate) fn requires_token(&self) -> bool {
         self.decision.gates().any(|gate| gate.require_jwt.is_some())

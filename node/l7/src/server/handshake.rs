@@ -27,7 +27,8 @@ pub(crate) async fn accept(
     }
     // In boxes: the connection's task is as large as what it ever holds.
     let mut handshake = Box::new(ClientHandshake::new(stream));
-    let accepting = Box::pin(handshake.accept(tls, session.server.challenges.as_deref()));
+    let accepting =
+        Box::pin(handshake.accept(tls, session.server.challenges.as_deref(), session.local.ip()));
     let accepted = session.guard.until_ended(accepting).await;
     let failed = match accepted {
         Ok(Ok(_)) if handshake.is_validation => return None,

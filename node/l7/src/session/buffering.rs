@@ -1,18 +1,27 @@
-//! Memory for messages that are held here instead of keeping a member busy, and who holds how much.
+//! The memory in which a worker buffers, compresses and inspects bodies, and who may use how much of it.
 //!
-//! Invariant: every byte that is held is leased, from its connection and from its worker; a lease that
-//! goes gives back what it has. Virtual servers that hold nothing touch nothing here.
+//! Work that has a fallback gets at most half, so the other half is there for work that would otherwise fail. Within
+//! each kind, a virtual server gets at most three times what it leaves free: alone it can use three quarters, and the
+//! others always find room.
+//!
+//! Invariant: every byte that is held belongs to a [`Lease`], which returns it when it is dropped.
 
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use ballast_filters::Need;
+use ballast_telemetry::CounterShard;
+
 use super::worker::HttpWorker;
 use super::{Session, Shared};
 
 /// What all connections of a worker may hold together unless told otherwise, in bytes.
 pub(crate) const WORKER_MAX_BYTES: usize = 64 * 1024 * 1024;
+
+/// How many times the remaining memory one virtual server may hold.
+const SHARE_FACTOR: usize = 3;
 
 /// What is held on all workers, and what became of messages that were.
 #[derive(Debug, Default)]
@@ -56,6 +65,8 @@ impl BufferingTotals {
 #[derive(Debug)]
 pub(crate) struct Budget {
     held_bytes: Cell<usize>,
+    /// The part of `held_bytes` that is for optional work.
+    optional_bytes: Cell<usize>,
     max_bytes: usize,
     totals: Arc<BufferingTotals>,
 }
@@ -68,7 +79,18 @@ impl Default for Budget {
 
 impl Budget {
     pub(crate) fn new(max_bytes: usize, totals: Arc<BufferingTotals>) -> Self {
-        Self { held_bytes: Cell::new(0), max_bytes, totals }
+        Self { held_bytes: Cell::new(0), optional_bytes: Cell::new(0), max_bytes, totals }
+    }
+
+    /// Whether a virtual server that holds `own_bytes` for `need` may have `bytes` more.
+    fn has_room(&self, need: Need, own_bytes: usize, bytes: usize) -> bool {
+        let mut free_bytes = self.max_bytes.saturating_sub(self.held_bytes.get());
+        if need == Need::Optional {
+            free_bytes =
+                free_bytes.min((self.max_bytes / 2).saturating_sub(self.optional_bytes.get()));
+        }
+        let left_bytes = free_bytes.checked_sub(bytes);
+        left_bytes.is_some_and(|left| own_bytes + bytes <= left.saturating_mul(SHARE_FACTOR))
     }
 
     pub(crate) fn count_whole_request(&self) {
@@ -88,21 +110,25 @@ impl Budget {
 #[derive(Debug)]
 pub(crate) struct Lease {
     worker: Rc<HttpWorker>,
+    /// The virtual server's counters on this worker.
+    server: Arc<CounterShard>,
     /// The connection whose limit also applies, and that limit in bytes.
     connection: Option<(Rc<Shared>, usize)>,
+    need: Need,
     held_bytes: usize,
     was_refused: bool,
 }
 
 impl Lease {
-    /// A lease against the worker's limit.
-    pub(crate) fn of_worker(worker: &Rc<HttpWorker>) -> Self {
-        Self { worker: Rc::clone(worker), connection: None, held_bytes: 0, was_refused: false }
+    /// A lease against the limits of the worker and the virtual server.
+    pub(crate) fn of_worker(session: &Session, need: Need) -> Self {
+        let (worker, server) = (Rc::clone(&session.worker), Arc::clone(&session.counters));
+        Self { worker, server, connection: None, need, held_bytes: 0, was_refused: false }
     }
 
-    /// A lease against the limits of the worker and of the client's connection.
-    pub(crate) fn of_connection(session: &Session) -> Self {
-        let mut lease = Self::of_worker(&session.worker);
+    /// A lease against the limit of the client's connection too.
+    pub(crate) fn of_connection(session: &Session, need: Need) -> Self {
+        let mut lease = Self::of_worker(session, need);
         let max_bytes = session.server.http.buffering.connection_max_bytes as usize;
         lease.connection = Some((Rc::clone(&session.shared), max_bytes));
         lease
@@ -110,19 +136,24 @@ impl Lease {
 
     /// Adds `bytes`. Returns false if that would exceed a limit.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
-        let budget = &self.worker.budget;
-        let fits =
-            |held: &Cell<usize>, max_bytes: usize| bytes <= max_bytes.saturating_sub(held.get());
-        let fits_connection = self.connection.iter().all(|(it, max)| fits(&it.held_bytes, *max));
-        if !fits(&budget.held_bytes, budget.max_bytes) || !fits_connection {
+        let (budget, memory) = (&self.worker.budget, self.server.memory());
+        let is_required = self.need == Need::Required;
+        let fits_worker = budget.has_room(self.need, memory.held_bytes(is_required), bytes);
+        let fits_connection = self
+            .connection
+            .iter()
+            .all(|(it, max)| bytes <= max.saturating_sub(it.held_bytes.get()));
+        if !fits_worker || !fits_connection {
             if !std::mem::replace(&mut self.was_refused, true) {
                 budget.totals.refused.fetch_add(1, Relaxed);
             }
+            if is_required && !fits_worker {
+                memory.note_shortage();
+            }
             return false;
         }
-        self.counters().for_each(|held| held.set(held.get() + bytes));
         budget.totals.held_bytes.fetch_add(bytes as u64, Relaxed);
-        self.held_bytes += bytes;
+        self.update(|held| held + bytes);
         true
     }
 
@@ -134,13 +165,20 @@ impl Lease {
     /// Returns `bytes` of the lease.
     pub(crate) fn shrink(&mut self, bytes: usize) {
         let bytes = bytes.min(self.held_bytes);
-        self.counters().for_each(|held| held.set(held.get() - bytes));
         self.worker.budget.totals.held_bytes.fetch_sub(bytes as u64, Relaxed);
-        self.held_bytes -= bytes;
+        self.update(|held| held - bytes);
     }
 
-    fn counters(&self) -> impl Iterator<Item = &Cell<usize>> {
-        self.connection.iter().map(|(it, _)| &it.held_bytes).chain([&self.worker.budget.held_bytes])
+    fn update(&mut self, change: impl Fn(usize) -> usize) {
+        let (budget, is_required) = (&self.worker.budget, self.need == Need::Required);
+        let connection = self.connection.iter().map(|(it, _)| &it.held_bytes);
+        let optional = (!is_required).then_some(&budget.optional_bytes);
+        for held in connection.chain(optional).chain([&budget.held_bytes]) {
+            held.set(change(held.get()));
+        }
+        let memory = self.server.memory();
+        memory.set_held_bytes(is_required, change(memory.held_bytes(is_required)));
+        self.held_bytes = change(self.held_bytes);
     }
 }
 

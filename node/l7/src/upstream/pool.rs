@@ -159,6 +159,23 @@ impl WorkerPool {
         Err(NoMember::AllBusy)
     }
 
+    /// Chooses a member for a client's later requests, without sending it one now.
+    pub(crate) fn assign(&self, worker: &WorkerContext, wanted: &Wanted) -> Option<Chosen> {
+        let mut state = self.state.borrow_mut();
+        self.refresh(&mut state);
+        let State { pool, pick, members, .. } = &mut *state;
+        let Wanted { client, key, persistent, .. } = *wanted;
+        let (random, now_ms) = (worker.random(), worker.clock.coarse_unix_ms());
+        let input = PickInput { client, key, random, now_ms, persistent, exclude: &[] };
+        let (index, is_persistent) = match pool.pick(pick, &input) {
+            Ok(picked) => (picked.index, picked.persistent),
+            // All members are busy or down. Any of them identifies the pool.
+            Err(_) if persistent.is_none() => (0, false),
+            Err(_) => return None,
+        };
+        Some(Chosen::new(Rc::clone(members.get(index as usize)?), is_persistent))
+    }
+
     /// The pool's name.
     pub(crate) fn name(&self) -> Arc<str> {
         Arc::clone(&self.name)

@@ -292,3 +292,30 @@ async fn http2_works_over_a_unix_socket() {
     assert_eq!([client.get("/a").await.status(), client.get("/b").await.status()], [204, 204]);
     member.abort();
 }
+
+#[tokio::test]
+async fn the_cache_keeps_document_roots_apart() {
+    let (mut site, _server) = php().await;
+    let source = "<?php header('Cache-Control: max-age=600'); echo basename(__DIR__);";
+    let files = |name: &str| {
+        let root = site.local_path(&format!("www/{name}"));
+        std::fs::create_dir(&root).unwrap();
+        std::fs::write(format!("{root}/index.php"), source).unwrap();
+        json!({ "root": root, "fallback": "pool", "resolve_root": true })
+    };
+    let (stable, beta) = (files("stable"), files("beta"));
+    let office = json!({"source": ["127.0.0.2/32"]});
+    let rules = json!([{ "name": "office", "when": office, "filters": { "static_files": beta } }]);
+    crate::policy::declare(&mut site, &rules.to_string());
+    site.server.policies = vec!["rules".to_owned()];
+    site.server.http.filters =
+        serde_json::from_value(json!({ "static_files": stable, "cache": {} })).unwrap();
+    site.apply().await;
+    for (source, text, state) in
+        [(2, "beta", "fwd"), (3, "stable", "fwd"), (2, "beta", "hit"), (3, "stable", "hit")]
+    {
+        let page = site.connect_as(source).await.get("/").await;
+        assert_eq!(page.text(), text);
+        assert!(page.field("cache-status").unwrap().contains(state), "{}", page.head);
+    }
+}

@@ -18,8 +18,14 @@ mod auth;
 mod cache;
 #[path = "filters/compression.rs"]
 mod compression;
+#[path = "filters/denials.rs"]
+mod denials;
+#[path = "filters/identities.rs"]
+mod identities;
 #[path = "filters/lua.rs"]
 mod lua;
+#[path = "filters/memory.rs"]
+mod memory;
 #[path = "filters/static_files.rs"]
 mod static_files;
 

@@ -505,6 +505,11 @@ impl Site {
             ..DataPlaneConfig::for_trial(worker_count)
         };
         let rate_limits = Arc::new(RateLimits::new(&LIMIT_KEY, RATE_LIMIT_KEY_COUNT));
+        let limits = Arc::clone(&rate_limits);
+        config
+            .filter_services
+            .security
+            .join(Arc::new(move |key, rate| limits.check_key(key, rate)), b"key");
         let http = http.with_rate_limits(rate_limits);
         let heap = Arc::<Heap>::default();
         let http = Arc::new(Measured { inner: http, heap: Arc::clone(&heap) });

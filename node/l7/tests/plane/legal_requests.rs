@@ -155,3 +155,13 @@ async fn headers_with_invalid_names_are_dropped_if_that_is_enabled() {
     described.headers.insert("a[0]".to_owned(), "1".to_owned());
     assert_eq!(site.explain(described).await.unwrap().status, None);
 }
+
+#[tokio::test]
+async fn numbers_may_have_any_count_of_leading_zeros() {
+    let origin = Origin::echo().await;
+    let (site, zeros) = (Site::start(&[origin.address]).await, "0".repeat(40));
+    let request =
+        format!("POST / HTTP/1.1\r\nHost: a:{zeros}80\r\nContent-Length: {zeros}4\r\n\r\nbody");
+    let echoed = site.connect().await.ask(&request).await;
+    assert!(echoed.status() == 200 && echoed.text().ends_with("body"), "{}", echoed.text());
+}

@@ -181,3 +181,19 @@ async fn names_for_which_the_same_holds_share_connections() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_client_without_a_name_gets_the_certificate_of_the_address() {
+    let (ca, origin) = (Ca::new("sites"), Origin::echo().await);
+    let mut site = site(&origin, &ca).await;
+    let address = site.address.ip().to_string();
+    site.edit(&[ca.issue(&["192.0.2.1"]).put("other"), ca.issue(&[&address]).put("address")]);
+    site.server.certificates.extend(["other", "address"].map(str::to_owned));
+    site.apply().await;
+    for name in [&address, "a.test"] {
+        assert!(
+            connect(&site, &connector(&ca, None, ALL_VERSIONS), name).await.is_some(),
+            "{name}"
+        );
+    }
+}

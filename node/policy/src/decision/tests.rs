@@ -25,7 +25,10 @@ fn describe(policy: &CompiledPolicy, request: &Request<'_>, scratch: &mut Scratc
         Verdict::Redirect(_) => "redirect".to_owned(),
         Verdict::Respond(respond) => respond.status.to_string(),
         Verdict::Close => "close".to_owned(),
-        Verdict::Denied { rule, region } => format!("{rule} denies {region}"),
+        Verdict::Denied { rule, cause: Exclusion::Region(region) } => {
+            format!("{rule} denies {region}")
+        }
+        Verdict::Denied { rule, cause: Exclusion::Source } => format!("{rule} denies the source"),
     };
     format!("{} => {verdict}", rules.join(" "))
 }

@@ -55,6 +55,9 @@ pub(super) fn fill(module: &Module<'_>) -> Result<()> {
             scope.note("sends a subrequest", || format!("to {pool}: {}", target.to_string_lossy()));
             let options = options.map_or_else(|| lua.create_table(), Ok)?;
             let subrequest = subrequest(lua, scope, pool, &target.as_bytes(), &options)?;
+            // Most subrequests check credentials, and the script does not say which.
+            let is_private = options.raw_get::<Option<bool>>("private")?.unwrap_or(true);
+            scope.exchange.borrow_mut().is_private |= is_private;
             scope.subrequest.set(Some(Box::new(subrequest)));
             Ok(())
         },
@@ -109,7 +112,7 @@ fn subrequest(
     target: &[u8],
     options: &Table,
 ) -> Result<Subrequest> {
-    require_known_keys(Some(options), &["body", "headers", "method", "timeout_ms"])?;
+    require_known_keys(Some(options), &["body", "headers", "method", "private", "timeout_ms"])?;
     let timeout_ms = options.raw_get::<Option<u64>>("timeout_ms")?.unwrap_or(TIMEOUT_MS);
     require((1..=TIMEOUT_MAX_MS).contains(&timeout_ms), || {
         format!("timeout_ms must be from 1 to {TIMEOUT_MAX_MS}")

@@ -23,6 +23,11 @@ pub(super) fn fill(module: &Module<'_>) -> Result<()> {
     fill_line(module)?;
     fill_query(module)?;
     fill_cookies(module)?;
+    module.add("set_private", BEFORE_FORWARDING, |_, scope, ()| {
+        scope.note("marks the request as private", String::new);
+        scope.exchange.borrow_mut().is_private = true;
+        Ok(())
+    })?;
     module.add("context", HTTP, |lua, scope, ()| {
         let context = scope.context.take().map_or_else(|| lua.create_table(), Ok)?;
         scope.context.set(Some(context.clone()));

@@ -125,7 +125,7 @@ async fn asked(challenges: &Challenges, name: &str, protocols: &[&str]) -> (Vec<
     let mut handshake = ClientHandshake::new(server);
     let (client, served) = tokio::join!(
         connector.connect(name, client),
-        handshake.accept(tls.profiles(), Some(challenges))
+        handshake.accept(tls.profiles(), Some(challenges), [127, 0, 0, 1].into())
     );
     let (mut client, served) = (client.unwrap(), served.unwrap());
     let leaf = client.get_ref().1.peer_certificates().unwrap()[0].to_vec();

@@ -1,9 +1,9 @@
-//! The checks that policies demand before a request is served: denied regions, tokens, rate limits.
+//! The checks that policies demand before a request is served: addresses, tokens, rate limits.
 
 use ballast_model::spec::policy::RequireJwt;
 use ballast_policy::jwt::{Claims, JwtError, bearer, tokens};
 use ballast_policy::limiter::Admission;
-use ballast_policy::{Decision, Gate, Limit, RequestView, Verdict};
+use ballast_policy::{Decision, Exclusion, Gate, Limit, RequestView, Verdict};
 use ballast_telemetry::FailureReason;
 
 use super::PolicySet;
@@ -13,12 +13,12 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// Why a request does not pass.
 #[derive(Debug)]
 pub enum Denied<'p> {
-    /// It comes from a region that a rule denies.
-    Region {
+    /// A rule does not admit its address.
+    Address {
         /// The rule.
         rule: &'p str,
-        /// The region.
-        region: &'p str,
+        /// Why it does not.
+        cause: Exclusion<'p>,
     },
     /// A rate limit is used up.
     RateLimited {
@@ -51,7 +51,7 @@ impl<'p> Denied<'p> {
     /// The rule that it does not pass.
     pub fn rule(&self) -> &'p str {
         match self {
-            Self::Region { rule, .. }
+            Self::Address { rule, .. }
             | Self::RateLimited { rule, .. }
             | Self::KeysMissing { rule, .. }
             | Self::Token { rule, .. } => rule,
@@ -61,7 +61,7 @@ impl<'p> Denied<'p> {
     /// What such a request is counted under.
     pub fn reason(&self) -> FailureReason {
         match self {
-            Self::Region { .. } => FailureReason::PolicyDenied,
+            Self::Address { .. } => FailureReason::PolicyDenied,
             Self::RateLimited { .. } => FailureReason::RateLimited,
             Self::KeysMissing { .. } => FailureReason::TokenKeysMissing,
             Self::Token { error, .. } if error.status() == 403 => FailureReason::TokenInsufficient,
@@ -84,11 +84,15 @@ impl PolicySet {
         // In place: returned beside an error, they cost a request as much as a rule.
         claims: &mut Option<Claims>,
     ) -> Result<(), Denied<'p>> {
-        if let Verdict::Denied { rule, region } = decision.verdict() {
-            return Err(Denied::Region { rule, region });
+        if let Verdict::Denied { rule, cause } = decision.verdict() {
+            return Err(Denied::Address { rule, cause });
         }
         for Gate { rule, require_jwt, limits } in decision.gates() {
             if let Some(required) = require_jwt {
+                // The response must not show whether a token is valid. Later limits count only valid ones.
+                if decision.verdict().is_denial() {
+                    break;
+                }
                 *claims = Some(self.check_token(request, now_s, rule, required)?);
             }
             let decision = decision.with_claims(claims.as_ref());

@@ -144,6 +144,11 @@ impl Certificate {
         &self.facts.names
     }
 
+    /// IP addresses of the leaf.
+    pub fn addresses(&self) -> &[std::net::IpAddr] {
+        &self.facts.addresses
+    }
+
     /// The algorithm of its key.
     pub fn algorithm(&self) -> SignatureAlgorithm {
         self.bare.key.algorithm()

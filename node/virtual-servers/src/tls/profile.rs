@@ -3,6 +3,7 @@
 //! Invariant: a request is served only under the settings of the host that it asks for: who was let in for one name
 //! does not get at another that way.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ballast_model::{NamedTls, ServerTls, UnknownName};
@@ -14,6 +15,7 @@ use rustls::server::danger::ClientCertVerifier;
 use crate::server_names::ServerNames;
 use crate::slot::ClientIdentity;
 use crate::tls::quic::QuicTls;
+use crate::tls::sni::Resolver;
 use crate::tls::tickets::TicketKeys;
 
 /// The TLS of a virtual server with its clients.
@@ -22,6 +24,7 @@ pub struct TlsProfiles {
     by_name: ServerNames<Arc<TlsProfile>>,
     /// For all other names, and for clients that ask for none.
     default: Arc<TlsProfile>,
+    certificates: Arc<Resolver>,
 }
 
 /// What holds for clients that ask for certain names.
@@ -46,6 +49,7 @@ impl TlsProfiles {
     /// What `make` says.
     pub(super) fn new(
         settings: &ServerTls,
+        certificates: Arc<Resolver>,
         make: impl Fn(&ServerTls) -> Result<TlsProfile, String>,
     ) -> Result<Self, String> {
         let (by_name, unknown_name) = (Vec::new(), UnknownName::default());
@@ -64,7 +68,7 @@ impl TlsProfiles {
             }
             made.push((tls, profile));
         }
-        Ok(Self { by_name, default })
+        Ok(Self { by_name, default, certificates })
     }
 
     /// The mTLS of a sidecar's inbound port.
@@ -72,12 +76,20 @@ impl TlsProfiles {
         let mut config = gate.server_config();
         config.alpn_protocols = alpn_protocols;
         let default = Arc::new(TlsProfile::new(config, None, None, false, ClientIdentity::Told));
-        Self { by_name: ServerNames::default(), default }
+        Self { by_name: ServerNames::default(), default, certificates: Arc::default() }
     }
 
     /// What holds for clients that ask for that name (SNI), which is in lower case, or for none.
     pub fn of(&self, server_name: Option<&str>) -> &Arc<TlsProfile> {
         server_name.and_then(|name| self.by_name.matching(name).next()).unwrap_or(&self.default)
+    }
+
+    /// `config` for a client that connected to `local`. If it asks for no name, it gets that address's certificate.
+    pub fn at_address(&self, config: &Arc<ServerConfig>, local: IpAddr) -> Arc<ServerConfig> {
+        let Some(resolver) = self.certificates.at(local) else { return Arc::clone(config) };
+        let mut config = ServerConfig::clone(config);
+        config.cert_resolver = resolver;
+        Arc::new(config)
     }
 
     /// Whether that name, or wildcard, has settings of its own.

@@ -1,9 +1,10 @@
-//! Which certificate a client gets, by the name that it asks for.
+//! Which certificate a client gets, by the name that it asks for, or else by the address that it connected to.
 //!
 //! Invariant: looking one up allocates nothing and takes no longer with 10,000 certificates than with
 //! ten.
 
 use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -21,7 +22,9 @@ pub(super) struct SniTable {
     exact: HashMap<Box<str>, Choice>,
     /// By what follows the `*.`; RFC 6125 §6.4.3 lets the star stand for one label.
     wildcard: HashMap<Box<str>, Choice>,
-    /// For clients that ask for no name.
+    /// For clients that ask for no name: RFC 6066 §3 forbids addresses in SNI.
+    by_address: HashMap<IpAddr, Choice>,
+    /// For those of them that connected to another address.
     default: Option<Choice>,
     /// Whether it is for clients that ask for an unknown one too.
     is_for_unknown: bool,
@@ -61,6 +64,13 @@ impl SniTable {
                 None => {
                     names.insert(name.into(), Choice::new(certificate));
                 }
+            }
+        }
+        // `server_names` limits a certificate to those names.
+        for certificate in certificates.iter().filter(|it| it.server_names.is_empty()) {
+            for address in certificate.addresses() {
+                let choice = table.by_address.entry(address.to_canonical());
+                choice.or_insert_with(|| Choice::new(certificate)).add(certificate);
             }
         }
         let Some(first) = certificates.first() else { return table };
@@ -156,6 +166,28 @@ impl Resolver {
 
     pub(super) fn table(&self) -> Arc<SniTable> {
         self.0.load_full()
+    }
+
+    /// The resolver for a client that connected to `address`, if a certificate is for that address.
+    pub(super) fn at(self: &Arc<Self>, address: IpAddr) -> Option<Arc<dyn ResolvesServerCert>> {
+        let own = self.0.load().by_address.get(&address.to_canonical())?.clone();
+        Some(Arc::new(AtAddress { own, by_name: Arc::clone(self) }))
+    }
+}
+
+/// Prefers the certificates of one address for clients that ask for no name.
+#[derive(Debug)]
+struct AtAddress {
+    own: Choice,
+    by_name: Arc<Resolver>,
+}
+
+impl ResolvesServerCert for AtAddress {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        match hello.server_name() {
+            Some(_) => self.by_name.resolve(hello),
+            None => Some(self.own.of(hello.signature_schemes()).key()),
+        }
     }
 }
 

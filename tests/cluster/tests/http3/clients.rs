@@ -179,3 +179,19 @@ async fn curl_learns_alt_svc_and_uploads_through_a_retry() -> Result<()> {
     ensure!(site.metric("quic_retries_total").await? > 0);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_without_a_name_gets_the_certificate_of_the_address() -> Result<()> {
+    let mut site = Site::start(1).await?;
+    let address = site.address(0).ip().to_string();
+    let certificate = site.ca.issue(&[&address])?;
+    let spec = json!({"chain_pem": certificate.chain_pem, "private_key_pem": certificate.key_pem});
+    site.cluster.apply(&json!({"certificates": [{"name": "address", "spec": spec}]})).await?;
+    site.spec["certificates"] = json!(["shop", "address"]);
+    site.apply().await?;
+    for name in [&address, NAME] {
+        let connector = super::Connector::new(site.address(0), name, site.ca.pem(), false)?;
+        connector.connect().await.with_context(|| format!("connecting to {name}"))?;
+    }
+    Ok(())
+}

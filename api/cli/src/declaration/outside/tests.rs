@@ -14,7 +14,8 @@ fn filled(directory: &Path, mut value: Value) -> Result<Value, String> {
     };
     let outside = Outside { variable: &variable, directory };
     let mut all = Asked::default();
-    outside.fill(&mut value, &Places::of_line(7), &mut String::new(), &mut all);
+    let places = crate::declaration::places::of_json(&format!("\n\n\n\n\n\n{value}"));
+    outside.fill(&mut value, &places, &mut String::new(), &mut all);
     all.missing
         .first()
         .map_or(Ok(value), |missing| Err(format!("{}: {}", missing.line, missing.why)))
@@ -66,5 +67,27 @@ fn what_is_missing_or_unclear_is_an_error_with_its_line() {
     ] {
         let said = filled(none, json!({ "$env": text })).unwrap_err();
         assert!(said.contains(why), "{text}: {said}");
+    }
+}
+
+#[test]
+fn data_that_looks_like_a_reference_stays_data_in_every_output() {
+    let data =
+        json!({ "a": { "$env": "HOST" }, "b": [{ "$file": "key" }, { "$env-value": "HOST" }] });
+    let texts = [
+        ("site.json", json::references::escape(format!("{data:#}"))),
+        ("site.yaml", ballast_model::yaml::write(&data)),
+    ];
+    for (name, text) in texts {
+        let source = crate::declaration::Source { path: name.into(), bytes: text.into() };
+        let mut document = crate::declaration::documents(&source).unwrap().remove(0);
+        let outside = Outside { variable: &|_| Some("secret".into()), directory: Path::new("") };
+        outside.fill(
+            &mut document.value,
+            &document.places,
+            &mut String::new(),
+            &mut Asked::default(),
+        );
+        assert_eq!(document.value, data, "{name}");
     }
 }

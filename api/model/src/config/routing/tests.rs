@@ -83,3 +83,20 @@ fn mistakes_are_refused_at_the_field_that_has_them() {
         );
     }
 }
+
+#[test]
+fn too_many_global_names_are_refused_before_they_are_compared() {
+    let config = testing::config([
+        put(Kind::Pool, "p", &json!({ "members": [] })),
+        put(Kind::GlobalSite, "cloud", &json!({})),
+        zone("z", "g.test"),
+    ]);
+    // They all have the same domain, which a comparison would report.
+    let name = |number| global_name(&format!("n{number}"), "www.g.test", "failover");
+    let edits: Vec<_> = (0..=GLOBAL_NAME_MAX_COUNT).map(name).collect();
+    let refused = config.edited(&edits, 2, 2).unwrap_err().in_full();
+    assert!(
+        refused.contains(&GLOBAL_NAME_MAX_COUNT.to_string()) && !refused.contains("conflicts"),
+        "{refused}"
+    );
+}

@@ -25,16 +25,25 @@ fn an_htpasswd_file_adds_users_and_sets_the_hashes_of_listed_ones() {
 }
 
 #[test]
+fn locked_accounts_and_repeated_names_are_skipped() {
+    let file = format!("ann:{APR1}\nann:$apr1$other\nbob:!\neve:*{APR1}\n");
+    let written = json!({"users": [{"name": "bob"}], "htpasswd": file});
+    let spec: CredentialSetSpec = serde_json::from_value(written.clone()).unwrap();
+    assert_eq!(spec.skipped_lines(), [2, 3, 4]);
+    assert_eq!(json!(tidied(written).users), json!([{"name": "ann", "password_hash": APR1}]));
+}
+
+#[test]
 fn invalid_lines_are_reported_by_number_and_never_quoted() {
     let costly = format!("$2y$31${}", "A".repeat(53));
-    let file = format!("ann:{APR1}\nbob:hunter2\nhunter2\nann:{APR1}\neve:{costly}");
+    let file = format!("ann:{APR1}\nbob:hunter2\nhunter2\neve:{costly}");
     let spec = tidied(json!({"htpasswd": file}));
     let errors = errors_of(&spec);
-    assert_eq!(errors.len(), 4, "{errors:?}");
+    assert_eq!(errors.len(), 3, "{errors:?}");
     for (line, error) in (2..).zip(&errors) {
         assert!(error.starts_with(&format!("/htpasswd line {line} ")), "{error}");
     }
-    assert!(errors[3].contains("cost between 4 and 14"));
+    assert!(errors[2].contains("cost between 4 and 14"));
     assert!(!format!("{errors:?} {spec:?}").contains("hunter2"));
 }
 

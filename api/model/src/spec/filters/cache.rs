@@ -20,7 +20,7 @@ const LIFETIME_MAX_S: u32 = 365 * 86_400;
 
 /// A shared HTTP cache (RFC 9111) in each node's memory. It stores responses to `GET` for as long as `Cache-Control` or
 /// `Expires` allows. It never stores responses with `private`, `no-store` or `Set-Cookie`. Responses to authenticated
-/// requests need `public` or `s-maxage`.
+/// requests need `public` or `s-maxage`, unless `key.per_user` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields, default)]
@@ -99,8 +99,13 @@ pub struct CacheTtl {
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct CacheKey {
-    /// Request headers whose values are added to the key (up to 32). With `authorization`, responses are stored
-    /// separately for each credential, and need not be `public`.
+    /// Whether responses to authenticated requests are stored separately for each user, so that they need not be
+    /// `public`. The key then contains every identity of the request: users, API keys, JWTs, the client certificate and
+    /// `Authorization`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub per_user: bool,
+    /// Request headers whose values are added to the key (up to 32). Listing `authorization`, or a header in which a
+    /// filter passes the user to members, implies `per_user`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<String>,
     /// Cookies whose values are added to the key (up to 32).

@@ -170,8 +170,8 @@ pub struct RateLimit {
     /// If omitted, the limit has its own counter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Whether `zone` is shared with equal limits in all policies that also set this. Any account that knows the zone's
-    /// name can then use up its budget.
+    /// Whether `zone` is shared with equal limits in all policies that also set this. A scoped account cannot join a
+    /// zone that a policy outside its scope uses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub across_policies: bool,
 }

@@ -39,10 +39,11 @@ impl<'a> From<&'a PolicyRule> for Outline<'a> {
 }
 
 impl PolicyRule {
-    /// Whether it keeps clients out: by authentication, a region, a rate limit or an error response.
+    /// Whether it keeps clients out: by authentication, their address, a rate limit or an error response.
     pub fn is_guard(&self) -> bool {
         self.require_jwt.is_some()
             || self.filters.authenticates()
+            || !self.allow_sources.is_empty()
             || !self.deny_regions.is_empty()
             || !self.rate_limits.is_empty()
             || self.action == super::Action::Close

@@ -118,6 +118,11 @@ impl Variable {
         Self::Url,
     ];
 
+    /// Whether its value is unique to a request or client. The cache key leaves such values out.
+    pub fn is_unique(self) -> bool {
+        matches!(self, Self::ClientAddress | Self::Date | Self::PeerAddress | Self::RequestId)
+    }
+
     /// Its name in templates.
     pub fn as_str(self) -> &'static str {
         match self {

@@ -25,7 +25,7 @@ pub struct UdpSettings {
     /// omitted, sessions end only by idle timeout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub responses: Option<u32>,
-    /// Whether a new session goes to the member that its QUIC connection ID names (QUIC-LB), so that a QUIC connection
+    /// Whether a packet goes to the member that its QUIC connection ID names (QUIC-LB), so that a QUIC connection
     /// keeps its member when the client's address changes. Members need a `quic_server_id`. Sessions that name no
     /// available member are balanced as usual.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -42,7 +42,7 @@ fn explained(last_rule: &str, matches: bool, pool: &str) -> ExplainReport {
     }))
     .unwrap();
     let (scope, config) = team();
-    limit_explanation(&scope, &config, &mut report);
+    limit_explanation(&scope, &config, "site", &mut report);
     assert!(!serde_json::to_string(&report).unwrap().contains("secret"), "{report:?}");
     report
 }
@@ -73,4 +73,36 @@ fn tail_and_packets_show_no_hidden_rules_or_members() {
     let mut verdict = PacketVerdict { pool, member, ..PacketVerdict::default() };
     limit_packet(&scope, &config, &mut verdict);
     assert_eq!(verdict.member.as_deref(), Some(HIDDEN));
+}
+
+#[test]
+fn explain_and_the_log_show_nothing_of_a_hidden_script_or_rule_set() {
+    let (scope, config) = team();
+    let filters = json!({ "lua": { "scripts": ["guard"] }, "waf": { "rule_set": "crs" } });
+    let server = json!({
+        "protocol": "http", "addresses": ["127.0.0.1"], "ports": [80], "pool": "web", "http": { "filters": filters },
+    });
+    let edits = [
+        (Kind::Script, "guard", "db", json!({ "source": "function on_request() end" })),
+        (Kind::WafRuleSet, "crs", "db", json!({ "files": { "a.conf": "SecRuleEngine On" } })),
+        (Kind::VirtualServer, "site", "web", server),
+    ];
+    let edits = edits.map(|(kind, name, team, spec)| {
+        let draft = json!({ "name": name, "labels": { "team": team }, "spec": spec });
+        Edit::put(AnyDraft::from_value(kind, draft).unwrap(), name)
+    });
+    let config = config.edited(&edits, 2, 2).unwrap();
+    let mut report = serde_json::from_value(json!({
+        "index": 2, "host": "", "path": "/", "untold_count": 0, "steps": [], "members": [], "status": 403, "why": "",
+        "verdict": "blocked by rule 1: secret", "responding_filter": "waf",
+        "filters": ["lua: guard on_request: sets request header X-Platform: secret", "waf: rule 1 matches: secret"],
+    }))
+    .unwrap();
+    limit_explanation(&scope, &config, "site", &mut report);
+    assert!(
+        !json!(report).to_string().contains("secret") && report.status == Some(403),
+        "{report:?}"
+    );
+    let record = json!({ "virtual_server": "site", "status": 403, "detail": "secret" }).to_string();
+    assert!(!limit_record(&scope, &config, record).contains("secret"));
 }

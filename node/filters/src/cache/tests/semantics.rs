@@ -73,7 +73,7 @@ async fn edited(
 ) -> &'static str {
     let cx = site.host.context(client);
     if is_admitted {
-        cx.set_authenticated();
+        cx.dependencies.borrow_mut().set_private();
     }
     let mut chain = FilterSet::chain([&site.filters].into_iter(), &cx.destination).unwrap();
     if matches!(chain.request(&cx, &mut member.into()).await, crate::Outcome::Continue) {
@@ -99,10 +99,10 @@ async fn requests_are_authenticated_even_if_the_member_sees_no_credentials() {
     let shared = || get("/", &[("Authorization", "Bearer shared")]);
     edited(&site, plain(), shared(), true).await;
     assert_eq!(site.stats().entry_count, 0, "this credential does not identify the user");
-    assert_eq!(edited(&site, ann(), shared(), true).await, "miss");
-    assert_eq!(edited(&site, ann(), shared(), true).await, "hit");
+    assert_eq!(edited(&site, ann(), shared(), false).await, "miss");
+    assert_eq!(edited(&site, ann(), shared(), false).await, "hit");
     let bob = get("/", &[("Authorization", "Basic Ym9i")]);
-    assert_eq!(edited(&site, bob, shared(), true).await, "miss");
+    assert_eq!(edited(&site, bob, shared(), false).await, "miss");
 }
 
 #[tokio::test]

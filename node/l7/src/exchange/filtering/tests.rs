@@ -55,6 +55,8 @@ impl Filter for Probe {
         Err("not registered".to_owned())
     }
 
+    fn depends_on(&self, (): &(), _: &RequestHead, _: &mut ballast_filters::Dependencies) {}
+
     async fn request_head(
         &self,
         (): &mut (),

@@ -20,16 +20,19 @@ use crate::pki::Ca;
 use crate::policy::declare_pool;
 
 /// `ann` with the password that `APR1` is the hash of.
-const ANN: &str = "ann:pä:ss word that is longer than 16";
+pub(super) const ANN: &str = "ann:pä:ss word that is longer than 16";
 const APR1: &str = "$apr1$HikC.w2G$IRQn3TafbX6dNlKRlXard1";
 /// The API key `ci`.
 pub(super) const KEY: &str = "0123456789abcdef-key";
 
+pub(super) fn sha256(secret: &str) -> String {
+    hex::encode(digest::digest(&digest::SHA256, secret.as_bytes()))
+}
+
 pub(super) fn put_staff(site: &mut Site) {
-    let sha256 = hex::encode(digest::digest(&digest::SHA256, KEY.as_bytes()));
     let spec = json!({
         "users": [{"name": "ann", "password_hash": APR1}],
-        "api_keys": [{"name": "ci", "secret_sha256": sha256}],
+        "api_keys": [{"name": "ci", "secret_sha256": sha256(KEY)}],
     });
     put(site, Kind::CredentialSet, "staff", &spec);
 }

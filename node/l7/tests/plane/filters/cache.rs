@@ -18,7 +18,7 @@ pub(super) async fn counting(name: &'static str, headers: &'static str) -> Origi
     .await
 }
 
-fn is_hit(response: &Message) -> bool {
+pub(super) fn is_hit(response: &Message) -> bool {
     response.field("cache-status").unwrap().starts_with("Ballast; hit")
 }
 

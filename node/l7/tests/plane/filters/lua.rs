@@ -7,7 +7,7 @@ use ballast_telemetry::FailureReason;
 use crate::policy::declare_pool;
 
 /// Stores a script with the highest time limit, because tests are not optimized.
-fn put_script(site: &mut Site, name: &str, source: &str, mut spec: Value) {
+pub(super) fn put_script(site: &mut Site, name: &str, source: &str, mut spec: Value) {
     (spec["source"], spec["limits"]["time_max_us"]) = (source.into(), 10_000.into());
     put(site, Kind::Script, name, &spec);
 }
@@ -18,7 +18,7 @@ async fn attach(site: &mut Site, scripts: &[&str]) {
     site.apply().await;
 }
 
-async fn named(name: &'static str) -> Origin {
+pub(super) async fn named(name: &'static str) -> Origin {
     Origin::answering(move |_| response(200, "Cache-Control: max-age=60\r\n", name)).await
 }
 
@@ -179,4 +179,51 @@ async fn a_script_reads_the_claims_that_a_rule_verified() {
     let bearer = format!("Authorization: Bearer {}\r\n", auth::token(secret));
     assert_eq!(site.connect().await.ask(&get("/api", &bearer)).await.text(), "ann");
     assert_eq!(site.connect().await.get("/api").await.status(), 401);
+}
+
+#[tokio::test]
+async fn validators_of_the_original_never_stand_for_a_changed_body() {
+    const DATE: &str = "Tue, 01 Dec 2020 00:00:00 GMT";
+    let origin = Origin::answering(|request| {
+        let validators =
+            format!("ETag: \"1\"\r\nLast-Modified: {DATE}\r\nCache-Control: max-age=600\r\n");
+        match request.field("if-none-match").or(request.field("if-modified-since")) {
+            Some(_) => format!("HTTP/1.1 304 -\r\n{validators}\r\n"),
+            None => response(200, &validators, "page"),
+        }
+    })
+    .await;
+    let mut site = Site::start(&[origin.address]).await;
+    let source = "function on_response() response.buffer_body() end
+        function on_response_body() if request.query('change') then response.set_body(response.body() .. '!') end end";
+    put_script(&mut site, "append", source, json!({}));
+    for filters in [
+        json!({"lua": {"scripts": ["append"]}}),
+        json!({"lua": {"scripts": ["append"]}, "cache": {}}),
+    ] {
+        configure(&mut site, filters, &json!([])).await;
+        let mut client = site.connect().await;
+        for condition in ["If-None-Match: \"1\"\r\n", &format!("If-Modified-Since: {DATE}\r\n")] {
+            let changed = client.ask(&get("/?change=1", condition)).await;
+            assert_fields(&changed, 200, &[("etag", None), ("last-modified", None)]);
+            assert_eq!(changed.text(), "page!");
+            let unchanged =
+                ask_for_head(&mut Speaker::Http1(site.connect().await), &get("/", condition)).await;
+            assert_fields(&unchanged, 304, &[("etag", Some("\"1\"")), ("content-length", None)]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_response_from_inside_a_callback_stands() {
+    let origin = Origin::echo().await;
+    let mut site = Site::start(&[origin.address]).await;
+    for call in ["string.gsub('a', 'a', deny)", "table.sort({1, 2}, deny)"] {
+        let source = format!(
+            "local function deny() respond(403, 'no') end function on_request() {call} end"
+        );
+        put_script(&mut site, "guard", &source, json!({"on_error": "fail_open"}));
+        attach(&mut site, &["guard"]).await;
+        assert_eq!(site.connect().await.get("/").await.status(), 403, "{call}");
+    }
 }

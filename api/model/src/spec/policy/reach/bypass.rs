@@ -258,6 +258,7 @@ impl Analysis {
 fn is_access_control(rule: &PolicyRule) -> bool {
     rule.require_jwt.is_some()
         || rule.filters.authenticates()
+        || !rule.allow_sources.is_empty()
         || !rule.deny_regions.is_empty()
         || rule.action == Action::Close
         || matches!(&rule.action, Action::Respond(it) if matches!(it.status, 401 | 403 | 404))
@@ -296,6 +297,9 @@ fn drops_allow_list(rule: &PolicyRule, guard: &PolicyRule) -> bool {
 
 /// Whether `rule` checks requests well enough that they need not pass `guard`.
 fn replaces(rule: &PolicyRule, guard: &PolicyRule) -> bool {
+    if !guard.allow_sources.is_empty() {
+        return !rule.allow_sources.is_empty();
+    }
     if has_allow_list(guard) && rule.filters.authenticates() {
         return has_allow_list(rule);
     }

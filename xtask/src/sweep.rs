@@ -15,6 +15,11 @@ const BUILT_ALONE: [&str; 5] =
     ["ballast-model", "ballast-client", "ballast-cli", "ballastd", "ballast-perf"];
 /// Cases of a property that has no number of its own; 256 in `test`.
 const CASE_COUNT: &str = "20000";
+/// The tests and seeds of the properties of combinations. Five run on a data plane, and two on a whole node.
+const COMBINATIONS: [(&str, &str, &str); 2] = [
+    ("a data plane", "not test(/^(teams|round_trips)::/)", "1000..5000"),
+    ("a node", "test(/^(teams|round_trips)::/)", "1000..1200"),
+];
 /// Rounds in which stores alone are killed, for each of whole nodes: they take a tenth of the time.
 const STORE_ROUNDS: u32 = 10;
 
@@ -47,6 +52,12 @@ pub(crate) fn run(minutes: u32, kill_rounds: u32) -> Result<()> {
     let mut properties = patient_nextest(&packages_with_properties()?);
     properties.env("PROPTEST_CASES", CASE_COUNT);
     note(&mut failed, "properties", step, process::run(&mut properties));
+    for (name, filter, seeds) in COMBINATIONS {
+        let step = Step::start(format!("combinations on {name}, seeds {seeds}"));
+        let mut command =
+            patient_nextest(&format!("package(ballast-tests-combinations) and {filter}"));
+        note(&mut failed, "combinations", step, process::run(command.env("BALLAST_SEEDS", seeds)));
+    }
     let seconds = minutes * 60 / fuzz::TARGET_COUNT;
     let step = Step::start(format!("fuzzing, {seconds} s each"));
     note(&mut failed, "fuzzing", step, fuzz::run(None, seconds.max(1), false));

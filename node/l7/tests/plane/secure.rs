@@ -141,8 +141,10 @@ async fn refusals_and_failures_have_the_header_that_policies_give_responses() {
     declare(
         &mut site,
         r#"[
-        {"name": "cors", "response_headers": {
-            "set": {"Access-Control-Allow-Origin": "*", "Retry-After": "77", "Content-Type": "text/x"}}},
+        {"name": "cors", "response_headers": {"set": {"Access-Control-Allow-Origin": "*"}}},
+        {"name": "listed", "response_headers": {
+            "statuses": [429, 502], "set": {"Retry-After": "77", "Content-Type": "text/x"}}},
+        {"name": "unlisted", "response_headers": {"set": {"Content-Type": "text/html"}}},
         {"name": "limit", "when": {"path": {"prefix": "/limited"}},
          "rate_limits": [{"requests": 1, "interval_s": 3600}]}
     ]"#,

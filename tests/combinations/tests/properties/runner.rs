@@ -20,7 +20,7 @@ impl std::fmt::Display for Invalid {
 }
 
 /// `property` returns how many of its comparisons were about the feature, such as cache hits. A run needs at least one
-/// for every second seed, so that a property cannot pass because the generator no longer reaches it.
+/// for every second seed, so that a property cannot pass because the generator fails to reach it.
 pub(crate) async fn check<S: Serialize + DeserializeOwned>(
     name: &str,
     fixed: Range<u64>,

@@ -1,18 +1,19 @@
 //! A virtual server's use of one worker's buffering memory.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::time::Instant;
 
 /// How long the status reports a shortage after the last request that it failed.
-const SHORTAGE_SPAN: Duration = Duration::from_secs(60);
+const SHORTAGE_SPAN_MS: u64 = 60_000;
 
 /// What a virtual server holds. Only its worker writes it.
 #[derive(Debug, Default)]
 pub struct MemoryUse {
     /// For optional work, and for required work.
     held_bytes: [AtomicUsize; 2],
-    last_shortage: Mutex<Option<Instant>>,
+    /// On the scale of [`now_ms`].
+    short_until_ms: AtomicU64,
 }
 
 impl MemoryUse {
@@ -28,7 +29,7 @@ impl MemoryUse {
 
     /// Records that required work got no memory.
     pub fn note_shortage(&self) {
-        *self.last_shortage.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        self.short_until_ms.store(now_ms() + SHORTAGE_SPAN_MS, Relaxed);
     }
 
     pub(crate) fn total_bytes(&self) -> u64 {
@@ -36,7 +37,12 @@ impl MemoryUse {
     }
 
     pub(crate) fn is_short(&self) -> bool {
-        let last = *self.last_shortage.lock().unwrap_or_else(PoisonError::into_inner);
-        last.is_some_and(|at| at.elapsed() < SHORTAGE_SPAN)
+        now_ms() < self.short_until_ms.load(Relaxed)
     }
+}
+
+/// The time since the first call.
+fn now_ms() -> u64 {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    START.elapsed().as_millis() as u64
 }

@@ -60,6 +60,18 @@ impl SubstitutionFilter {
         }
     }
 
+    /// Removes the request headers that would make a member confirm the original body, or send a part of it.
+    fn withhold_original(&self, headers: &mut Headers) {
+        headers.remove("if-modified-since");
+        if !etag::has_suffix(headers, etag::IF_NONE_MATCH, &self.suffix) {
+            headers.remove(etag::IF_NONE_MATCH);
+        }
+        // A client that resumes a download of the original bytes needs the rest of them.
+        if !headers.contains("if-range") && !headers.contains(etag::IF_MATCH) {
+            headers.remove("range");
+        }
+    }
+
     fn mark_transformed(&self, headers: &mut Headers) {
         transform::remove_byte_fields(headers);
         // Unlike the tag, the date cannot reflect a change of the replacements.
@@ -100,6 +112,9 @@ impl Filter for SubstitutionFilter {
             return Ok(Flow::Continue);
         }
         cx.explain(|| "replaces strings if the response has a listed content type".to_owned());
+        if matches!(head.method, Method::GET | Method::HEAD) && self.types.is_expected_by(head) {
+            self.withhold_original(&mut head.headers);
+        }
         let headers = &mut head.headers;
         // The type of the response is not known yet. Decoding gzip takes little memory, unlike Brotli and Zstandard.
         if headers.contains("accept-encoding") {

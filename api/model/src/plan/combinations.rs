@@ -1,4 +1,4 @@
-//! Warnings about rules that do not work as expected together with a virtual server's cache or FastCGI pools.
+//! Warnings about rules that do not work as expected together with a virtual server's filters or FastCGI pools.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,8 +6,8 @@ use super::Warning;
 use crate::config::{Config, Kind};
 use crate::message;
 use crate::message::Message;
-use crate::spec::filters::FilterName;
 use crate::spec::filters::cache::Cache;
+use crate::spec::filters::{FilterName, Filters};
 use crate::spec::policy::{Action, Piece, PolicyRule, Template};
 use crate::spec::virtual_server::{CacheableResponses, Persistence, VirtualServerSpec};
 use crate::{FastCgiSettings, MemberProtocol};
@@ -23,6 +23,8 @@ type Placed<'a> = (&'a str, &'a PolicyRule);
 struct Relevant<'a> {
     caches: Vec<&'a Cache>,
     disables_cache: bool,
+    substitutes: bool,
+    removes_range: bool,
     /// Rules that send a unique value, with the header and the variable.
     unique: Vec<(Placed<'a>, &'a str, String)>,
     random_splits: Vec<Placed<'a>>,
@@ -51,9 +53,12 @@ pub(super) fn warnings(
             ("cache_breaks_split", broken_splits(spec, rules)),
             ("script_path_unprotected", unprotected_scripts(config, spec, rules)),
         ];
-        warnings.extend(ignored_sessions(spec, rules).map(|message| {
-            Warning::about("cache_ignores_sessions", Kind::VirtualServer, name, message)
-        }));
+        for (code, message) in [
+            ("cache_ignores_sessions", ignored_sessions(spec, rules)),
+            ("substitution_skips_ranges", skipped_ranges(spec, rules)),
+        ] {
+            warnings.extend(message.map(|it| Warning::about(code, Kind::VirtualServer, name, it)));
+        }
         for (code, found) in found {
             warnings.extend(found.into_iter().take(NAMED_MAX_COUNT).map(|(policy, message)| {
                 Warning::about(code, Kind::VirtualServer, name, message)
@@ -73,6 +78,8 @@ impl<'a> Relevant<'a> {
         {
             let (rule, edits) = (placed.1, &placed.1.request_headers);
             found.disables_cache |= rule.filters.disable.contains(&FilterName::Cache);
+            found.substitutes |= substitutes(&rule.filters);
+            found.removes_range |= edits.remove.iter().any(|it| it.eq_ignore_ascii_case("range"));
             found.caches.extend(rule.filters.cache.as_deref());
             let replaced = edits.replace.iter().map(|it| (&it.name, &it.to));
             for (name, template) in edits.set.iter().chain(&edits.add).chain(replaced) {
@@ -108,6 +115,21 @@ fn ignored_sessions(server: &VirtualServerSpec, rules: &Relevant<'_>) -> Option<
             "plan.cache_ignores_sessions",
             "default_ttl stores pages for visitors without cookies, and signed-in users get them too; if pages differ \
              by session, disable the cache for the session cookie with a rule"
+        )
+    })
+}
+
+fn substitutes(filters: &Filters) -> bool {
+    filters.substitution.as_ref().is_some_and(|it| !it.replacements.is_empty())
+}
+
+fn skipped_ranges(server: &VirtualServerSpec, rules: &Relevant<'_>) -> Option<Message> {
+    let is_substituted = rules.substitutes || substitutes(&server.http.filters);
+    (is_substituted && !rules.removes_range).then(|| {
+        message!(
+            "plan.substitution_skips_ranges",
+            "a client that requests a range can get the text without substitution; to prevent that, remove the Range \
+             header with a rule"
         )
     })
 }
@@ -262,6 +284,15 @@ mod tests {
         let rule =
             json!({"when": {"cookie": {"name": "session"}}, "filters": {"disable": ["cache"]}});
         assert!(codes(rule, server).is_empty());
+    }
+
+    #[test]
+    fn substitution_is_reported_unless_a_rule_removes_ranges() {
+        let filters = json!({"substitution": {"replacements": [{"find": "a"}]}});
+        let server = json!({"http": {"filters": filters}});
+        assert_eq!(codes(json!({}), server.clone()), ["substitution_skips_ranges"]);
+        assert_eq!(codes(json!({"filters": filters}), json!({})), ["substitution_skips_ranges"]);
+        assert!(codes(json!({"request_headers": {"remove": ["Range"]}}), server).is_empty());
     }
 
     #[test]

@@ -4,6 +4,8 @@ use ballast_model::spec::filters::static_files::StaticFiles;
 use ballast_policy::normalize;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
+use crate::transform::media_types::{self, extension};
+
 /// Everything except unreserved characters (RFC 3986 §2.3) and the slash.
 const ENCODED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
@@ -76,21 +78,5 @@ pub(super) fn media_type<'a>(settings: &'a StaticFiles, path: &[u8]) -> &'a str 
     if let Some((_, media_type)) = settings.content_types.iter().find(|it| is_same(it.0)) {
         return media_type;
     }
-    match extension.as_str() {
-        // The table of `mime_guess` has obsolete types for these.
-        "js" | "mjs" => "text/javascript",
-        "m3u8" => "application/vnd.apple.mpegurl",
-        "map" => "application/json",
-        "otf" => "font/otf",
-        "ts" => "video/mp2t",
-        "woff" => "font/woff",
-        other => mime_guess::from_ext(other).first_raw().unwrap_or(&settings.default_content_type),
-    }
-}
-
-/// The extension in lowercase, or an empty string.
-fn extension(path: &[u8]) -> String {
-    let name = file_name(path);
-    let start = name.iter().rposition(|byte| *byte == b'.').map_or(name.len(), |dot| dot + 1);
-    String::from_utf8_lossy(&name[start..]).to_ascii_lowercase()
+    media_types::of_extension(&extension).unwrap_or(&settings.default_content_type)
 }

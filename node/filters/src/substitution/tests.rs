@@ -89,6 +89,27 @@ async fn a_compressed_response_is_changed_compressed_again_and_revalidated() {
 }
 
 #[tokio::test]
+async fn ranges_and_validators_of_the_original_are_withheld_only_for_listed_types() {
+    let set = filters(&json!([{"find": "old", "replace": "new"}]));
+    let host = TestHost::default();
+    let sent = [("Range", "bytes=1-"), ("If-None-Match", "\"1\""), ("If-Modified-Since", "x")];
+    host.respond(move |_, request| {
+        let count = sent.iter().filter(|it| request.head.headers.contains(it.0)).count();
+        std::future::ready(Ok(Response::new(200).with_body(count.to_string())))
+    });
+    for (target, accept, forwarded) in [
+        ("/docs/", "text/html,*/*;q=0.8", "0"),
+        ("/docs/a.HTML?v=1.2", "*/*", "0"),
+        ("/film.mp4", "text/html,*/*;q=0.8", "3"),
+        ("/films/7", "*/*", "3"),
+    ] {
+        let headers = [&sent[..], &[("Accept", accept)]].concat();
+        let body = host.run(&set, get(target, &headers)).await.0.body;
+        assert_eq!(read(body).await.unwrap(), forwarded.as_bytes(), "{target}");
+    }
+}
+
+#[tokio::test]
 async fn a_response_that_cannot_be_changed_is_logged() {
     let set = filters(&json!([{"find": "old", "replace": "new"}]));
     let host = TestHost::default();

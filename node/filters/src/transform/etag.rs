@@ -23,13 +23,17 @@ pub(crate) fn is_conditional(headers: &Headers) -> bool {
     [IF_NONE_MATCH, IF_MATCH, "If-Range"].iter().any(|name| headers.contains(name))
 }
 
+/// Whether a tag in the request header `name` has `suffix`.
+pub(crate) fn has_suffix(headers: &Headers, name: &str, suffix: &str) -> bool {
+    headers.list(name).any(|part| without_suffix(part, suffix).is_some())
+}
+
 /// Removes `suffix` from the tags in the request header `name`.
 pub(crate) fn strip_suffix(headers: &mut Headers, name: &str, suffix: &str) {
-    // A comma inside a tag splits it, but tags contain no spaces, so joining restores it.
-    let has_suffix = |part: &[u8]| without_suffix(part, suffix).is_some();
-    if !headers.list(name).any(has_suffix) {
+    if !has_suffix(headers, name, suffix) {
         return;
     }
+    // A comma inside a tag splits it, but tags contain no spaces, so joining restores it.
     let parts = headers.get_all(name).flat_map(|value| value.split(|byte| *byte == b','));
     let parts: Vec<_> = parts
         .map(|part| match without_suffix(part.trim_ascii_end(), suffix) {

@@ -65,16 +65,15 @@ async fn follow_up(
         }
     }
 
-    // The manual states that `substitution` alone lets the original's validators and ranges through.
-    if is_scripted {
+    // `substitution` must be able to tell the type from the request. The manual states that, and the plan warns.
+    let is_page = !request.target.split('?').next().unwrap_or_default().contains('.');
+    let request = &request.with("accept", if is_scripted { "*/*" } else { "text/html" });
+    if is_scripted || (is_substituted && is_page) {
         for (name, value) in
             [("if-modified-since", MODIFIED), ("if-none-match", original.unwrap_or("\"none\""))]
         {
             let status = site.send(&request.with(name, value)).await?.response.status;
-            ensure!(
-                status != 304,
-                "{name} of the original body confirms one that a script has changed"
-            );
+            ensure!(status != 304, "{name} of the original body confirms a changed one");
         }
     }
     let range = request.with("range", "bytes=5-40");
@@ -88,7 +87,7 @@ async fn follow_up(
     let part = site.send(&range).await?.response;
     if part.status == 206
         && whole.header("content-encoding").is_none()
-        && (is_scripted || !is_substituted)
+        && (is_scripted || !is_substituted || is_page)
     {
         let expected = format!("bytes 5-40/{}", whole.body.len());
         ensure!(

@@ -1,4 +1,4 @@
-//! The own account: what it may do, its password, its second factor, its sessions.
+//! The signed-in user's account: permissions, password, two-factor authentication (2FA) and sessions.
 
 mod factor;
 mod must_enrol;
@@ -24,7 +24,7 @@ pub(crate) use factor::Enrol;
 pub(crate) use must_enrol::MustEnrol;
 
 words! {
-    /// What stands on the page.
+    /// UI strings of the page.
     Words {
         all: "all", "全部";
         end: "Sign out everywhere", "退出所有会话";
@@ -40,7 +40,7 @@ words! {
     }
 }
 
-/// The account, or why it can't be read; cheap to copy.
+/// The signed-in user's account, or the error from loading it. Cheap to copy.
 #[derive(Clone, Copy)]
 struct Own {
     session: Session,
@@ -67,7 +67,7 @@ impl Own {
     }
 }
 
-/// The page.
+/// The My account page.
 #[component]
 pub(crate) fn Account() -> impl IntoView {
     let words = Words::chosen();
@@ -135,7 +135,7 @@ fn SessionsCard(session: Session) -> impl IntoView {
                 Err(error) if error.status() != Some(401) => {
                     toasts.bad(words.not_ended, &explain(&error));
                 }
-                // It finds that nobody is signed in.
+                // Resuming the session detects that the user is now signed out.
                 _ => session.resume(),
             }
         });

@@ -1,4 +1,4 @@
-//! Users and tokens: those that need a look come first, and several can be changed at once.
+//! The lists of users and tokens, with bulk actions. Entries that need attention come first.
 
 mod rules;
 mod user;
@@ -28,7 +28,7 @@ use user::{Reset, ResetDialog};
 pub(crate) use user::User;
 
 words! {
-    /// The heads of columns, and what can be done.
+    /// Column headings.
     Words {
         guard: "Sign-in method", "登录方式";
         labels: "Scope", "权限范围";
@@ -38,10 +38,10 @@ words! {
     }
 }
 
-/// All of a kind as they are now, or why they can't be read.
+/// All resources of a kind, or the error from loading them. `None` until the first response.
 type Read = Option<Result<Arc<Vec<Value>>, Problem>>;
 
-/// Reads all of a kind whenever something has changed; with `status` also what nodes say of each.
+/// Loads all resources of a kind, and reloads on every change. With `status`, includes the status that nodes report.
 fn read_all(kind: Kind, status: bool) -> RwSignal<Read> {
     let (session, live) = (Session::here(), Live::here());
     let read: RwSignal<Read> = RwSignal::new(None);
@@ -54,7 +54,7 @@ fn read_all(kind: Kind, status: bool) -> RwSignal<Read> {
                 Err(error) if error.status() == Some(401) => return session.expired(),
                 found => found.map(Arc::new).map_err(|error| explain(&error)),
             };
-            // What was read stays, with its search, when reading it again fails.
+            // If a reload fails, keep the loaded list and its search.
             let is_read = read.try_with_untracked(|read| matches!(read, Some(Ok(_))));
             if found.is_ok() || is_read == Some(false) {
                 read.try_set(Some(found));
@@ -64,7 +64,7 @@ fn read_all(kind: Kind, status: bool) -> RwSignal<Read> {
     read
 }
 
-/// From which role on a second factor is asked for; read again whenever that may have changed.
+/// The lowest role that must use 2FA. Reloaded on every configuration change.
 fn required_from() -> RwSignal<Option<Role>> {
     let (session, live) = (Session::here(), Live::here());
     let role = RwSignal::new(None);
@@ -80,7 +80,7 @@ fn required_from() -> RwSignal<Option<Role>> {
     role
 }
 
-/// The words for a role.
+/// The display name of a role.
 pub(super) fn role_text(role: Role) -> &'static str {
     match role {
         Role::Viewer => either("Viewer", "查看者"),
@@ -90,7 +90,7 @@ pub(super) fn role_text(role: Role) -> &'static str {
     }
 }
 
-/// The page of all users.
+/// The Users page.
 #[component]
 pub(crate) fn Users() -> impl IntoView {
     let words = Words::chosen();
@@ -138,13 +138,13 @@ pub(crate) fn Users() -> impl IntoView {
     }
 }
 
-/// The page of all tokens.
+/// The Tokens page.
 #[component]
 pub(crate) fn Tokens() -> impl IntoView {
     let (words, live) = (Words::chosen(), Live::here());
     let read = read_all(Kind::Token, true);
     let row = move |token: Value| {
-        // By the minute is often enough for days, and draws nothing anew in between.
+        // Untracked: these times are mostly in days, so the rows need not re-render on every clock tick.
         let now_ms = live.now_ms.get_untracked();
         vec![
             life(&token, now_ms),
@@ -163,13 +163,13 @@ pub(crate) fn Tokens() -> impl IntoView {
     view! { <Page kind=Kind::Token read columns row=Callback::new(row) actions /> }
 }
 
-/// What both pages are made of.
+/// The layout shared by the Users and Tokens pages.
 #[component]
 fn Page(
     kind: Kind,
     read: RwSignal<Read>,
     columns: Vec<Column>,
-    /// The cells of one.
+    /// Builds the cells of one row.
     row: Callback<Value, Vec<Cell>>,
     actions: Vec<BulkAction>,
 ) -> impl IntoView {
@@ -208,7 +208,7 @@ fn Page(
             view! { <List caption=kind::many(kind) columns rows actions first=0 /> }.into_any()
         }
     };
-    // Somebody new often needs both.
+    // Offer both buttons: a new team member often needs both a user and a token.
     let other = if kind == Kind::User { Kind::Token } else { Kind::User };
     view! {
         <header class="page-head">
@@ -222,7 +222,7 @@ fn Page(
     }
 }
 
-/// How far reading has come.
+/// The loading state of the list.
 #[derive(Clone, Debug, PartialEq)]
 enum State {
     Empty,

@@ -1,4 +1,4 @@
-//! The audit trail: all changes, all that was refused, and whether the trail is whole.
+//! The audit trail: all changes, all denied attempts, and the integrity check.
 
 use ballast_model::Problem;
 use ballast_model::history::{AuditNode, AuditReport};
@@ -13,7 +13,7 @@ use crate::i18n::{texts, words};
 use crate::session::{Session, explain};
 
 words! {
-    /// What stands on the page.
+    /// UI strings of the page.
     Words {
         change: "Latest change", "最新更改";
         check: "Verify integrity", "校验完整性";
@@ -29,7 +29,7 @@ words! {
     }
 }
 
-/// The page.
+/// The Audit trail page.
 #[component]
 pub(crate) fn Audit() -> impl IntoView {
     let (words, session) = (Words::chosen(), Session::here());
@@ -59,7 +59,7 @@ pub(crate) fn Audit() -> impl IntoView {
         <header class="page-head">
             <h1>{words.title}</h1>
             <div class="button-row">
-                // The browser saves it: with this attribute the router lets go of the click.
+                // The `download` attribute makes the router ignore the click, so the browser saves the file.
                 <a class="button" href=move || reader.file() download="audit.json">
                     {words.download}
                 </a>
@@ -102,7 +102,7 @@ fn Report(report: AuditReport) -> impl IntoView {
     }
 }
 
-/// The ends of a node's chains.
+/// A table row with the heads of a node's hash chains.
 fn row(node: &AuditNode) -> AnyView {
     let hash = |index: u64, sha256: &str| {
         let (index, sha256) = (index.to_string(), sha256.to_owned());

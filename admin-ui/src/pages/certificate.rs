@@ -1,4 +1,4 @@
-//! Certificates as clients see them: for which hosts, from whom, how long; and how one is replaced in time.
+//! The details of a certificate (domains, issuer and validity), and the dialog that replaces it.
 
 mod issuance;
 mod list;
@@ -23,7 +23,7 @@ pub(super) use issuance::{Issuance, RenewButton};
 pub(super) use list::{CertificateTable, expiry};
 
 words! {
-    /// What stands at a certificate.
+    /// UI strings of the certificate card and dialog.
     Words {
         chain: "CA certificates in the chain", "证书链中的 CA 证书";
         confirm: "Replace it anyway", "仍然更换";
@@ -40,7 +40,7 @@ words! {
     }
 }
 
-/// What the first certificate in a text says of itself, while there is one.
+/// The details of the first certificate in `pem`. Renders nothing if there is none.
 #[component]
 pub(crate) fn PemFacts(#[prop(into)] pem: Signal<String>) -> impl IntoView {
     let (words, live) = (Words::chosen(), Live::here());
@@ -87,14 +87,14 @@ pub(crate) fn incomplete_chain() -> &'static str {
     )
 }
 
-/// A day as a calendar here shows it.
+/// Formats a timestamp as a date in the browser's time zone.
 fn day(at_ms: u64) -> String {
     let at = Date::new(&format::f64_of(at_ms).into());
     let (year, month, date) = (at.get_full_year(), at.get_month() + 1, at.get_date());
     format!("{year}-{month:02}-{date:02}")
 }
 
-/// What stands on the page of a certificate besides what every resource has.
+/// The certificate-specific card on a certificate's page.
 #[component]
 pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoView {
     let (words, live, editor) = (Words::chosen(), Live::here(), Editor::here());
@@ -105,7 +105,7 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
         };
         document.with(text).unwrap_or_default()
     });
-    // What is brought for a certificate that the cluster gets by itself would be passed over.
+    // An upload would be ignored for an ACME certificate, so offer renewal instead of replacement.
     let is_obtained = Memo::new(move |_| {
         document.with(|it| it.pointer("/spec/acme").is_some_and(|acme| !acme.is_null()))
     });
@@ -157,7 +157,7 @@ pub(super) fn CertificateCard(name: String, document: Memo<Value>) -> impl IntoV
     }
 }
 
-/// Puts another certificate in the place of one, for all who use it.
+/// Replaces a certificate in place, for all resources that use it.
 #[component]
 fn ReplaceDialog(name: String, current: Signal<String>, open: RwSignal<bool>) -> impl IntoView {
     let words = Words::chosen();

@@ -1,6 +1,6 @@
-//! A dialog for one change of a resource, such as new weights: first what it leads to, then the change.
+//! A dialog for a single edit of a resource, such as new weights. It previews the effects before saving.
 //!
-//! Invariant: it is made to the newest version, so that what others change meanwhile stays.
+//! Invariant: the edit is applied to the latest revision, so concurrent changes by other users are preserved.
 
 use std::sync::Arc;
 
@@ -21,17 +21,17 @@ use crate::pasted::server_at;
 use crate::session::{Session, explain, may_be_done};
 use crate::writing::Writer;
 
-/// How long nothing must be typed before the cluster is asked what it thinks of it, in ms.
+/// Debounce delay between the last keystroke and the dry run, in ms.
 const PAUSE_MS: u32 = 300;
-/// How long a warning must be seen before it can be passed over, in ms: a double click is no decision.
+/// How long a new warning blocks saving, in ms, so that a double click can't skip it.
 const WARNED_MIN_MS: u32 = 1_000;
-/// How often it is tried where others change the same resource.
+/// Maximum number of save attempts when other users change the same resource concurrently.
 const TRY_MAX_COUNT: usize = 5;
 
-/// Changes a document; false while there is nothing to change. It is called again when a signal changes that it reads.
+/// Edits a document, and returns false if there is nothing to change. Runs again when a signal that it reads changes.
 pub(crate) type Edit = Arc<dyn Fn(&mut Value) -> bool + Send + Sync>;
 
-/// How far a change has come.
+/// The state of the dialog.
 #[derive(Clone, Copy)]
 struct Change {
     kind: Kind,
@@ -40,14 +40,14 @@ struct Change {
     open: RwSignal<bool>,
     /// The resource as it was when the dialog opened.
     base: RwSignal<Option<Value>>,
-    /// What is wrong with the change, in sentences.
+    /// The validation errors, as display text.
     faults: RwSignal<Vec<String>>,
     outlook: RwSignal<Outlook>,
-    /// What the outlook is about.
+    /// The document that `outlook` was computed for.
     planned: RwSignal<Option<Value>>,
     problem: RwSignal<Option<Problem>>,
     busy: RwSignal<bool>,
-    /// Somebody wants to save before the resource is read.
+    /// Whether the user submitted the form before the resource had loaded.
     is_awaited: StoredValue<bool>,
     saved: Option<Callback<()>>,
     session: Session,
@@ -55,7 +55,7 @@ struct Change {
 }
 
 impl Change {
-    /// Reads the resource whenever the dialog opens, and asks what the change would lead to whenever that pauses.
+    /// Loads the resource each time the dialog opens, and dry-runs the edit whenever typing pauses.
     fn follow(self) {
         Effect::new(move |_| {
             self.base.set(None);
@@ -95,12 +95,12 @@ impl Change {
         let Some(name) = self.name.try_get_value() else { return Ok(Value::Null) };
         let read = self.session.client().get_value(self.kind, &name).await;
         let mut document = read.map_err(|error| explain(&error))?;
-        // What operators want of members is no part of it.
+        // The members' admin states are not part of the edit.
         forget_states(&mut document);
         Ok(document)
     }
 
-    /// The document as the change makes it now; none while it changes nothing.
+    /// The document with the current edit applied, or `None` if the edit changes nothing.
     fn changed(self) -> Option<Value> {
         let mut document = self.base.try_get_untracked().flatten()?;
         let is_change = self.edit.try_with_value(|edit| untrack(|| edit(&mut document)))?;
@@ -109,7 +109,7 @@ impl Change {
 
     async fn plan(self, document: Value) {
         let planned = self.writer.plan(self.kind, &document).await;
-        // It may be another one by now.
+        // The input may have changed during the request.
         if self.changed().as_ref() != Some(&document) {
             return;
         }
@@ -142,7 +142,7 @@ impl Change {
         if self.busy.get_untracked() {
             return;
         }
-        // Reading the resource takes a moment. Where that failed, the dialog says so.
+        // Save once the resource has loaded. If loading fails, the dialog shows the error.
         if self.base.with_untracked(Option::is_none) {
             return self.is_awaited.set_value(true);
         }
@@ -160,7 +160,7 @@ impl Change {
         });
     }
 
-    /// Whether its author knows what it leads to, where clients would be turned away.
+    /// Whether saving may proceed: the user has seen the dry run, or it finds no errors and no risk to traffic.
     async fn is_told(self, document: Value) -> bool {
         let is_known = |planned: &Option<Value>| planned.as_ref() == Some(&document);
         if self.planned.try_with_untracked(is_known) == Some(true) {
@@ -201,7 +201,7 @@ impl Change {
     }
 }
 
-/// The dialog; there while `open` is true.
+/// The edit dialog. Shown while `open` is true.
 #[component]
 pub(crate) fn ChangeDialog(
     kind: Kind,
@@ -209,10 +209,10 @@ pub(crate) fn ChangeDialog(
     #[prop(into)] title: Signal<String>,
     open: RwSignal<bool>,
     edit: Edit,
-    /// What its button says; without it, that it saves.
+    /// The label of the submit button. Defaults to "Save".
     #[prop(optional)]
     text: Option<&'static str>,
-    /// It was made.
+    /// Called after a successful save.
     #[prop(optional)]
     saved: Option<Callback<()>>,
     /// Disables saving, for example until the user confirms a warning.

@@ -1,4 +1,4 @@
-//! Changes: what is drafted, who did what and when, and the way back.
+//! The Changes page: drafts, the change history, and rollback.
 
 mod drafted;
 mod items;
@@ -27,7 +27,7 @@ pub(crate) use review::ReviewDialog;
 pub(crate) use unsettled::Unsettled;
 
 words! {
-    /// What stands on the page.
+    /// UI strings of the page.
     Words {
         audit: "Audit trail", "审计日志";
         open: "Open in Changes", "在“更改”页面中打开";
@@ -36,7 +36,7 @@ words! {
     }
 }
 
-/// The page. What waits to be confirmed stands above it, as above every page.
+/// The Changes page. Unconfirmed changes appear above it, as they do on every page.
 #[component]
 pub(crate) fn Changes() -> impl IntoView {
     let words = Words::chosen();

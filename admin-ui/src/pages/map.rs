@@ -1,7 +1,7 @@
-//! The map: every virtual server with all that is behind it, as it is now.
+//! The Map page: every virtual server with its policies, pools and members, and their current health.
 //!
-//! A path is a branch of nested lists. Whoever points at its end, or moves the focus there, therefore has all of it lit by
-//! the style sheet alone.
+//! Each route is a branch of nested lists, so CSS alone can highlight the whole route when its last element is
+//! hovered or focused.
 
 use std::sync::Arc;
 
@@ -21,11 +21,11 @@ use crate::live::Live;
 use crate::map::{self, Pool, Site, Way};
 use crate::summary::{Condition, ServerState};
 
-/// How many sites are drawn at first, and how many more each time that somebody asks for more.
+/// Number of sites shown initially, and added by each "Show more".
 const STEP_COUNT: usize = 60;
 
 words! {
-    /// What stands on the map.
+    /// UI strings of the page.
     Words {
         all_well: "Everything is healthy", "一切正常";
         all_well_hint: "All virtual servers are serving traffic, and all members are responding.", "所有虚拟服务器均在服务，所有成员均有响应。";
@@ -41,22 +41,22 @@ words! {
     }
 }
 
-/// What is shown of the map; cheap to copy.
+/// The display state of the map. Cheap to copy.
 #[derive(Clone, Copy)]
 struct View {
     sites: Memo<Arc<Vec<Site>>>,
-    /// The pool that somebody points at: it is lit wherever it stands.
+    /// The hovered or focused pool, which is highlighted everywhere it appears.
     pointed: RwSignal<Option<String>>,
 }
 
-/// A policy or none, and the pool that it leads to: no two ways of a site have the same.
+/// Identifies a route within a site: its policy, if any, and its pool.
 type WayKey = (Option<String>, String);
 
 fn way_key(way: &Way) -> WayKey {
     (way.policy.clone(), way.pool.name.clone())
 }
 
-/// The page.
+/// The Map page.
 #[component]
 pub(crate) fn Map() -> impl IntoView {
     let words = Words::chosen();
@@ -92,7 +92,7 @@ fn Loaded() -> impl IntoView {
     });
     let view = View { sites, pointed: RwSignal::new(None) };
     let search = recalled();
-    // What is wrong is shown first; where nothing is, the map itself is what somebody came for.
+    // Start with only the unhealthy sites if there are any. Otherwise, show the whole map.
     let is_any_unhealthy = sites.with_untracked(|sites| sites.iter().any(Site::is_unhealthy));
     let only_unhealthy = RwSignal::new(is_any_unhealthy);
     let most = RwSignal::new(STEP_COUNT);
@@ -144,7 +144,7 @@ fn Loaded() -> impl IntoView {
     }
 }
 
-/// A virtual server, and the ways to its pools.
+/// A virtual server and the routes to its pools.
 #[component]
 fn SiteLine(view: View, name: String) -> impl IntoView {
     let wanted = name.clone();
@@ -180,7 +180,7 @@ fn SiteLine(view: View, name: String) -> impl IntoView {
     }
 }
 
-/// How a virtual server is, and where it listens.
+/// The state, addresses and policies of a virtual server.
 fn about(site: &Site) -> AnyView {
     let t = texts();
     if site.name.is_empty() {
@@ -215,7 +215,7 @@ fn about(site: &Site) -> AnyView {
     .into_any()
 }
 
-/// A way to a pool: who sends requests there, the pool, and its members.
+/// A route to a pool: the policy that sends requests there, the pool, and its members.
 #[component]
 fn WayLine(view: View, site: Memo<Option<Site>>, key: WayKey) -> impl IntoView {
     let (policy, pool) = key.clone();

@@ -1,6 +1,6 @@
-//! A new site on one page: where it is, its certificate, its servers; then a request that shows that it works.
+//! The New site page: one form for the address, certificate and servers, followed by a test request.
 //!
-//! Invariant: all that it needs is made at once or not at all, and what was typed outlives a look at other pages.
+//! Invariant: all resources are created atomically, and the input survives navigation to other pages.
 
 mod certificate;
 mod made;
@@ -37,10 +37,10 @@ use made::{Made, MadeSite};
 use parts::{AddressPart, ServersPart};
 use sharing::{Prepared, Refusal};
 
-/// How long nothing must be typed before the cluster is asked what it thinks of it, in ms.
+/// Debounce delay between the last keystroke and the dry run, in ms.
 const PAUSE_MS: u32 = 500;
 
-/// Choices that stand for something else than a name, which never holds a blank.
+/// Special values of select fields. They start with a space, so they can't collide with a resource name.
 const NEW: &str = " new";
 const ACME: &str = " acme";
 const HTTP_CHECK: &str = " http";
@@ -51,7 +51,7 @@ const OTHER_ADDRESS: &str = " other";
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 
 words! {
-    /// What the page says.
+    /// UI strings of the page.
     Words {
         create: "Create site", "创建站点";
         maybe_made: "The site may have been created", "无法确认站点是否已创建";
@@ -61,27 +61,27 @@ words! {
     }
 }
 
-/// What is typed; it is there as long as somebody is signed in.
+/// The form's input. It is kept until the user signs out.
 #[derive(Clone, Copy)]
 pub(crate) struct SiteForm {
     name: RwSignal<String>,
     domains: RwSignal<String>,
     /// `http`, `https` or `tcp`.
     protocol: RwSignal<String>,
-    /// An address that was proposed, or [`OTHER_ADDRESS`].
+    /// One of the suggested addresses, or [`OTHER_ADDRESS`].
     place: RwSignal<String>,
     address: RwSignal<String>,
     port: RwSignal<String>,
     is_redirected: RwSignal<bool>,
-    /// [`NEW`], or the name of one.
+    /// [`NEW`], or the name of a pool.
     pool: RwSignal<String>,
     servers: RwSignal<String>,
     server_port: RwSignal<String>,
     verifies_servers: RwSignal<bool>,
-    /// One of the checks, or the name of a monitor.
+    /// [`HTTP_CHECK`], [`TCP_CHECK`], [`NO_CHECK`], or the name of a monitor.
     check: RwSignal<String>,
     check_path: RwSignal<String>,
-    /// [`ACME`], [`NEW`], or the name of one.
+    /// [`ACME`], [`NEW`], or the name of a certificate.
     certificate: RwSignal<String>,
     pem: RwSignal<String>,
     /// The name of an ACME account, or [`NEW`] while there is none.
@@ -89,7 +89,7 @@ pub(crate) struct SiteForm {
     directory_url: RwSignal<String>,
     email: RwSignal<String>,
     terms_agreed: RwSignal<bool>,
-    /// What was made last.
+    /// The site that was just created.
     made: RwSignal<Option<Made>>,
 }
 
@@ -120,12 +120,12 @@ impl SiteForm {
         }
     }
 
-    /// The page's.
+    /// Returns the form from the reactive context.
     fn here() -> Self {
         expect_context()
     }
 
-    /// Begins anew where the last one was made.
+    /// Resets the site-specific fields after a site is created. The address and protocol are kept for the next one.
     fn clear(self) {
         for text in [self.name, self.domains, self.servers, self.pem] {
             text.set(String::new());
@@ -188,7 +188,7 @@ impl SiteForm {
     }
 }
 
-/// The link to this page, for users who may make sites.
+/// The link to this page, for users who may create sites.
 #[component]
 pub(crate) fn NewSiteLink() -> impl IntoView {
     let editor = Editor::here();
@@ -202,7 +202,7 @@ pub(crate) fn NewSiteLink() -> impl IntoView {
     }
 }
 
-/// The page.
+/// The New site page.
 #[component]
 pub(crate) fn NewSite() -> impl IntoView {
     let words = Words::chosen();
@@ -225,15 +225,15 @@ pub(crate) fn NewSite() -> impl IntoView {
     }
 }
 
-/// What is wrong with what was typed, and what it would lead to.
+/// The validation state of the form, and the predicted effects of submitting it.
 #[derive(Clone, Copy)]
 struct Checks {
     site: Memo<Site>,
     missing: Memo<Vec<Part>>,
-    /// What the cluster found, with the declaration that it is about.
+    /// The configuration last sent to the API, and the validation errors that it returned.
     told: RwSignal<(Value, Vec<FieldError>)>,
     outlook: RwSignal<Outlook>,
-    /// Whether an attempt was made: then all that is missing is shown.
+    /// Whether the user has tried to submit. From then on, all missing fields are flagged.
     is_tried: RwSignal<bool>,
     problem: RwSignal<Option<Problem>>,
     busy: RwSignal<bool>,
@@ -313,7 +313,7 @@ impl Checks {
         checks
     }
 
-    /// Asks the cluster what it thinks of it whenever its author pauses.
+    /// Dry-runs the configuration whenever typing pauses.
     fn plan_in_pauses(self) {
         let pause = StoredValue::new_local(None::<Timeout>);
         Effect::new(move |_| {
@@ -322,7 +322,7 @@ impl Checks {
             self.conflict.set(None);
             pause.set_value(None);
             if self.missing.with(|missing| !missing.is_empty()) {
-                // The last plan was about other input.
+                // Clear the last plan, which was for different input.
                 return self.take(Value::Null, Ok(Outlook::default()));
             }
             let ask = move || {
@@ -333,7 +333,7 @@ impl Checks {
                         Ok(it) => Ok((self.writer.plan_all(&it.declaration).await, it.declaration)),
                         Err(refusal) => Err(refusal),
                     };
-                    // It may be another one by now.
+                    // The input may have changed during the request.
                     if self.site.try_get_untracked() != Some(site) {
                         return;
                     }
@@ -361,7 +361,7 @@ impl Checks {
         self.told.set((declaration, errors));
     }
 
-    /// What to say at a part of the form.
+    /// The error to show for a part of the form.
     fn error(self, part: Part) -> Signal<Option<String>> {
         Signal::derive(move || {
             // A name that is taken and an unusable upload are reported at once.
@@ -397,7 +397,7 @@ impl Checks {
         })
     }
 
-    /// Why a part can't be used as it is.
+    /// The error message for a part that is missing or invalid.
     fn text_of(self, part: Part) -> String {
         let name = self.site.with(|site| site.name.clone());
         let text = match part {

@@ -1,7 +1,7 @@
-//! Measurements over time: of all virtual servers, of one, of a pool or of a member, with what may explain them.
+//! The Metrics page: time series for all virtual servers, or for one virtual server, pool or member, with events.
 //!
-//! What is shown stands in the address. So every choice is a link, the browser's way back works, and a colleague who is
-//! given the address sees the same.
+//! The URL holds the entire selection. Every choice is therefore a link, the browser's Back button works, and a shared
+//! URL shows the same charts.
 
 mod choices;
 mod last_hour;
@@ -28,11 +28,11 @@ use crate::rates::Subject;
 
 pub(crate) use last_hour::last_hour;
 
-/// Most of what happened that is listed at first.
+/// Maximum number of events listed initially.
 const HAPPENED_MAX_COUNT: usize = 10;
 
 words! {
-    /// What stands around the charts.
+    /// UI strings of the page.
     Words {
         all: "All virtual servers", "全部虚拟服务器";
         choose: "Select a virtual server or pool", "请选择虚拟服务器或服务器池";
@@ -46,7 +46,7 @@ words! {
     }
 }
 
-/// The page.
+/// The Metrics page.
 #[component]
 pub(crate) fn Numbers() -> impl IntoView {
     let query = use_query_map();
@@ -95,7 +95,7 @@ fn panels_of(past: Past, of: Memo<Subject>) -> Memo<Vec<Panel>> {
     })
 }
 
-/// What is shown, what it belongs to, and the way to its own page.
+/// The page header: the subject, a breadcrumb, and a link to the resource's own page.
 fn head(of: &Subject) -> AnyView {
     let words = Words::chosen();
     let resource = |kind, name: &str| ResourceRef { kind, name: name.to_owned() };
@@ -134,7 +134,7 @@ fn content(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
     let is_empty = Memo::new(move |_| past.with(|it| it.points.is_empty()).unwrap_or_default());
     let problem = move || {
         let problem = past.problem.get()?;
-        // An account that is limited to labels can't see the sum of everything.
+        // An account that is scoped by label can't see cluster-wide totals.
         let is_limited = problem.status == 400 && past.view.with(|view| view.of == Subject::All);
         Some(match is_limited {
             true => view! {
@@ -161,7 +161,7 @@ fn content(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
     .into_any()
 }
 
-/// Nodes whose part is not in the charts: without it they look like less traffic.
+/// Warns about nodes whose data is missing from the charts, which would otherwise look like a drop in traffic.
 fn missing(past: Past) -> AnyView {
     let parts = Memo::new(move |_| past.with(|it| it.missing.clone()).unwrap_or_default());
     let notice = move || {
@@ -223,7 +223,7 @@ fn tile(fact: Fact) -> AnyView {
     .into_any()
 }
 
-/// The moment whose values all charts tell. It is how keys and thumbs do what the pointer does on charts.
+/// The slider that selects the time whose values all charts show. It replaces hovering for keyboard and touch users.
 fn moment(frame: Frame) -> AnyView {
     let words = Words::chosen();
     let id = fresh_id();

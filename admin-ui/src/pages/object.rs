@@ -1,4 +1,4 @@
-//! One resource of any kind: what it declares, whom it names, who names it, and its text for other tools.
+//! The generic page of a resource: its settings, its references in both directions, and snippets for other tools.
 
 mod controlled;
 mod entries;
@@ -34,7 +34,7 @@ use crate::session::{Session, explain};
 pub(super) use tabs::ObjectTabs;
 
 words! {
-    /// What stands on the page of a resource.
+    /// UI strings of the page.
     Words {
         changed: "Last modified", "最近更改";
         duplicate: "Duplicate", "复制为新资源";
@@ -42,7 +42,7 @@ words! {
     }
 }
 
-/// The page of the resource that the address names.
+/// The page of the resource named in the URL.
 #[component]
 pub(crate) fn Object() -> impl IntoView {
     let params = use_params_map();
@@ -58,7 +58,7 @@ pub(crate) fn Object() -> impl IntoView {
     }
 }
 
-/// How far reading it has come.
+/// The result of loading the resource.
 #[derive(Clone)]
 enum Read {
     Failed(Problem),
@@ -170,7 +170,7 @@ pub(super) fn problems_where(
     (move || problems.get().into_iter().map(notice).collect_view()).into_any()
 }
 
-/// What clients see of a certificate, once that is known.
+/// The certificate card, shown once the resource has loaded.
 fn certificate_of(name: &str, read: RwSignal<Option<Read>>) -> AnyView {
     let (name, document) = (name.to_owned(), document_in(read));
     let is_there = Memo::new(move |_| document.with(|document| !document.is_null()));
@@ -182,7 +182,7 @@ fn certificate_of(name: &str, read: RwSignal<Option<Read>>) -> AnyView {
     .into_any()
 }
 
-/// The resource, read anew whenever it changes; none until it is known.
+/// Loads the resource, and reloads it whenever it changes. `None` until the first response.
 fn document_of(kind: Kind, name: &str) -> RwSignal<Option<Read>> {
     let (session, live) = (Session::here(), Live::here());
     let read = RwSignal::new(None::<Read>);
@@ -207,7 +207,7 @@ fn document_of(kind: Kind, name: &str) -> RwSignal<Option<Read>> {
     read
 }
 
-/// What was read; null while there is nothing.
+/// The loaded document, or null if there is none.
 fn document_in(read: RwSignal<Option<Read>>) -> Memo<Value> {
     Memo::new(move |_| {
         read.with(|read| match read {
@@ -229,7 +229,7 @@ fn text_of(kind: Kind, read: RwSignal<Option<Read>>) -> AnyView {
     .into_any()
 }
 
-/// The way back to all of a kind.
+/// The link back to the list of all resources of a kind.
 #[component]
 pub(super) fn BackToAll(kind: Kind) -> impl IntoView {
     view! {
@@ -242,7 +242,7 @@ pub(super) fn BackToAll(kind: Kind) -> impl IntoView {
     }
 }
 
-/// A resource's name, what it is for, and what can be done with it.
+/// The page header: a resource's name, description and action buttons.
 #[component]
 pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
     let (t, live, editor) = (texts(), Live::here(), Editor::here());
@@ -297,7 +297,7 @@ pub(super) fn ObjectHead(kind: Kind, name: String) -> impl IntoView {
     }
 }
 
-/// What is declared, whom it names, and who names it.
+/// The summary card: a resource's settings, the resources that it uses, and those that use it.
 fn summary(kind: Kind, name: &str, forms: &'static Forms, document: &Value) -> AnyView {
     let spec = document.get("spec").unwrap_or(&Value::Null);
     let told =
@@ -327,7 +327,7 @@ fn summary(kind: Kind, name: &str, forms: &'static Forms, document: &Value) -> A
     .into_any()
 }
 
-/// A line of what is known of something.
+/// A label and its value in a description list.
 pub(super) fn pair(name: &'static str, value: AnyView) -> AnyView {
     view! {
         <div>
@@ -338,7 +338,7 @@ pub(super) fn pair(name: &'static str, value: AnyView) -> AnyView {
     .into_any()
 }
 
-/// What stands in a field, in few words.
+/// A field's value as short display text.
 pub(super) fn fact(forms: &Forms, field: &Field, value: Option<&Value>) -> String {
     match value.and_then(Value::as_u64).filter(|_| field.is_moment()) {
         Some(at_ms) => clock(at_ms),

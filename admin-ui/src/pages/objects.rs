@@ -1,4 +1,4 @@
-//! All resources of a kind, for every kind that has no page of its own.
+//! The generic list page, for every kind of resource that has no dedicated one.
 
 use std::sync::Arc;
 
@@ -24,10 +24,10 @@ use crate::list::{Cell, Row};
 use crate::live::Live;
 use crate::session::{Session, explain};
 
-/// Most columns besides the name and who uses it.
+/// Maximum number of columns besides Name and Used by.
 const FACT_MAX_COUNT: usize = 3;
 
-/// The page of the kind that the address names.
+/// The list page of the kind named in the URL.
 #[component]
 pub(crate) fn Objects() -> impl IntoView {
     let params = use_params_map();
@@ -39,12 +39,12 @@ pub(crate) fn Objects() -> impl IntoView {
     }
 }
 
-/// The kind that an address names.
+/// The kind with the given plural name, as it appears in URLs.
 pub(super) fn named(plural: &str) -> Option<Kind> {
     Kind::ALL.iter().copied().find(|kind| kind.plural() == plural)
 }
 
-/// What forms are made of, and all resources of the kind.
+/// The form definitions, and all resources of the kind.
 type Read = (&'static Forms, Arc<Vec<Value>>);
 
 #[component]
@@ -58,7 +58,7 @@ fn OfKind(kind: Kind) -> impl IntoView {
         live.status.with(|it| it.as_ref().filter(|_| kind == Kind::Certificate).map(|it| it.index))
     });
     Effect::new(move |_| {
-        // It changes with every resource.
+        // The index changes whenever any resource does.
         live.index.track();
         heed(log_index);
         let client = session.client();
@@ -81,7 +81,7 @@ fn OfKind(kind: Kind) -> impl IntoView {
     let failure = move || {
         problem.get().map(|problem| view! { <Failure title=texts().not_reached problem /> })
     };
-    // What was read stays, with its search, when reading it again fails.
+    // If a reload fails, keep the loaded list and its search.
     let content = move || {
         if !is_read.get() {
             return match problem.with(Option::is_none) {

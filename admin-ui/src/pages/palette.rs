@@ -1,6 +1,6 @@
-//! Ctrl-K: a few letters, and Enter, to anything there is.
+//! The command palette (Ctrl-K): type a few letters and press Enter to open any page or resource.
 //!
-//! The focus stays in the input; which entry is chosen is told to screen readers by `aria-activedescendant`.
+//! The focus stays in the input. Screen readers get the selected entry from `aria-activedescendant`.
 
 use ballast_model::Kind;
 use leptos::ev::{KeyboardEvent, MouseEvent};
@@ -21,11 +21,11 @@ use crate::palette::{self, Entry, Goal, SHOWN_MAX_COUNT, Shown};
 use crate::parts::{Later, Piece, Tool};
 use crate::site::{hosts, listing};
 
-/// How many pages of resources are remembered.
+/// Number of recently visited resources to remember.
 const RECENT_MAX_COUNT: usize = 6;
 
 words! {
-    /// What stands around the search.
+    /// UI strings of the palette.
     Words {
         hint: "Search by name, domain, address, label or task", "名称、域名、地址、标签或任务";
         keys: "↑ ↓ select · Enter open · Shift-Enter edit · Esc close", "↑ ↓ 选择 · Enter 打开 · Shift-Enter 编辑 · Esc 关闭";
@@ -36,26 +36,26 @@ words! {
     }
 }
 
-/// What the frame knows of it while it is closed; cheap to copy.
+/// The state that the app shell keeps while the palette is closed. Cheap to copy.
 #[derive(Clone, Copy)]
 pub(crate) struct Opener {
     is_open: RwSignal<bool>,
     recent: RwSignal<Vec<Goal>>,
 }
 
-/// What was typed, and what that found; cheap to copy.
+/// The query and its results. Cheap to copy.
 #[derive(Clone, Copy)]
 struct Search {
     editor: Editor,
     is_open: RwSignal<bool>,
     typed: RwSignal<String>,
-    /// What is shown, and how much there is in all.
+    /// The results that are shown, and the total number of matches.
     found: Memo<(Vec<Shown>, usize)>,
-    /// The place of the entry that Enter opens.
+    /// The index of the entry that Enter opens.
     chosen: RwSignal<usize>,
 }
 
-/// The button in the frame, and the dialog that it and Ctrl-K open.
+/// The search button in the app shell, and the dialog that the button and Ctrl-K open.
 #[component]
 pub(crate) fn Palette() -> impl IntoView {
     let words = Words::chosen();
@@ -66,7 +66,7 @@ pub(crate) fn Palette() -> impl IntoView {
             && !event.shift_key()
             && event.key().eq_ignore_ascii_case("k");
         if is_wanted {
-            // Browsers search the web with it.
+            // Browsers bind Ctrl-K to web search.
             event.prevent_default();
             opener.toggle();
         }
@@ -81,7 +81,7 @@ pub(crate) fn Palette() -> impl IntoView {
             on:click=move |_| opener.toggle()
         >
             <Icon symbol=Symbol::Search />
-            // Speech input finds a button by the text that it shows (WCAG 2.5.3): its name begins with that.
+            // The accessible name starts with the visible text, so that speech input finds the button (WCAG 2.5.3).
             <span>
                 {either("Search", "搜索")}
                 <span class="visually-hidden">{either(" everything", "全部")}</span>
@@ -93,7 +93,7 @@ pub(crate) fn Palette() -> impl IntoView {
 }
 
 impl Opener {
-    /// Opens it, unless a dialog asks for something; or closes it.
+    /// Opens or closes the palette. It does not open while another dialog is open.
     fn toggle(self) {
         let other = document().query_selector("dialog[open]").ok().flatten();
         self.is_open.update(|is_open| *is_open = !*is_open && other.is_none());
@@ -101,7 +101,7 @@ impl Opener {
 }
 
 impl Search {
-    /// With nothing typed. What can be found is not kept while it is closed: there may be a hundred thousand members.
+    /// Starts an empty search. The entries exist only while the palette is open, as there may be 100,000 members.
     fn new(opener: Opener) -> Self {
         let Opener { is_open, recent } = opener;
         let (live, editor) = (Live::here(), Editor::here());
@@ -140,7 +140,7 @@ impl Search {
         self.found.with_untracked(|(shown, _)| shown.len())
     }
 
-    /// Another entry is chosen, `step` further on; after the last comes the first.
+    /// Moves the selection by `step` entries, wrapping around at either end.
     fn step(self, step: isize) {
         let count = isize::try_from(self.count()).unwrap_or(isize::MAX);
         if count > 0 {
@@ -151,7 +151,7 @@ impl Search {
     }
 }
 
-/// The resources whose pages were looked at last, the latest first.
+/// The recently visited resources, most recent first.
 fn recent() -> RwSignal<Vec<Goal>> {
     let (here, recent) = (use_location().pathname, RwSignal::new(Vec::<Goal>::new()));
     Effect::new(move |_| {
@@ -168,7 +168,7 @@ fn recent() -> RwSignal<Vec<Goal>> {
     recent
 }
 
-/// Every page in the navigation, which shows each user only what is for them.
+/// The pages in the sidebar, which lists only those available to the user.
 fn pages(can_make_sites: bool) -> Vec<Entry> {
     let links = document().query_selector_all("nav.sidebar a").ok();
     let links =
@@ -191,7 +191,7 @@ fn PaletteDialog(opener: Opener) -> impl IntoView {
     let words = Words::chosen();
     let node = NodeRef::<html::Dialog>::new();
     show_while(node, opener.is_open.into());
-    // What is beside the dialog belongs to it.
+    // A click on the backdrop has the dialog itself as its target.
     let pressed = move |event: MouseEvent| {
         if event.target() == event.current_target() {
             opener.is_open.set(false);
@@ -212,7 +212,7 @@ fn PaletteDialog(opener: Opener) -> impl IntoView {
     }
 }
 
-/// What is typed, and what that finds.
+/// The search input and its results.
 #[component]
 pub(crate) fn Finding(opener: Opener) -> impl IntoView {
     let (words, search) = (Words::chosen(), Search::new(opener));
@@ -237,7 +237,7 @@ pub(crate) fn Finding(opener: Opener) -> impl IntoView {
         search.is_open.set(false);
     };
     let key = move |event: KeyboardEvent| {
-        // An input method needs these keys while a word is composed.
+        // An input method editor (IME) needs these keys during composition.
         if event.is_composing() {
             return;
         }
@@ -249,7 +249,7 @@ pub(crate) fn Finding(opener: Opener) -> impl IntoView {
         }
         event.prevent_default();
     };
-    // Another search has another best entry.
+    // Select the best match whenever the query changes.
     Effect::new(move |_| {
         search.typed.track();
         search.chosen.set(0);
@@ -278,7 +278,7 @@ pub(crate) fn Finding(opener: Opener) -> impl IntoView {
     let input = NodeRef::<html::Input>::new();
     Effect::new(move |_| {
         if let Some(input) = input.get() {
-            // Fails for elements that can't have the focus; an input can.
+            // Fails only for elements that can't be focused, and an input can be.
             let _ = input.focus();
         }
     });
@@ -312,7 +312,7 @@ pub(crate) fn Finding(opener: Opener) -> impl IntoView {
     }
 }
 
-/// How much was found.
+/// The status line with the number of results.
 fn told(search: Search) -> String {
     let count = search.found.with(|(_, count)| *count);
     let more = count.saturating_sub(SHOWN_MAX_COUNT);
@@ -359,7 +359,7 @@ fn entry(
     .into_any()
 }
 
-/// Scrolls no further than needed.
+/// Scrolls an entry into view by the shortest distance.
 fn reveal(entry: &Element) {
     let options = ScrollIntoViewOptions::new();
     options.set_block(ScrollLogicalPosition::Nearest);

@@ -1,4 +1,4 @@
-//! Servers that were pasted: which were found, and what could not be taken.
+//! Feedback on a pasted server list: the servers found, and the lines that could not be parsed.
 
 use ballast_model::MemberProtocol;
 use leptos::prelude::*;
@@ -9,10 +9,10 @@ use crate::facts::listed;
 use crate::i18n::{either, say};
 use crate::pasted::Pasted;
 
-/// Most servers that are named.
+/// Maximum number of servers listed by name.
 const NAMED_MAX_COUNT: usize = 5;
 
-/// Adds the texts of files to what was typed.
+/// Appends the contents of files to the text already entered.
 pub(crate) fn appended(there: &str, files: Vec<(String, String)>) -> String {
     let mut text = there.trim_end().to_owned();
     for (_, more) in files {
@@ -24,7 +24,7 @@ pub(crate) fn appended(there: &str, files: Vec<(String, String)>) -> String {
     text
 }
 
-/// Which servers were found in what was pasted, and what could not be taken.
+/// Lists the servers found in the pasted text, and the lines that could not be parsed.
 #[component]
 pub(crate) fn PastedServers(
     #[prop(into)] pasted: Signal<Pasted>,

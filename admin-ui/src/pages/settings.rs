@@ -1,5 +1,4 @@
-//! Settings of the whole cluster: backups and what comes back from them, the configuration as a file, and what support
-//! needs.
+//! The Settings page: backup and restore, configuration import and export, and the support bundle.
 
 mod backup;
 mod files;
@@ -25,7 +24,7 @@ use files::{FileField, FileInput, content_of};
 use restore::RestoreCard;
 
 words! {
-    /// What stands on the page.
+    /// UI strings of the page.
     Words {
         bundle: "Download support bundle", "下载支持包";
         bundle_hint: "The bundle contains the status, versions, metrics, events and logs of all nodes, and the configuration without secrets. Names and addresses are not redacted.", "支持包包含所有节点的状态、版本、指标、事件和日志，以及不含机密的配置。名称和地址不会脱敏。";
@@ -42,7 +41,7 @@ words! {
     }
 }
 
-/// Something that a node makes and the browser saves; cheap to copy.
+/// The state of a download of a file that a node generates. Cheap to copy.
 #[derive(Clone, Copy)]
 struct Download {
     session: Session,
@@ -56,7 +55,7 @@ impl Download {
         Self { session: Session::here(), busy, problem }
     }
 
-    /// Saves what `call` answers, unless something is on its way.
+    /// Saves the response of `call` as the file `name`. Does nothing if a download is already in progress.
     fn run(self, name: String, call: impl Future<Output = Result<Vec<u8>, ClientError>> + 'static) {
         if self.busy.get_untracked() {
             return;
@@ -84,7 +83,7 @@ impl Download {
     }
 }
 
-/// The page.
+/// The Settings page.
 #[component]
 pub(crate) fn Settings() -> impl IntoView {
     let (words, session) = (Words::chosen(), Session::here());
@@ -125,7 +124,7 @@ fn card(id: &'static str, title: &'static str, content: AnyView) -> AnyView {
     .into_any()
 }
 
-/// The configuration goes out as a file, and comes back after a look at what it changes.
+/// Exports the configuration as a file, and imports one after a preview of its changes.
 #[component]
 fn WholeCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
     let (words, download) = (Words::chosen(), Download::new());
@@ -166,7 +165,7 @@ fn WholeCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
     card("whole-head", words.whole_title, content.into_any())
 }
 
-/// The declaration in a file, or why there is none.
+/// Parses a JSON configuration file. The error is a message for the user.
 fn read(content: &[u8]) -> Result<Value, String> {
     let read = json::decode_keyed(content).and_then(|text| json::parse_keyed(&text));
     read.map_err(|error| {

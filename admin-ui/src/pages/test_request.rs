@@ -1,4 +1,4 @@
-//! A request that a node sends to a virtual server as a client would, and what comes back.
+//! A test request that a node sends to a virtual server as a client would, and its response.
 
 use ballast_model::Problem;
 use ballast_model::explain::{ExplainReport, ExplainRequest};
@@ -16,7 +16,7 @@ use crate::pages::virtual_server::reasons;
 use crate::session::{Session, explain};
 
 words! {
-    /// What stands around the request.
+    /// UI strings of the card.
     Words {
         body: "Body preview", "正文预览";
         header: "Headers", "响应头";
@@ -30,21 +30,21 @@ words! {
     }
 }
 
-/// What came of it.
+/// The result of a test request.
 #[derive(Clone)]
 enum Outcome {
     Refused(Problem),
-    /// With what the node says of its way, where it can tell.
+    /// The response, and the node's explanation of how the request is routed, if available.
     Sent(ServerTestReport, Option<Box<ExplainReport>>),
 }
 
-/// The form and the answer; the first request is sent at once.
+/// The request form and the response. The first request is sent immediately.
 #[component]
 pub(crate) fn TestRequest(
     /// The virtual server.
     #[prop(into)]
     name: String,
-    /// The host that is asked for at first.
+    /// The initial value of the Host field.
     #[prop(optional, into)]
     host: String,
 ) -> impl IntoView {
@@ -104,7 +104,7 @@ pub(crate) fn TestRequest(
     }
 }
 
-/// What came back, with what the node says of the way there.
+/// The response, with the node's explanation of how the request is routed.
 #[component]
 pub(super) fn Answer(report: ServerTestReport, way: Option<Box<ExplainReport>>) -> impl IntoView {
     let words = Words::chosen();

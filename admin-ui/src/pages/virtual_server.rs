@@ -1,5 +1,5 @@
-//! One virtual server: whether it serves clients and why not, which way requests take, what clients got, what they get
-//! now, and what would become of a request; or the same of packets, where the kernel forwards them.
+//! The page of a virtual server: its health, request path, recent responses, live requests and request tester. If the
+//! kernel forwards its packets, the page shows the packet equivalents instead.
 
 mod answers;
 mod cache;
@@ -40,7 +40,7 @@ use crate::virtual_server::reasons::Reasons;
 use requests::Watch;
 use trial::Trial;
 
-/// The page of the virtual server that the address names.
+/// The page of the virtual server named in the URL.
 #[component]
 pub(crate) fn VirtualServer() -> impl IntoView {
     let params = use_params_map();
@@ -48,31 +48,31 @@ pub(crate) fn VirtualServer() -> impl IntoView {
     move || named(name.get())
 }
 
-/// What the parts of the page share. Cheap to copy.
+/// The state shared by all sections of the page. Cheap to copy.
 #[derive(Clone, Copy)]
 struct Site {
     name: StoredValue<String>,
     session: Session,
     live: Live,
-    /// As it is declared; none once it is deleted.
+    /// The virtual server's configuration. `None` once it is deleted.
     server: Memo<Option<Resource<ServerView>>>,
-    /// Where its requests end up; empty until it is known.
+    /// The destinations of its requests. Empty until loaded.
     branches: RwSignal<Vec<Branch>>,
     /// The documents of its policies.
     policies: RwSignal<Vec<Value>>,
     /// Whether its own filters include the cache.
     has_cache: RwSignal<bool>,
-    /// Why that could not be read.
+    /// The error from loading the branches and policies.
     problem: RwSignal<Option<Problem>>,
     seen: Memo<Seen>,
-    /// What was measured of it in the last hour.
+    /// Its metrics for the last hour.
     past: Past,
     reasons: RwSignal<Reasons>,
     watch: Watch,
     trial: Trial,
 }
 
-/// What nodes say of it, and of the pools that serve it.
+/// The status that nodes report for the virtual server and its pools.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Seen {
     listeners: Vec<Listener>,
@@ -109,17 +109,17 @@ impl Site {
         site
     }
 
-    /// Whether it understands requests, and not only connections.
+    /// Whether it proxies HTTP requests, as opposed to plain connections.
     fn is_http(self) -> bool {
         self.server.with(|server| server.as_ref().is_some_and(|it| it.spec.protocol.is_http()))
     }
 
-    /// Whether nodes' kernels forward its packets, so that there are no requests to see.
+    /// Whether the nodes forward its packets in the kernel, in which case there are no requests to show.
     fn forwards_packets(self) -> bool {
         self.server.with(|server| server.as_ref().is_some_and(|it| it.spec.mode.forwards_packets()))
     }
 
-    /// Reads where its requests end up, and again whenever it or one of its policies changes.
+    /// Loads the branches, and reloads them whenever the virtual server or one of its policies changes.
     fn follow_branches(self) {
         let revisions = Memo::new(move |_| {
             self.live.index.with(|index| {
@@ -131,12 +131,12 @@ impl Site {
             })
         });
         Effect::new(move |_| {
-            // It is not read yet, or it is deleted.
+            // The virtual server has not loaded yet, or has been deleted.
             let Some(asked) = revisions.get() else { return };
             let (client, name) = (self.session.client(), self.name.get_value());
             spawn_local(async move {
                 let read = read_branches(&client, &name).await;
-                // Something newer is being read, or the page is gone.
+                // A newer revision is being loaded, or the page has been closed.
                 if revisions.try_get_untracked().flatten() != Some(asked) {
                     return;
                 }
@@ -191,7 +191,7 @@ fn seen(
     })
 }
 
-/// Why requests fail, in words. Until they are there, or without them, codes are shown.
+/// Loads the descriptions of failure reasons. Reason codes are shown until then, or if loading fails.
 pub(super) fn reasons() -> RwSignal<Reasons> {
     let reasons = RwSignal::new(Reasons::default());
     let client = Session::here().client();
@@ -228,7 +228,7 @@ fn named(name: String) -> AnyView {
 
 fn found(site: Site) -> AnyView {
     let name = site.name.get_value();
-    // Of bytes that are passed on nothing is known but whether that went well.
+    // For non-HTTP traffic, only success or failure is known, so there is no request tester.
     let is_http = Memo::new(move |_| site.is_http());
     let forwards = Memo::new(move |_| site.forwards_packets());
     let of_requests = move || match forwards.get() {
@@ -260,12 +260,12 @@ fn found(site: Site) -> AnyView {
     .into_any()
 }
 
-/// Brings the user to a part of the page, once it is there.
+/// Moves the focus to a section of the page, once it has been rendered.
 fn go_to(id: &'static str) {
     request_animation_frame(move || {
         let found = document().get_element_by_id(id);
         if let Some(part) = found.and_then(|found| found.dyn_into::<HtmlElement>().ok()) {
-            // Fails for elements that can't have the focus; these have a tabindex.
+            // Fails only for elements that can't be focused, and these have a `tabindex`.
             let _ = part.focus();
         }
     });

@@ -1,6 +1,6 @@
-//! The second factor of the own account: adding one, and taking it away.
+//! Enabling and disabling two-factor authentication (2FA) for the signed-in user.
 //!
-//! Invariant: recovery codes stay on the screen until somebody says that they are kept.
+//! Invariant: recovery codes stay on the screen until the user confirms that they are saved.
 
 use ballast_client::ClientError;
 use ballast_model::Problem;
@@ -18,11 +18,11 @@ use crate::i18n::{either, say, texts, words};
 use crate::live::clock;
 use crate::session::{Session, explain};
 
-/// The blank frame that readers need around a QR code, in modules (ISO/IEC 18004 §5.3.8).
+/// The blank margin that scanners need around a QR code, in modules (ISO/IEC 18004 §5.3.8).
 const QUIET_ZONE: i32 = 4;
 
 words! {
-    /// What is said on the way.
+    /// UI strings of the 2FA forms.
     Words {
         begin: "Continue", "继续";
         code: "Verification code", "验证码";
@@ -41,18 +41,18 @@ words! {
     }
 }
 
-/// How far adding one has come.
+/// The current step of 2FA enrollment.
 #[derive(Clone)]
 enum Stage {
-    /// The password is asked for.
+    /// The form asks for the password.
     Begun,
-    /// The app has to be told, and shows the first code.
+    /// The user adds the secret to an authenticator app and enters its first code.
     Offered(SecondFactorOffer),
-    /// It is there: these are the recovery codes.
+    /// 2FA is enabled. Holds the recovery codes.
     Added(String),
 }
 
-/// A try, its end, and what went wrong; cheap to copy.
+/// The state of an API call: whether it is in progress, and its error. Cheap to copy.
 #[derive(Clone, Copy)]
 struct Attempt {
     session: Session,
@@ -66,7 +66,7 @@ impl Attempt {
         Self { session: Session::here(), busy, problem }
     }
 
-    /// Waits for `call`, unless one is under way; `then` gets what it answers.
+    /// Runs `call` and passes a successful result to `then`. Does nothing if a call is already in progress.
     fn run<T: 'static>(
         self,
         call: impl Future<Output = Result<T, ClientError>> + 'static,
@@ -98,7 +98,7 @@ impl Attempt {
     }
 }
 
-/// The card.
+/// The card that shows the 2FA status, with the form to enable or disable it.
 #[component]
 pub(super) fn FactorCard(own: Own, info: AccountInfo) -> impl IntoView {
     let title = match info.second_factor_since_ms {
@@ -137,7 +137,7 @@ pub(super) fn FactorCard(own: Own, info: AccountInfo) -> impl IntoView {
     }
 }
 
-/// Adds a second factor, step by step; `done` is called once the recovery codes are kept.
+/// The 2FA enrollment wizard. Calls `done` once the user has saved the recovery codes.
 #[component]
 pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
     let (words, attempt) = (Words::chosen(), Attempt::new());
@@ -225,7 +225,7 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
     }
 }
 
-/// Takes the second factor away.
+/// The form that disables 2FA.
 #[component]
 fn Disable(own: Own) -> impl IntoView {
     let (words, attempt, toasts) = (Words::chosen(), Attempt::new(), Toasts::here());
@@ -268,7 +268,7 @@ fn Disable(own: Own) -> impl IntoView {
     }
 }
 
-/// A QR code, black on white in both themes: not every camera reads it the other way round.
+/// Renders a QR code. It is black on white in both themes, because some scanners can't read inverted codes.
 fn picture(text: &str) -> Option<AnyView> {
     let code = QrCode::encode_text(text, QrCodeEcc::Medium).ok()?;
     let mut path = String::new();

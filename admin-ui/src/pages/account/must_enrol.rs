@@ -1,4 +1,4 @@
-//! Asks users to add a second factor where they need one: without it the cluster lets them do nothing else.
+//! Prompts users who are required to set up 2FA. Until they do, the API rejects everything else.
 
 use leptos::prelude::*;
 
@@ -8,10 +8,10 @@ use crate::live::Live;
 use crate::parts::{ClusterPage, Later, Piece};
 use crate::session::Session;
 
-/// The code of the cluster's refusal.
+/// The problem code that the API returns for such users.
 const REQUIRED: &str = "second_factor_required";
 
-/// The dialog; there from the first refusal until the recovery codes are kept.
+/// The enrollment dialog. Open from the first rejected request until the user has saved the recovery codes.
 #[component]
 pub(crate) fn MustEnrol() -> impl IntoView {
     let (live, session, toasts) = (Live::here(), Session::here(), Toasts::here());

@@ -1,4 +1,4 @@
-//! Which users need a second factor, and which of them have none yet.
+//! The setting for which roles must use 2FA, and the users who have yet to set it up.
 
 use ballast_model::{Problem, Role};
 use leptos::prelude::*;
@@ -12,11 +12,11 @@ use crate::i18n::{either, say, texts, words};
 use crate::session::Session;
 use crate::writing::Writer;
 
-/// Most users that are named.
+/// Maximum number of users listed by name.
 const NAMED_MAX_COUNT: usize = 8;
 
 words! {
-    /// What the card says.
+    /// UI strings of the card.
     Words {
         hint: "Codes come from an authenticator app. This applies only to local users, not to LDAP users, OpenID Connect users or tokens.", "验证码由验证器应用生成。此要求仅适用于本地用户，不适用于 LDAP 用户、OpenID Connect 用户和令牌。";
         nobody: "Individually selected users", "仅限逐个指定的用户";
@@ -25,7 +25,7 @@ words! {
     }
 }
 
-/// The card.
+/// The card with the 2FA requirement. Shown only to administrators.
 #[component]
 pub(super) fn RulesCard(
     read: RwSignal<Read>,
@@ -33,7 +33,7 @@ pub(super) fn RulesCard(
 ) -> impl IntoView {
     let (words, writer, session) = (Words::chosen(), Writer::here(), Session::here());
     let chosen = RwSignal::new(None::<Role>);
-    // What is declared is what stands there, until somebody chooses something else.
+    // Show the saved setting until the user selects another value.
     Effect::new(move |_| chosen.set(required_from.get()));
     let busy = RwSignal::new(false);
     let problem = RwSignal::new(None::<Problem>);

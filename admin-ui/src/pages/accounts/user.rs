@@ -1,4 +1,4 @@
-//! One user: how they sign in, and what an administrator does about it.
+//! The page of one user: their sign-in method, and the related administrator actions.
 
 use ballast_model::{Kind, Problem, Role};
 use leptos::prelude::*;
@@ -18,13 +18,13 @@ use crate::pages::object::{BackToAll, ObjectHead, ObjectTabs, pair};
 use crate::session::{Session, may_be_done};
 use crate::writing::Writer;
 
-/// Whose second factors are about to be taken away.
+/// The users whose 2FA is about to be reset.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Reset {
     pub(super) users: Vec<String>,
 }
 
-/// The page of the user that the address names.
+/// The page of the user named in the URL.
 #[component]
 pub(crate) fn User() -> impl IntoView {
     let params = use_params_map();
@@ -128,7 +128,7 @@ fn Buttons(
     }
 }
 
-/// Asks before second factors are taken away.
+/// Asks for confirmation before resetting 2FA.
 #[component]
 pub(super) fn ResetDialog(asking: RwSignal<Option<Reset>>) -> impl IntoView {
     let (writer, session) = (Writer::here(), Session::here());

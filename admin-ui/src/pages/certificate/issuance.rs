@@ -1,4 +1,4 @@
-//! A certificate that the cluster gets by itself: from whom, how far it is, and the next one before its time.
+//! The status of an automatic (ACME) certificate: its account, the state of its order, and early renewal.
 
 use ballast_model::issuance::{IssuanceReport, IssuanceState};
 use ballast_model::{Kind, Message, Role};
@@ -15,7 +15,7 @@ use crate::session::Session;
 use crate::writing::Writer;
 
 words! {
-    /// What stands at it.
+    /// UI strings of the issuance status.
     Words {
         by: "ACME account", "ACME 账户";
         next: "Next renewal", "下次续期";
@@ -27,7 +27,7 @@ words! {
     }
 }
 
-/// How far it is, read again whenever the cluster has gone on with something.
+/// The issuance status. Reloaded whenever the cluster's log index advances.
 #[component]
 pub(crate) fn Issuance(
     name: String,
@@ -47,7 +47,7 @@ pub(crate) fn Issuance(
                     report.try_set(Some(read));
                 }
                 Err(error) if error.status() == Some(401) => session.expired(),
-                // The overview tells of what is wrong all the same.
+                // Ignored: the overview still reports any issuance problem.
                 Err(_) => {}
             }
         });
@@ -99,12 +99,12 @@ fn facts(report: &IssuanceReport) -> AnyView {
 fn is_untrusted(message: &Message) -> bool {
     let causes = message.key.iter().flat_map(|key| key.parameters.values());
     message.id() == Some("tls.server_unknown_ca")
-        // Nodes of older versions pass on the name that rustls has for it.
+        // Older nodes pass on the rustls error name instead.
         || message.text.contains("UnknownIssuer")
         || causes.flat_map(Message::all_in).any(|cause| is_untrusted(&cause))
 }
 
-/// Orders the next one now; only for users who may.
+/// The button that orders a new certificate now. Requires the operator role.
 #[component]
 pub(crate) fn RenewButton(
     name: String,

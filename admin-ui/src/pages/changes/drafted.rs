@@ -1,4 +1,4 @@
-//! The drafts: resources that were changed on several screens, and are made at once.
+//! Drafts: edits of several resources that are collected across pages and applied together.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::live::Live;
 use crate::writing::Wanted;
 
 words! {
-    /// What stands on the card.
+    /// UI strings of the card.
     Words {
         changed: "Changed", "已更改";
         changed_since: "Also changed by someone else; the changes will be merged", "他人也做了更改，双方的更改将被合并";
@@ -26,7 +26,7 @@ words! {
     }
 }
 
-/// The card; there while something is drafted.
+/// The card that lists the drafts. Hidden if there are none.
 #[component]
 pub(super) fn DraftsCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
     let (words, drafts) = (Words::chosen(), Drafts::here());
@@ -110,7 +110,7 @@ fn DraftRow(resource: ResourceRef, revision: Option<u64>) -> impl IntoView {
     }
 }
 
-/// Forgets a draft, and offers it back.
+/// Discards a draft, and shows a toast that can undo this.
 fn discard(drafts: Drafts, toasts: Toasts, resource: ResourceRef) {
     let Some(drafted) = drafts.remove(&resource) else { return };
     let title = kind::title(resource.kind, &resource.name);

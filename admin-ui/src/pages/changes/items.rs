@@ -1,4 +1,4 @@
-//! What becomes of resources, field by field: what was, and what is.
+//! The field-by-field diff of changed resources, with the values before and after.
 
 use ballast_model::diff::FieldDiff;
 use ballast_model::plan::{PlanAction, PlanItem};
@@ -14,15 +14,15 @@ use crate::i18n::{either, say, words};
 use crate::kind;
 use crate::session::Session;
 
-/// How many resources are drawn at first.
+/// Number of resources shown initially.
 const SHOWN_COUNT: usize = 50;
-/// Most fields of a resource that are drawn.
+/// Maximum number of fields shown per resource.
 const FIELD_MAX_COUNT: usize = 100;
-/// What the API says in place of a secret.
+/// The API's placeholder for a secret value.
 const SECRET: &str = "(secret)";
 
 words! {
-    /// What stands on differences.
+    /// UI strings of the diff.
     Words {
         after: "After", "更改后";
         before: "Before", "更改前";
@@ -36,7 +36,7 @@ words! {
     }
 }
 
-/// The differences. `back` brings one resource alone back to what it was.
+/// The diff. `back` rolls back a single resource to its earlier state.
 #[component]
 pub(super) fn Items(items: Vec<PlanItem>, back: Option<Callback<ResourceRef>>) -> impl IntoView {
     let names = field_names();
@@ -64,7 +64,7 @@ pub(super) fn Items(items: Vec<PlanItem>, back: Option<Callback<ResourceRef>>) -
     }
 }
 
-/// What fields are called; none until that is read. Until then, and where it can't be, they have the API's names.
+/// Loads the form labels of fields. The diff uses the API's field names until then, or if loading fails.
 fn field_names() -> RwSignal<Option<&'static Forms>> {
     let (client, names) = (Session::here().client(), RwSignal::new(None));
     spawn_local(async move {
@@ -163,8 +163,7 @@ fn row(kind: Kind, field: FieldDiff, names: RwSignal<Option<&'static Forms>>) ->
     .into_any()
 }
 
-/// A value as people read it: what has fields as YAML.
-/// The value as text. Rule files and other large values are cut off.
+/// The value as text, with objects and lists as YAML. Rule files and other large values are truncated.
 fn shown(value: &Value) -> String {
     let text = in_full(value);
     text.char_indices()

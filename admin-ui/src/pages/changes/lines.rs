@@ -1,4 +1,4 @@
-//! Who did what and when, by day; with what is looked for above it.
+//! The list of history entries, grouped by day, with its filter controls.
 
 use ballast_model::ResourceRef;
 use leptos::prelude::*;
@@ -15,11 +15,11 @@ use crate::measured::marks;
 use crate::past::digest::Digest;
 use crate::past::{About, Line, What, who};
 
-/// Most resources of a change that are named in its line.
+/// Maximum number of resources listed in one entry.
 const NAMED_MAX_COUNT: usize = 6;
 
 words! {
-    /// What stands around the lines.
+    /// UI strings of the list.
     Words {
         all_resources: "Show all resources", "显示所有资源";
         more: "Show older", "显示更早的记录";
@@ -33,7 +33,7 @@ words! {
     }
 }
 
-/// The lines. With `undo`, changes that have a way back get a button.
+/// The list of entries. If `undo` is set, changes that can be undone get an Undo button.
 #[component]
 pub(crate) fn Lines(reader: Reader, undo: Option<Callback<u64>>) -> impl IntoView {
     let words = Words::chosen();
@@ -71,7 +71,7 @@ pub(crate) fn Lines(reader: Reader, undo: Option<Callback<u64>>) -> impl IntoVie
     }
 }
 
-/// What is looked for.
+/// The search box and filter controls.
 #[component]
 fn Filter(reader: Reader) -> impl IntoView {
     let words = Words::chosen();
@@ -161,7 +161,7 @@ fn PastLine(reader: Reader, dated: Dated, undo: Option<Callback<u64>>) -> impl I
     }
 }
 
-/// What a line tells: by shape, colour and word where that is no change, with a link where it is one.
+/// The title of an entry: a link for a change, or else a badge with an icon, a color and a label.
 fn title(line: &Line, digest: Memo<Option<Digest>>) -> AnyView {
     let text = line.title();
     let (tone, symbol) = match &line.what {
@@ -192,7 +192,7 @@ fn title(line: &Line, digest: Memo<Option<Digest>>) -> AnyView {
     view! { <Badge tone symbol text /> }.into_any()
 }
 
-/// What a line is about.
+/// The subject of an entry: the denied request, or the affected resources.
 fn about(line: &Line) -> AnyView {
     match &line.what {
         What::Refused { request, .. } => {
@@ -202,7 +202,7 @@ fn about(line: &Line) -> AnyView {
     }
 }
 
-/// The first of `count` resources, as far as there is room.
+/// Links to the first few resources. `count` is the total, from which "and N more" is computed.
 pub(super) fn links(resources: &[ResourceRef], count: usize) -> AnyView {
     let link = |resource: &ResourceRef| {
         let resource = resource.clone();

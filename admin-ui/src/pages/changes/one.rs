@@ -1,4 +1,4 @@
-//! One change with all that it did, or what differs between any two; and the way back.
+//! The details of one change, or the diff between any two changes, with undo and rollback.
 
 use std::iter::once;
 
@@ -20,11 +20,11 @@ use crate::past::{About, Line, What, who};
 use crate::session::{Session, explain};
 use crate::writing::Wanted;
 
-/// How many changes can be chosen to compare with.
+/// Number of recent changes offered for comparison.
 const CHOICE_COUNT: u32 = 100;
 
 words! {
-    /// What stands on the page.
+    /// UI strings of the page.
     Words {
         all: "All changes", "所有更改";
         back: "Roll back to this change…", "回滚到此更改…";
@@ -43,18 +43,18 @@ words! {
     }
 }
 
-/// What the page shows.
+/// The data that the page shows.
 #[derive(Clone)]
 struct Found {
     about: About,
-    /// The change, where it is about one.
+    /// The history entry, if the page shows a single change.
     entry: Option<HistoryEntry>,
     items: Vec<PlanItem>,
     /// The latest changes.
     others: Vec<HistoryEntry>,
 }
 
-/// The page that the address names.
+/// The page of the change, or range of changes, named in the URL.
 #[component]
 pub(crate) fn Change() -> impl IntoView {
     let params = use_params_map();
@@ -138,7 +138,7 @@ async fn read(client: &Client, about: About) -> Result<Found, ClientError> {
     Ok(Found { about, entry, items, others })
 }
 
-/// The ways back from here.
+/// The Undo and Roll back buttons.
 #[component]
 fn Ways(about: About, wanted: RwSignal<Option<Wanted>>, undo: bool) -> impl IntoView {
     let words = Words::chosen();
@@ -162,7 +162,7 @@ fn Ways(about: About, wanted: RwSignal<Option<Wanted>>, undo: bool) -> impl Into
 fn Details(found: Found, wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
     let words = Words::chosen();
     let Found { about, entry, items, others } = found;
-    // What a change found is what was after the one before it.
+    // The state before a change is the state after the preceding index.
     let to = match about {
         About::Change(index) => index.saturating_sub(1),
         About::Between(from, _) => from,
@@ -211,7 +211,7 @@ fn facts(entry: &HistoryEntry) -> AnyView {
     .into_any()
 }
 
-/// Leads to what differs between this and another change.
+/// Opens the diff between this change and a selected one.
 #[component]
 fn Compare(about: About, others: Vec<HistoryEntry>) -> impl IntoView {
     let words = Words::chosen();

@@ -1,4 +1,4 @@
-//! Reads the past page by page, and again whenever something was written.
+//! Loads the change history or audit trail page by page, and refreshes it after every write.
 
 use std::collections::BTreeMap;
 
@@ -18,61 +18,61 @@ use crate::past::digest::Digest;
 use crate::past::{Feed, Line, What, seen, together};
 use crate::session::{Session, explain};
 
-/// How many lines are read at once; the most that one answer has.
+/// Number of entries per request. This is the API's maximum page size.
 const PAGE_COUNT: u32 = 500;
-/// How many are read again after something was written.
+/// Number of entries reloaded after a write.
 const NEWS_COUNT: u32 = 50;
-/// How many are drawn at first, and how many more each time.
+/// Number of entries shown initially, and added by each "Show older".
 const SHOWN_COUNT: usize = 100;
-/// How far back nodes remember what they saw, in ms.
+/// How long nodes retain events, such as member failures and failovers, in ms.
 const SEEN_KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
-/// One step for all that time: what is measured in it is of no interest here.
+/// The step of the metrics query, in ms. It is coarse, because only the events in the response are used.
 const SEEN_STEP_MS: u64 = 24 * 60 * 60 * 1_000;
-/// How often nodes are asked what they saw, in ms.
+/// Interval between polls for node events, in ms.
 const SEEN_INTERVAL_MS: u64 = 30_000;
 
-/// What the lines are of.
+/// The log that the entries come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Changes,
-    /// Also what was refused.
+    /// The audit trail, which also includes denied attempts.
     Trail,
 }
 
-/// Which lines are asked for.
+/// The filter that is sent to the API.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Asked {
-    /// Those of this resource, such as `pools/web`; all where it is empty.
+    /// Only the entries of this resource, such as `pools/web`. Empty for all resources.
     resource: String,
     span: Span,
 }
 
-/// Which of them are read.
+/// Which page of entries to load.
 enum Part {
     First,
     News,
-    /// Those from this cursor on.
+    /// The page that starts at this cursor.
     Older(String),
 }
 
-/// A line that is drawn, with its day where that begins.
+/// An entry to display. The first entry of each day carries that day's heading.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Dated {
     pub(super) line: Line,
     pub(super) day: Option<String>,
 }
 
-/// The lines and what is looked for in them; cheap to copy.
+/// The loaded entries and their filters. Cheap to copy.
 #[derive(Clone, Copy)]
 pub(crate) struct Reader {
     session: Session,
     live: Live,
     pub(super) source: Source,
-    /// The resource that the address names.
+    /// The resource named in the URL.
     pub(super) resource: Memo<String>,
     pub(super) span: RwSignal<Span>,
     pub(super) search: RwSignal<String>,
-    /// With changes: also what nodes saw. In the audit trail: only what was refused.
+    /// The filter checkbox. In the history, it adds node events. In the audit trail, it selects denied attempts.
     pub(super) is_special: RwSignal<bool>,
     pub(super) feed: RwSignal<Option<Feed>>,
     seen: RwSignal<Vec<Line>>,
@@ -81,19 +81,19 @@ pub(crate) struct Reader {
     pub(super) problem: RwSignal<Option<Problem>>,
     pub(super) is_reading: RwSignal<bool>,
     shown_count: RwSignal<usize>,
-    /// All that fit the search.
+    /// All loaded entries that match the search.
     found: Memo<Vec<Line>>,
 }
 
 impl Reader {
-    /// Begins to read.
+    /// Starts loading entries, filtered by the URL's query parameters.
     pub(crate) fn new(source: Source) -> Self {
         let query = use_query_map();
         let resource = Memo::new(move |_| query.with(|it| it.get("resource").unwrap_or_default()));
         Self::of(source, resource, recalled())
     }
 
-    /// Begins to read the entries of one resource, such as `pools/web`, or of all if that is empty.
+    /// Starts loading the entries of one resource, such as `pools/web`, or of all resources if `resource` is empty.
     pub(super) fn of(source: Source, resource: Memo<String>, search: RwSignal<String>) -> Self {
         let digests = RwSignal::new(BTreeMap::<u64, Digest>::new());
         let is_special = RwSignal::new(false);
@@ -136,14 +136,14 @@ impl Reader {
         reader
     }
 
-    /// How many lines fit, and whether there may be more of them.
+    /// The number of matching entries, and whether older entries remain to be loaded.
     pub(super) fn count(self) -> (usize, bool) {
         let has_older =
             |feed: &Option<Feed>| feed.as_ref().is_some_and(|feed| feed.next_cursor.is_some());
         (self.found.with(Vec::len), self.feed.with(has_older))
     }
 
-    /// The lines that are drawn.
+    /// The entries to display.
     pub(super) fn shown(self) -> Vec<Dated> {
         let (days, mut last) = (Days::of(self.live.now_ms.get_untracked()), String::new());
         let dated = |line: &Line| {
@@ -156,13 +156,13 @@ impl Reader {
         self.found.with(|found| found.iter().take(count).map(dated).collect())
     }
 
-    /// Whether there is more to draw.
+    /// Whether there are more entries to show.
     pub(super) fn has_more(self) -> bool {
         let (count, has_older) = self.count();
         has_older || count > self.shown_count.get()
     }
 
-    /// Draws more, and reads it where that is needed.
+    /// Shows more entries, and loads another page if needed.
     pub(super) fn more(self) {
         self.shown_count.update(|count| *count += SHOWN_COUNT);
         if untrack(|| self.count().0 < self.shown_count.get()) {
@@ -170,7 +170,7 @@ impl Reader {
         }
     }
 
-    /// Where the newest lines are as a file.
+    /// The download URL of the latest audit entries.
     pub(crate) fn file(self) -> String {
         let Asked { resource, span } = self.asked();
         let (since_ms, until_ms) = span.bounds(self.live.now_ms.get_untracked());
@@ -179,7 +179,7 @@ impl Reader {
         for (name, at_ms) in times.into_iter().filter_map(|(name, at_ms)| Some((name, at_ms?))) {
             path.push_str(&format!("&{name}={at_ms}"));
         }
-        // Names have no characters that mean something in an address.
+        // Resource names contain no characters that need URL encoding.
         if !resource.is_empty() {
             path.push_str(&format!("&resource={resource}"));
         }
@@ -206,11 +206,11 @@ impl Reader {
             }
             asked
         });
-        // What is looked for may be older than what was read.
+        // While a filter is active, keep loading older pages, because they may contain matches.
         Effect::new(move |_| {
             let is_filtered = self.search.with(|search| !search.trim().is_empty())
                 || (self.source == Source::Trail && self.is_special.get());
-            // After a failure the next news tells when to try again.
+            // After an error, wait for the next successful refresh before retrying.
             let can_read = !self.is_reading.get() && self.problem.with(Option::is_none);
             if is_filtered && can_read && self.count().1 {
                 self.read_older();
@@ -243,7 +243,7 @@ impl Reader {
             if matches!(part, Part::Older(_)) {
                 self.is_reading.try_set(false);
             }
-            // Something else may be asked for by now, or the page may be gone.
+            // The filter may have changed, or the page may have been closed, during the request.
             let Some(resource) = self.resource.try_get_untracked() else { return };
             if (Asked { resource, span: self.span.get_untracked() }) != asked {
                 return;
@@ -302,10 +302,10 @@ impl Reader {
         })
     }
 
-    /// Asks nodes what they saw, while somebody wants to know.
+    /// Polls the nodes for events while the user has chosen to include them.
     fn look_at_nodes(self) {
         let turn = Memo::new(move |_| self.live.now_ms.get() / SEEN_INTERVAL_MS);
-        // Between changes that were not read, nothing is to stand.
+        // Omit events older than the oldest loaded change, since the changes around them would be missing.
         let oldest_ms = Memo::new(move |_| {
             self.feed.with(|feed| {
                 let feed = feed.as_ref().filter(|feed| feed.next_cursor.is_some())?;
@@ -359,7 +359,7 @@ fn take(feed: &mut Option<Feed>, part: Part, page: Feed) {
         Part::First => *feed = Some(page),
         Part::News => feed.get_or_insert_default().renew(page),
         Part::Older(cursor) => {
-            // News may have taken the place of what was before them.
+            // A refresh may have replaced the entries that this page follows.
             if let Some(feed) = feed.as_mut().filter(|it| it.next_cursor.as_ref() == Some(&cursor))
             {
                 feed.extend(page);

@@ -1,4 +1,4 @@
-//! A change of many resources is looked at before it is made: what it does, and what it leads to.
+//! The review dialog, which previews the diff and effects of a multi-resource change before it is applied.
 
 use ballast_model::{FieldError, Problem};
 use leptos::prelude::*;
@@ -16,13 +16,13 @@ use crate::past::{Line, who};
 use crate::session::{Session, may_be_done};
 use crate::writing::{Preview, Wanted, Writer};
 
-/// Times within which a change can be confirmed, in minutes.
+/// The choices for the confirmation timeout, in minutes.
 const WITHIN_MIN: [u64; 4] = [1, 5, 15, 60];
-/// The code of a refusal because something has changed since the look at it.
+/// The problem code for a configuration that has changed since the preview.
 const CHANGED: &str = "configuration_changed";
 
 words! {
-    /// What the dialog says.
+    /// UI strings of the dialog.
     Words {
         also_lost: "These later changes will also be lost", "以下后续更改也将丢失";
         always: "Never", "不自动回滚";
@@ -40,7 +40,7 @@ words! {
     }
 }
 
-/// What is looked at, and how far that has come; cheap to copy.
+/// The change under review and the state of the dialog. Cheap to copy.
 #[derive(Clone, Copy)]
 struct Review {
     wanted: RwSignal<Option<Wanted>>,
@@ -48,16 +48,16 @@ struct Review {
     drafts: Drafts,
     session: Session,
     preview: RwSignal<Option<Result<Preview, Problem>>>,
-    /// Why the last attempt to make it failed.
+    /// The error from the last attempt to apply the change.
     problem: RwSignal<Option<Problem>>,
-    /// Whether it was looked at anew because something had changed.
+    /// Whether the preview was refreshed because the configuration had changed.
     is_renewed: RwSignal<bool>,
     busy: RwSignal<bool>,
     note: RwSignal<String>,
     within_ms: RwSignal<Option<u64>>,
 }
 
-/// The dialog; there while something is wanted.
+/// The review dialog. Shown while `wanted` is set.
 #[component]
 pub(crate) fn ReviewDialog(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
     let review = Review {
@@ -100,21 +100,21 @@ pub(crate) fn ReviewDialog(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
 }
 
 impl Review {
-    /// Closes the dialog, unless it is not known yet what came of it.
+    /// Closes the dialog, unless the change is still being applied.
     fn leave(self) {
         if !self.busy.get_untracked() {
             self.wanted.set(None);
         }
     }
 
-    /// Asks what it would do.
+    /// Requests a preview of the change.
     fn look(self, is_renewed: bool) {
         self.preview.set(None);
         self.is_renewed.set(is_renewed);
         let Some(wanted) = self.wanted.get_untracked() else { return };
         spawn_local(async move {
             let found = self.writer.preview(&wanted, self.drafts).await;
-            // Something else may be wanted by now.
+            // The user may have selected another change during the request.
             if self.wanted.try_with_untracked(|now| now.as_ref() == Some(&wanted)) != Some(true) {
                 return;
             }
@@ -125,7 +125,7 @@ impl Review {
         });
     }
 
-    /// Makes what is shown.
+    /// Applies the previewed change.
     fn make(self, preview: Preview) {
         if self.busy.get_untracked() {
             return;
@@ -140,7 +140,7 @@ impl Review {
                 self.drafts.replace(Default::default());
             }
             if self.busy.try_set(false).is_some() {
-                // The page is gone.
+                // The page has been closed.
                 return;
             }
             match made {
@@ -176,7 +176,7 @@ fn title(wanted: &Wanted) -> String {
     }
 }
 
-/// What it would do, what that leads to, and the button.
+/// The preview: the diff, its effects, and the Apply button.
 #[component]
 fn Outcome(review: Review, preview: Preview) -> impl IntoView {
     let words = Words::chosen();
@@ -213,7 +213,7 @@ fn Outcome(review: Review, preview: Preview) -> impl IntoView {
     let items = preview.plan.items.clone();
     let can_wait = preview.can_wait();
     let wanted = review.wanted;
-    // Of a backup one lost resource is wanted back more often than all.
+    // Users restore a single lost resource from a backup more often than the whole backup.
     let has_parts = wanted.with_untracked(|it| it.as_ref().is_some_and(Wanted::has_parts));
     let back = has_parts.then(|| {
         let narrow = move |resource| {
@@ -256,11 +256,11 @@ fn lost(line: &Line) -> AnyView {
     text.into_any()
 }
 
-/// Why it can't be done.
+/// Explains why the change can't be applied.
 fn refused(problem: &Problem) -> AnyView {
     let mut whole = problem.clone();
     if !whole.errors.is_empty() {
-        // Each has a line of its own below.
+        // The validation errors are listed separately below.
         whole.errors.clear();
         whole.detail.clear();
     }
@@ -272,7 +272,7 @@ fn refused(problem: &Problem) -> AnyView {
     .into_any()
 }
 
-/// What is wrong with drafts, each with its resource.
+/// The validation errors, each with its resource and field.
 fn faults(problem: &Problem) -> Option<AnyView> {
     let line = |fault: &FieldError| {
         let text = (texts().fault)(fault);

@@ -1,4 +1,4 @@
-//! Days and hours as a clock here shows them.
+//! Dates, times and time ranges in the browser's time zone.
 
 use web_sys::js_sys::Date;
 
@@ -8,7 +8,7 @@ use crate::i18n::either;
 /// An hour, in ms.
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
-/// Which part of the past is asked for.
+/// The time range of the history filter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Span {
     #[default]
@@ -19,7 +19,7 @@ pub(crate) enum Span {
     Yesterday,
 }
 
-/// The days that have a name.
+/// The start of today and of yesterday, which are shown by name instead of by date.
 #[derive(Clone, Copy)]
 pub(super) struct Days {
     today_ms: u64,
@@ -27,7 +27,7 @@ pub(super) struct Days {
 }
 
 impl Span {
-    /// Each with its name.
+    /// All ranges with their labels.
     pub(super) fn choices() -> Vec<(Self, &'static str)> {
         vec![
             (Self::All, either("Any time", "全部时间")),
@@ -38,7 +38,7 @@ impl Span {
         ]
     }
 
-    /// When it begins and ends, in ms since the Unix epoch.
+    /// The start and end of the range, in ms since the Unix epoch.
     pub(super) fn bounds(self, now_ms: u64) -> (Option<u64>, Option<u64>) {
         let days = Days::of(now_ms);
         match self {
@@ -56,7 +56,7 @@ impl Days {
         Self { today_ms: midnight(now_ms, 0), yesterday_ms: midnight(now_ms, 1) }
     }
 
-    /// What the day of a moment is called.
+    /// The day of a timestamp: "Today", "Yesterday" or the date.
     pub(super) fn name(self, at_ms: u64) -> String {
         match at_ms {
             at_ms if at_ms >= self.today_ms => either("Today", "今天").to_owned(),
@@ -70,13 +70,13 @@ impl Days {
     }
 }
 
-/// A moment of a day that is told beside it.
+/// Formats the time of day, for places where the date is shown separately.
 pub(super) fn hour(at_ms: u64) -> String {
     let at = Date::new(&f64_of(at_ms).into());
     format!("{:02}:{:02}:{:02}", at.get_hours(), at.get_minutes(), at.get_seconds())
 }
 
-/// When the day began that was so many days ago, in ms since the Unix epoch.
+/// The start of the day `days_ago` days before today, in ms since the Unix epoch.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -86,6 +86,6 @@ fn midnight(now_ms: u64, days_ago: i32) -> u64 {
     let now = Date::new(&f64_of(now_ms).into());
     let part = |part: u32| i32::try_from(part).unwrap_or_default();
     let (month, day) = (part(now.get_month()), part(now.get_date()));
-    // Days before the first one are those of the month before.
+    // `Date` rolls a day below 1 over into the previous month.
     Date::new_with_year_month_day(now.get_full_year(), month, day - days_ago).get_time() as u64
 }

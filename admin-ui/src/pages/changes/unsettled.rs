@@ -1,4 +1,4 @@
-//! What is not settled yet, above every page: changes that undo themselves unless somebody confirms them, and drafts.
+//! The notices above every page: unconfirmed changes that will be rolled back automatically, and unapplied drafts.
 
 use ballast_model::api::UnconfirmedChange;
 use ballast_model::{Diagnostic, Role};
@@ -18,14 +18,14 @@ use crate::past::{About, who};
 use crate::session::Session;
 use crate::writing::Writer;
 
-/// The codes by which the status tells of changes that wait, and of those that can't be undone.
+/// The diagnostic codes for an unconfirmed change, and for one that can't be rolled back.
 const WAITS: &str = "change_unconfirmed";
 const STUCK: &str = "change_not_undone";
-/// How often a countdown moves, in ms; the server's time comes half as often.
+/// Interval between countdown updates, in ms. The server's time is updated half as often.
 const SECOND_MS: u32 = 1_000;
 
 words! {
-    /// What stands on the notices.
+    /// UI strings of the notices.
     Words {
         also: "These later changes by other users would also be rolled back:", "以下内容此后已被他人更改，也将一并回滚：";
         details: "What changed", "更改内容";
@@ -35,15 +35,15 @@ words! {
     }
 }
 
-/// A change that waits.
+/// A change that awaits confirmation.
 #[derive(Clone, Debug, PartialEq)]
 struct Waiting {
     change: UnconfirmedChange,
-    /// When its time is over, in ms since the Unix epoch.
+    /// The confirmation deadline, in ms since the Unix epoch.
     until_ms: u64,
 }
 
-/// The notices; nothing where all is settled.
+/// The notices. Empty if there are no unconfirmed changes or drafts.
 #[component]
 pub(crate) fn Unsettled() -> impl IntoView {
     let waiting = waiting();
@@ -61,7 +61,7 @@ pub(crate) fn Unsettled() -> impl IntoView {
     }
 }
 
-/// Changes that wait, read whenever the status says that there are some and something was written.
+/// The unconfirmed changes. Reloaded after every write, as long as the status reports any.
 fn waiting() -> RwSignal<Vec<Waiting>> {
     let (session, live, writer) = (Session::here(), Live::here(), Writer::here());
     let waiting = RwSignal::new(Vec::new());
@@ -89,7 +89,7 @@ fn waiting() -> RwSignal<Vec<Waiting>> {
                     waiting.try_set(changes.map(until).collect());
                 }
                 Err(error) if error.status() == Some(401) => session.expired(),
-                // The overview tells of them all the same.
+                // Ignored: the overview still reports these changes.
                 Err(_) => {}
             }
         });
@@ -97,7 +97,7 @@ fn waiting() -> RwSignal<Vec<Waiting>> {
     waiting
 }
 
-/// The server's time, every second.
+/// The server's time, updated every second.
 fn seconds() -> Signal<u64> {
     let (live, since_ms) = (Live::here(), RwSignal::new(0));
     let timer = StoredValue::new_local(None::<Timeout>);
@@ -105,7 +105,7 @@ fn seconds() -> Signal<u64> {
         live.now_ms.track();
         since_ms.set(0);
         let tick = move || {
-            // The page may be gone by then.
+            // The page may have been closed by then.
             let _ = since_ms.try_set(u64::from(SECOND_MS));
         };
         timer.set_value(Some(Timeout::new(SECOND_MS, tick)));
@@ -144,7 +144,7 @@ fn Countdown(waiting: Waiting, now_ms: Signal<u64>) -> impl IntoView {
         <div class="notice warning">
             <Icon symbol=Symbol::Waiting />
             <div class="stack">
-                // Screen readers hear of it once, not every second.
+                // Screen readers announce the countdown once, not every second.
                 <strong role="timer" aria-live="off">
                     {title}
                 </strong>
@@ -174,7 +174,7 @@ fn Countdown(waiting: Waiting, now_ms: Signal<u64>) -> impl IntoView {
     }
 }
 
-/// Why a change can't be undone, where that is so.
+/// The reason that a change can't be rolled back, if there is one.
 fn stuck(live: Live, index: u64) -> Option<AnyView> {
     let is_it = |it: &&Diagnostic| {
         it.code == STUCK && it.parameters.get("change").is_some_and(|change| *change == index)
@@ -185,7 +185,7 @@ fn stuck(live: Live, index: u64) -> Option<AnyView> {
     found.map(|diagnostic| view! { <p class="reason"><Said diagnostic /></p> }.into_any())
 }
 
-/// Reminds of drafts wherever they are not shown.
+/// A reminder of unapplied drafts, on every page except the one that lists them.
 #[component]
 fn DraftNotice() -> impl IntoView {
     let (drafts, here) = (Drafts::here(), use_location().pathname);

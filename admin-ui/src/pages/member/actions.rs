@@ -1,4 +1,4 @@
-//! What an operator does to a member: first what it would lead to, then the change, then the way back.
+//! Operator actions on members: previewing the effects, applying the change, and undoing it.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +13,12 @@ use crate::i18n::{either, say, texts};
 use crate::outlook::Outlook;
 use crate::writing::{Refused, Step, Writer};
 
-/// What can be done to the members of a pool, and what is under way.
+/// The actions on a pool's members, and those in progress.
 #[derive(Clone, Copy)]
 pub(crate) struct Actions {
     pool: StoredValue<String>,
     pub(crate) pending: RwSignal<BTreeMap<String, MemberAction>>,
-    /// What is about to be done.
+    /// The steps that await confirmation in a dialog.
     asked: RwSignal<Vec<Step>>,
     outlook: RwSignal<Outlook>,
     /// What the API refused because too few healthy members would remain.
@@ -39,7 +39,8 @@ impl Actions {
         }
     }
 
-    /// What a button does to members: most only where nobody is turned away, the rest after asking.
+    /// Handles an action button. Draining and forcing offline always need confirmation. Disabling needs it only if
+    /// clients would be rejected.
     pub(crate) fn press(self, members: Vec<(String, AdminState)>, action: MemberAction) {
         let step = |(member, state)| Step::new(member, action, state);
         let steps: Vec<_> = members.into_iter().map(step).collect();
@@ -52,7 +53,7 @@ impl Actions {
                 let pool = self.pool.get_value();
                 spawn_local(async move {
                     let outlook = self.writer.plan_members(&pool, &steps).await;
-                    // Others may be asked about by now.
+                    // The dialog may be about other members by now.
                     if self.asked.try_with_untracked(|asked| *asked == steps) == Some(true) {
                         self.outlook.set(outlook);
                     }
@@ -102,7 +103,7 @@ impl Actions {
         self.forget(&steps);
     }
 
-    /// Does what was asked about.
+    /// Runs the steps that the user has confirmed.
     fn confirm(self, action: MemberAction) {
         let mut steps = self.asked.get_untracked();
         self.asked.set(Vec::new());
@@ -110,7 +111,7 @@ impl Actions {
         self.run(steps, false);
     }
 
-    /// Whom a dialog asks about.
+    /// The member's name, or the number of members, for a dialog's title.
     fn whom(self) -> String {
         self.asked.with(|asked| match asked.as_slice() {
             [one] => one.member.clone(),
@@ -121,13 +122,13 @@ impl Actions {
         })
     }
 
-    /// The action that is asked about.
+    /// The action that awaits confirmation.
     fn action(self) -> Option<MemberAction> {
         self.asked.with(|asked| asked.first().map(|step| step.action))
     }
 }
 
-/// Asks when a draining member's last sessions are to be cut.
+/// Asks for the drain deadline, after which a member's remaining sessions are closed.
 #[component]
 pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
     let t = texts();
@@ -173,7 +174,8 @@ pub(crate) fn DrainDialog(actions: Actions) -> impl IntoView {
     }
 }
 
-/// Asks whether a member may be taken out: its connections may be cut, or nobody may be left to serve clients.
+/// Asks for confirmation before a member is disabled or forced offline, which may close its connections or leave no
+/// member to serve clients.
 #[component]
 pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
     let t = texts();
@@ -215,7 +217,7 @@ pub(crate) fn TakeOutDialog(actions: Actions) -> impl IntoView {
     }
 }
 
-/// Asks whether the last healthy member is really to be drained.
+/// Asks for confirmation before the last healthy member is drained.
 #[component]
 pub(crate) fn LastMemberDialog(actions: Actions) -> impl IntoView {
     let dismiss = Callback::new(move |()| actions.refused.set(None));

@@ -1,4 +1,4 @@
-//! What was made: where it is, how its servers are, and what it answers.
+//! The result of creating a site: its resources, the health of its servers, and a test request.
 
 use ballast_model::issuance::{IssuanceReport, IssuanceState};
 use ballast_model::{Diagnostic, Kind, Protocol, ResourceRef};
@@ -23,12 +23,12 @@ use crate::pages::test_request::TestRequest;
 use crate::site::{Site, Source, hosts, listing};
 use crate::summary::Reports;
 
-/// Where the page is.
+/// The URL path of the page.
 const PATH: &str = "/new-site";
-/// Most members whose failure is shown.
+/// Maximum number of down members that are listed.
 const DOWN_MAX_COUNT: usize = 5;
 
-/// A site that was made.
+/// A newly created site.
 #[derive(Clone, PartialEq)]
 pub(super) struct Made {
     name: String,
@@ -83,7 +83,7 @@ impl Made {
     }
 }
 
-/// What stands in the place of the form.
+/// The view that replaces the form once the site is created.
 #[component]
 pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
     let live = Live::here();

@@ -13,7 +13,7 @@ use crate::pages::servers::{PastedServers, appended};
 use crate::site::{Part, redirect_port};
 
 words! {
-    /// What stands at the fields.
+    /// Field labels and hints.
     Words {
         address: "Address", "地址";
         address_hint: "For example, 192.0.2.10.", "例如 192.0.2.10。";
@@ -40,7 +40,7 @@ words! {
 #[component]
 pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
     let (words, live) = (Words::chosen(), Live::here());
-    // Port and check follow the protocol until somebody chooses others.
+    // The port and health check default to those of the protocol, unless the user has changed them.
     Effect::new(move |before: Option<String>| {
         let protocol = form.protocol.get();
         if let Some(before) = before.filter(|before| *before != protocol) {
@@ -130,7 +130,7 @@ pub(super) fn AddressPart(form: SiteForm, checks: Checks) -> impl IntoView {
     }
 }
 
-/// Whether clients without TLS are led to the site.
+/// The option to redirect HTTP to HTTPS, or a note if another virtual server already handles port 80.
 #[component]
 fn Redirect(form: SiteForm, checks: Checks) -> impl IntoView {
     let words = Words::chosen();
@@ -215,7 +215,7 @@ fn places(declared: Option<&Declared>) -> Vec<(String, String)> {
     places
 }
 
-/// The servers that answer, and how they are checked.
+/// The backend servers and their health check.
 #[component]
 pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
     let words = Words::chosen();
@@ -276,7 +276,7 @@ pub(super) fn ServersPart(form: SiteForm, checks: Checks) -> impl IntoView {
     }
 }
 
-/// What is wrong with a part, while the input that shows it otherwise is not there.
+/// Passes on `error` only while the input that normally shows it is hidden.
 pub(super) fn error_unless(
     has_input: Memo<bool>,
     error: Signal<Option<String>>,
@@ -284,7 +284,7 @@ pub(super) fn error_unless(
     Signal::derive(move || error.get().filter(|_| !has_input.get()))
 }
 
-/// The choice between resources that are there and `others`, without which it is that of a new one.
+/// A select field with `others`, followed by the existing resources of a kind. If `others` is empty, it offers "New".
 pub(super) fn choice(
     label: &'static str,
     kind: Kind,

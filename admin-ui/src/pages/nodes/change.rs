@@ -1,4 +1,4 @@
-//! What takes a node out of the cluster or gives it another part: what would happen stands before it.
+//! The confirmation dialog for removing a node, changing its role or rotating keys, with a preview of the effects.
 
 use ballast_model::ha::Preview;
 use ballast_model::{Kind, NodeRole, Problem};
@@ -14,7 +14,7 @@ use crate::session::may_be_done;
 use crate::writing::Writer;
 
 words! {
-    /// What the dialog says.
+    /// UI strings of the dialog.
     Words {
         change_keys: "Rotate keys", "轮换密钥";
         demote_hint: "Its floating addresses fail over to other nodes first. It then restarts as a witness, which only votes.", "其浮动地址会先切换到其他节点，随后该节点重启为见证节点，仅参与投票。";
@@ -28,10 +28,10 @@ words! {
     }
 }
 
-/// What is about to be changed.
+/// The operation that awaits confirmation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// Removes a node that was dropped already.
+    /// Removes a node that has already been dropped from the cluster.
     Forget(String),
     Keys,
     Remove(String),
@@ -73,7 +73,7 @@ impl Change {
         }
     }
 
-    /// The node whose addresses others would take.
+    /// The node whose addresses would fail over to other nodes.
     fn emptied(&self) -> Option<&String> {
         match self {
             Self::Remove(node) | Self::Role(node, NodeRole::Witness) => Some(node),
@@ -90,7 +90,7 @@ impl Change {
     }
 }
 
-/// Asks whether it is to be done; there while something is about to be.
+/// The confirmation dialog. Shown while an operation awaits confirmation.
 #[component]
 pub(super) fn ChangeDialog(desk: Desk) -> impl IntoView {
     let open = Memo::new(move |_| desk.changing.with(Option::is_some));
@@ -140,7 +140,7 @@ fn Asking(desk: Desk, change: Change) -> impl IntoView {
         spawn_local(async move {
             let made = change.make(writer).await;
             if busy.try_set(false).is_some() {
-                // The dialog is gone.
+                // The dialog has been closed.
                 return;
             }
             match made {

@@ -1,4 +1,4 @@
-//! Adding a machine to the cluster: one block of commands to paste there, and what became of it.
+//! Adding a machine to the cluster: the commands to run on it, and the progress of the join.
 
 use ballast_model::api::{ClusterStep, JoinTokenInfo};
 use ballast_model::{Kind, NodeRole, Problem};
@@ -18,7 +18,7 @@ use crate::pages::role_text;
 use crate::writing::Writer;
 
 words! {
-    /// What the dialog says.
+    /// UI strings of the dialog.
     Words {
         address: "Address", "地址";
         address_hint: "Other nodes connect to this address.", "其他节点通过此地址连接该节点。";
@@ -35,15 +35,15 @@ words! {
     }
 }
 
-/// Who is to join.
+/// Whether the joining node is new or a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Joiner {
-    /// Takes the place of that dead node.
+    /// Replaces the named dead node.
     InPlaceOf(String),
     New,
 }
 
-/// The dialog; there while somebody is about to join.
+/// The dialog for adding or replacing a node. Shown while `desk.joining` is set.
 #[component]
 pub(super) fn JoinDialog(desk: Desk) -> impl IntoView {
     let open = Memo::new(move |_| desk.joining.with(Option::is_some));
@@ -60,7 +60,7 @@ pub(super) fn JoinDialog(desk: Desk) -> impl IntoView {
     }
 }
 
-/// The machine, and leave for it to join.
+/// The node's name, its machine, and its join token.
 type Ready = (String, Machine, JoinTokenInfo);
 
 #[component]
@@ -167,7 +167,7 @@ fn Form(desk: Desk, joiner: Joiner) -> impl IntoView {
     }
 }
 
-/// Where a node was reached, without the port.
+/// The host of a node's cluster address, without the port.
 fn host_of(desk: Desk, node: &str) -> String {
     desk.live.declared.with_untracked(|declared| {
         let mut nodes = declared.iter().flat_map(|declared| &declared.nodes);
@@ -177,7 +177,7 @@ fn host_of(desk: Desk, node: &str) -> String {
     })
 }
 
-/// The commands, how long they are good, and how far the machine has come.
+/// The join commands, the time until their token expires, and the progress of the join.
 #[component]
 fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) -> impl IntoView {
     let words = Words::chosen();
@@ -197,7 +197,7 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
             _ => say!("Single use, expires in {left}", "仅可使用一次，剩余 {left}"),
         }
     };
-    // A dead node is there already: what counts is that somebody answers in its name.
+    // A node that is being replaced is already listed, so check that a node with this name responds.
     let stage = Memo::new(move |_| {
         let is_joining = desk.cluster.with(|cluster| {
             let mut steps = cluster.iter().flat_map(|cluster| &cluster.steps);
@@ -244,7 +244,7 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
     }
 }
 
-/// How far a machine has come.
+/// The progress of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Awaited,

@@ -1,4 +1,4 @@
-//! What is looked at, of which time, and on which node: a link for each choice.
+//! The selectors for the subject, time range and node. Each choice is a link.
 
 use ballast_model::{Kind, NodeRole};
 use leptos::prelude::*;
@@ -13,11 +13,11 @@ use crate::measured::parts::{Part, parts, settled};
 use crate::measured::view::{LENGTHS_MS, Period, View};
 use crate::rates::Subject;
 
-/// Most names that are proposed at once.
+/// Maximum number of names suggested at once.
 const PROPOSED_MAX_COUNT: usize = 50;
 
 words! {
-    /// What stands beside the choices.
+    /// UI strings of the selectors.
     ChoiceWords {
         closer: "Zoom in", "放大";
         earlier: "Earlier", "更早";
@@ -32,7 +32,7 @@ words! {
     }
 }
 
-/// Another view than the present one.
+/// A change to one aspect of the current view.
 #[derive(Clone)]
 enum Turn {
     At(Period),
@@ -50,10 +50,10 @@ impl Turn {
     }
 }
 
-/// Another time than the present one; the moment that is looked at, and now, may matter.
+/// Computes another time range from the current range, the pinned time and the current time.
 type Step = fn(Period, Option<u64>, u64) -> Option<Period>;
 
-/// The choices.
+/// Renders the selectors.
 pub(super) fn draw(frame: Frame, view: Memo<View>) -> AnyView {
     let words = ChoiceWords::chosen();
     let lengths = LENGTHS_MS.into_iter().map(|length_ms| {
@@ -78,7 +78,7 @@ pub(super) fn draw(frame: Frame, view: Memo<View>) -> AnyView {
     .into_any()
 }
 
-/// A link to another view; to the present one where nothing would change.
+/// A link to the view that results from `turn`. It is marked as current if that is the view being shown.
 fn choice(view: Memo<View>, turn: Turn, text: String, is_bad: bool) -> AnyView {
     let other = Memo::new(move |_| view.with(|view| turn.apply(view)));
     let is_chosen = move || view.with(|view| other.with(|other| other == view)).then_some("true");
@@ -103,7 +103,7 @@ fn choice(view: Memo<View>, turn: Turn, text: String, is_bad: bool) -> AnyView {
     .into_any()
 }
 
-/// Earlier and later, closer and wider. They stay where they are, so that one can go on with the same key.
+/// The links that pan and zoom. They stay in place and keep the focus, so the user can press the same key again.
 fn moves(frame: Frame, view: Memo<View>) -> AnyView {
     let words = ChoiceWords::chosen();
     let now_ms = Live::here().now_ms;
@@ -137,7 +137,7 @@ fn moves(frame: Frame, view: Memo<View>) -> AnyView {
     moves.map(link).into_iter().collect_view().into_any()
 }
 
-/// What this consists of, and the way back to everything.
+/// Links to the parts of the current subject, to a member's pool, and to all virtual servers.
 fn links_to_parts(view: Memo<View>) -> AnyView {
     let live = Live::here();
     let found = Memo::new(move |before: Option<&(Subject, Vec<Part>)>| {
@@ -173,13 +173,13 @@ fn links_to_parts(view: Memo<View>) -> AnyView {
     .into_any()
 }
 
-/// Any virtual server or pool, by its name.
+/// A search box that selects any virtual server or pool by name.
 fn finder(frame: Frame, view: Memo<View>) -> AnyView {
     let words = ChoiceWords::chosen();
     let live = Live::here();
     let typed = RwSignal::new(String::new());
     let list = fresh_id();
-    // Each with its name as it is proposed.
+    // All candidates, each with the title under which it is suggested.
     let all = Memo::new(move |_| {
         live.index.with(|index| {
             let named = |kind: Kind| {
@@ -209,7 +209,7 @@ fn finder(frame: Frame, view: Memo<View>) -> AnyView {
     };
     let write = move |event: leptos::ev::Event| {
         typed.set(event_target_value(&event));
-        // Browsers say nothing else when a proposal is taken.
+        // Selecting a suggestion fires no dedicated event, so detect it by an exact match.
         let taken = typed.with_untracked(|typed| {
             fitting.with_untracked(|all| all.iter().find(|(title, ..)| title == typed).cloned())
         });
@@ -247,7 +247,7 @@ fn finder(frame: Frame, view: Memo<View>) -> AnyView {
     .into_any()
 }
 
-/// One node or all, where there are several.
+/// The node selector. Shown only if there are several traffic nodes.
 fn nodes(view: Memo<View>) -> Option<AnyView> {
     let words = ChoiceWords::chosen();
     let names = Live::here().declared.with(|declared| {

@@ -1,4 +1,4 @@
-//! The last hour: requests, errors and response times, with what may explain them.
+//! Charts of requests, errors and response times in the last hour, with related events.
 
 use leptos::prelude::*;
 use leptos_router::components::A;
@@ -8,11 +8,11 @@ use crate::i18n::{texts, words};
 use crate::measured::panels::vital_panels;
 use crate::measured::view::View;
 
-/// Most of what happened that is listed at first.
+/// Maximum number of events listed initially.
 const HAPPENED_MAX_COUNT: usize = 3;
 
 words! {
-    /// What stands around the charts.
+    /// UI strings of the card.
     Words {
         not_read: "Could not load metrics", "无法读取监控数据";
         title: "Last hour", "最近一小时";
@@ -20,7 +20,7 @@ words! {
     }
 }
 
-/// The part of a page; none for accounts that may not see the sum of everything.
+/// Renders the card. It is hidden from accounts that may not see cluster-wide totals.
 pub(crate) fn last_hour(frame: Frame) -> AnyView {
     let words = Words::chosen();
     let past = frame.past;

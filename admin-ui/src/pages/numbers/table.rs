@@ -1,4 +1,4 @@
-//! The charts in numbers: a table, and a file for a spreadsheet. Both are made when somebody wants them.
+//! The chart data as a table and as a CSV file. Both are built on demand.
 
 use leptos::prelude::*;
 use web_sys::js_sys::{Date, encode_uri_component};
@@ -10,7 +10,7 @@ use crate::i18n::words;
 use crate::measured::panels::{Panel, csv};
 
 words! {
-    /// What stands around the table.
+    /// UI strings of the table.
     TableWords {
         download: "Download as CSV", "下载 CSV";
         time: "Time", "时间";
@@ -18,12 +18,12 @@ words! {
     }
 }
 
-/// The part of the page.
+/// Renders the collapsible data table.
 pub(super) fn draw(frame: Frame, panels: Memo<Vec<Panel>>) -> AnyView {
     let is_open = RwSignal::new(false);
     let is_late = Memo::new(move |_| frame.past.is_late());
     let content = move || {
-        // Made anew when something else is shown, not with every new value: somebody reads it.
+        // Rebuild when the selection changes, but not for every new sample, which would disturb the reader.
         heed(is_late);
         is_open.get().then(|| panels.with_untracked(|panels| table(frame, panels)))
     };
@@ -49,7 +49,7 @@ fn table(frame: Frame, panels: &[Panel]) -> AnyView {
     });
     let names = panels.iter().flat_map(|panel| &panel.lines);
     let names = names.map(|line| view! { <th scope="col" class="number">{line.name.clone()}</th> });
-    // The newest first, as everywhere.
+    // Newest first, as in all other lists.
     let rows = starts_ms.iter().enumerate().rev().map(|(step, at_ms)| {
         let cell = |panel: &Panel| {
             let values = panel.lines.iter().map(|line| line.values.get(step).copied().flatten());

@@ -1,4 +1,4 @@
-//! A few numbers about everything together.
+//! The overview's tiles with cluster-wide totals.
 
 use leptos::prelude::*;
 
@@ -10,23 +10,23 @@ use crate::live::Live;
 use crate::rates::{Rates, Subject};
 use crate::summary::{Condition, Counts};
 
-/// What stands where a number is not known yet.
+/// The placeholder for a value that is not known yet.
 const UNKNOWN: &str = "–";
 
 words! {
-    /// What stands beside the numbers.
+    /// UI strings of the tiles.
     Words {
         last_hour: "99th percentile, last hour", "最近一小时的第 99 百分位";
         p99: "Response time p99", "响应时间 p99";
     }
 }
 
-/// The tiles.
+/// Renders the tiles.
 pub(super) fn draw(past: Past) -> AnyView {
     let t = texts();
     let live = Live::here();
     let rates = move || live.meter.with(|m| m.rates(&Subject::All));
-    // Before there were two samples nobody knows.
+    // Rates are unknown until there are two samples.
     let told = move |part: fn(&Rates) -> f64| {
         rates().map_or_else(|| UNKNOWN.to_owned(), |rates| format::rate(part(&rates)))
     };

@@ -1,4 +1,4 @@
-//! What is wrong: in a sentence, then by what has the fault, each with a link to it and to whom it keeps from working.
+//! The cluster's health: a headline, then the problems by resource, with links to the affected virtual servers.
 
 use ballast_model::diagnostic::Severity;
 use ballast_model::status::ClusterStatus;
@@ -16,21 +16,21 @@ use crate::pages::{ImportLink, NewSiteLink, grave_concern};
 use crate::summary;
 use crate::troubles::{Trouble, troubles};
 
-/// Most faults that are shown at first.
+/// Maximum number of problem groups shown initially.
 const TROUBLE_MAX_COUNT: usize = 8;
-/// Most sentences about one of them.
+/// Maximum number of problems listed per group.
 const PROBLEM_MAX_COUNT: usize = 4;
-/// Most virtual servers that are named with one of them.
+/// Maximum number of affected virtual servers listed per group.
 const SERVER_MAX_COUNT: usize = 6;
 
-/// What the verdict is made of.
+/// The inputs of the health summary.
 #[derive(Clone, Debug, PartialEq)]
 struct Findings {
     troubles: Vec<Trouble>,
-    /// How many virtual servers turn clients away.
+    /// Number of virtual servers that are unavailable.
     unserved_count: usize,
     errors: Option<ErrorsLately>,
-    /// Clients are turned away, or nothing can be changed.
+    /// Whether clients are being rejected, or the cluster is read-only.
     is_grave: bool,
     is_writable: bool,
 }
@@ -49,13 +49,13 @@ impl Findings {
         }
     }
 
-    /// Those that are more than news.
+    /// The number of problems above `Info` severity.
     fn wrong_count(&self) -> usize {
         let problems = self.troubles.iter().flat_map(|trouble| &trouble.problems);
         problems.filter(|problem| problem.severity != Severity::Info).count()
     }
 
-    /// All in one sentence, the worst of it where there is more.
+    /// The one-sentence headline. If there are several findings, it reports the most severe.
     fn title(&self, is_empty: bool) -> String {
         let t = texts();
         match (self.unserved_count, &self.errors, self.wrong_count()) {
@@ -69,7 +69,7 @@ impl Findings {
                 either("Ready for your first site", "已就绪，可以创建第一个站点").to_owned()
             }
             (0, None, 0) if !self.is_grave => t.all_well.to_owned(),
-            // What is wrong with addresses stands with their groups.
+            // Count at least 1: address problems are not included here, because they appear with their traffic groups.
             (0, None, count) => (t.problem_count)(count.max(1)),
         }
     }
@@ -85,10 +85,10 @@ impl Findings {
     }
 }
 
-/// The part of the page.
+/// Renders the health summary.
 pub(super) fn draw(past: Past) -> AnyView {
     let live = Live::here();
-    // A group without an owner, or with two, cuts clients off: that is no mere warning.
+    // A traffic group with no owner, or with two, cuts off clients, so it is more than a warning.
     let has_grave_concern = grave_concern(live);
     let errors = Memo::new(move |_| past.with(errors_lately).flatten());
     let findings = Memo::new(move |_| {
@@ -130,7 +130,7 @@ fn errors_text(errors: &ErrorsLately) -> String {
 fn errors_link(findings: &Findings) -> Option<AnyView> {
     let errors = findings.errors.as_ref()?;
     let text = match findings.unserved_count {
-        // It stands above.
+        // The headline already gives the error rate.
         0 => either("See when it started", "查看开始时间").to_owned(),
         _ => errors_text(errors),
     };
@@ -155,7 +155,7 @@ fn list(findings: &Findings, is_whole: RwSignal<bool>) -> AnyView {
     .into_any()
 }
 
-/// What has a fault, whom it keeps from working, and all that is said of it.
+/// A problem group: the faulty resource, the virtual servers that it makes unavailable, and its problems.
 fn trouble(trouble: &Trouble) -> AnyView {
     let Trouble { about, unserved, problems } = trouble;
     let class = match trouble.severity() {

@@ -1,4 +1,4 @@
-//! Changes of what a pool declares of its members: new ones, other weights, fewer.
+//! The dialogs that edit a pool's member list: adding members, changing their weights, and removing them.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::pasted::Pasted;
 const MEMBERS: &str = "/spec/members";
 
 words! {
-    /// What the dialogs say.
+    /// UI strings of the dialogs.
     Words {
         add: "Add members", "添加成员";
         port: "Default port", "默认端口";
@@ -29,7 +29,7 @@ words! {
     }
 }
 
-/// Adds the members that are pasted.
+/// Adds members from pasted text.
 #[component]
 pub(super) fn AddDialog(pool: String, open: RwSignal<bool>) -> impl IntoView {
     let words = Words::chosen();
@@ -40,12 +40,12 @@ pub(super) fn AddDialog(pool: String, open: RwSignal<bool>) -> impl IntoView {
     });
     let edit: Edit = Arc::new(move |document: &mut Value| {
         pasted.with(|pasted| {
-            // All lines or none: a missing one among ten would go unnoticed.
+            // Add all lines or none: one skipped line among ten would go unnoticed.
             let spec = document.get_mut("spec").filter(|_| pasted.faults.is_empty());
             spec.is_some_and(|spec| pasted.add_to(spec) > 0)
         })
     });
-    // What was typed is gone once it is saved, and only then.
+    // Clear the input only after a successful save.
     let saved = Callback::new(move |()| text.set(String::new()));
     view! {
         <ChangeDialog kind=Kind::Pool name=pool title=words.add open edit saved>
@@ -63,7 +63,7 @@ pub(super) fn AddDialog(pool: String, open: RwSignal<bool>) -> impl IntoView {
     }
 }
 
-/// Gives members another weight; there while `members` names some.
+/// Sets the weight of members. Shown while `members` is not empty.
 #[component]
 pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl IntoView {
     let words = Words::chosen();
@@ -98,7 +98,7 @@ pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
     }
 }
 
-/// Takes members out of the pool, after asking; there while `members` names some.
+/// Removes members from the pool after confirmation. Shown while `members` is not empty.
 #[component]
 pub(super) fn RemoveDialog(pool: String, members: RwSignal<Vec<String>>) -> impl IntoView {
     let words = Words::chosen();
@@ -123,7 +123,7 @@ pub(super) fn RemoveDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
     }
 }
 
-/// True while some are named; setting it to false forgets them.
+/// A signal that is true while `members` is not empty. Setting it to false clears `members`.
 fn opened_by(members: RwSignal<Vec<String>>) -> RwSignal<bool> {
     let open = RwSignal::new(false);
     Effect::new(move |_| open.set(members.with(|members| !members.is_empty())));

@@ -1,4 +1,4 @@
-//! The members of a pool: found among thousands, and changed one by one or many at once.
+//! A pool's member list, with search for large pools, and actions on one member or on many.
 
 use std::sync::Arc;
 
@@ -22,13 +22,13 @@ use crate::session::Session;
 use crate::summary::{Condition, MemberRow};
 use crate::troubles::monitor_of;
 
-/// Up to this many members are seen at a glance.
+/// A list of up to this many members needs no summary of the unhealthy ones.
 const FEW_COUNT: usize = 10;
-/// Most members that are told before the list.
+/// Maximum number of unhealthy members in the summary above the list.
 const TROUBLED_MAX_COUNT: usize = 5;
 
 words! {
-    /// What stands on buttons for several members.
+    /// UI strings of the member list.
     Words {
         add: "Add members…", "添加成员…";
         from_dns: "Members discovered through DNS have no buttons because they share the state and weight of their DNS entry. Edit the pool to change the entry.", "通过 DNS 发现的成员沿用其 DNS 条目的状态和权重，因此没有单独的操作按钮。如需更改，请编辑服务器池中的该条目。";
@@ -42,7 +42,7 @@ words! {
     }
 }
 
-/// The list, with what can be done to its members.
+/// The member list with its actions and dialogs.
 #[component]
 pub(super) fn Members(
     /// The pool.
@@ -161,7 +161,7 @@ fn MemberList(
         let row = Memo::new(move |_| {
             rows.with(|rows| rows.iter().find(|row| row.name == wanted).cloned())
         });
-        // What an operator wants is said of a host name, not of each of its addresses.
+        // The admin state is set on a host name, not on each address that it resolves to.
         let may_act = move || {
             is_own.get()
                 && session.may(Role::Operator)
@@ -172,7 +172,7 @@ fn MemberList(
     };
     let open = Callback::new(move |name| opened.set(Some(name)));
     let row_actions = RowActions { open, buttons: Arc::new(buttons) };
-    // By name: a member must not move away under the pointer because its state changes.
+    // Sorted by name, so that a member does not move away from under the pointer when its state changes.
     view! {
         <div class="members">
             <List caption=t.members columns rows=listed actions=bulk row_actions />
@@ -180,7 +180,7 @@ fn MemberList(
     }
 }
 
-/// Those of many members that answer nobody, or not everybody; few are seen at a glance.
+/// A summary of the members that are down or partially down. `None` for a pool small enough to scan at a glance.
 pub(super) fn troubled(rows: &[MemberRow], now_ms: u64) -> Option<AnyView> {
     let is_troubled =
         |row: &&MemberRow| matches!(row.condition, Condition::Down | Condition::Partial);
@@ -212,7 +212,7 @@ fn list_row(pool: &str, row: &MemberRow, note: String, meter: &Meter) -> Row {
     Row::new(&row.name, String::new(), shown, cells).also_found_by(row.condition.look().2)
 }
 
-/// What the user may do to all selected members.
+/// The bulk actions that the user may run on the selected members.
 fn bulk_actions(
     rows: Memo<Vec<MemberRow>>,
     actions: Actions,
@@ -220,7 +220,7 @@ fn bulk_actions(
     removed: RwSignal<Vec<String>>,
 ) -> Vec<BulkAction> {
     let (t, words, toasts) = (texts(), Words::chosen(), Toasts::here());
-    // Those that stand in the pool themselves; says so where there are none.
+    // Keeps the members that are configured in the pool, not discovered. Shows an error toast if none remain.
     let declared = move |names: Vec<String>| {
         let found = rows.with_untracked(|rows| {
             let is_it = |row: &&MemberRow| !row.is_resolved && names.contains(&row.name);

@@ -1,4 +1,4 @@
-//! Backups: when the nodes made the last ones, and one to keep at once.
+//! Backups: the status of each node's scheduled backups, and an on-demand download.
 
 use ballast_model::backup::{BackupLock, BackupReport, NodeBackups};
 use leptos::ev::SubmitEvent;
@@ -14,15 +14,15 @@ use crate::i18n::{say, texts, words};
 use crate::live::Live;
 use crate::session::Session;
 
-/// Shortest passphrase that the cluster takes, in characters.
+/// Minimum passphrase length that the API accepts, in characters.
 const PASSPHRASE_MIN_CHARS: usize = 12;
-/// From this age on a backup is too old, in ms: nodes make one a day.
+/// The age above which a backup is stale, in ms. Nodes create one backup per day.
 const OLD_MS: u64 = 2 * 24 * 60 * 60 * 1_000;
-/// What has a node make backups by itself.
+/// The `node.toml` snippet that enables scheduled backups.
 const SCHEDULE: &str = "[backup]\nrecipients = [\"age1…\"]\n";
 
 words! {
-    /// What the card says.
+    /// UI strings of the card.
     Words {
         differs: "Passphrases do not match", "两次输入不一致";
         hint: "A backup contains everything, including private keys and passwords, and is encrypted with a passphrase. Store the passphrase separately: you cannot restore the backup without it.", "备份包含全部数据（包括私钥和密码），并使用口令加密。没有口令将无法恢复，请将口令另行妥善保管。";
@@ -38,7 +38,7 @@ words! {
     }
 }
 
-/// The card.
+/// The Backup card.
 #[component]
 pub(super) fn BackupCard() -> impl IntoView {
     let (words, download) = (Words::chosen(), Download::new());
@@ -97,13 +97,13 @@ pub(super) fn BackupCard() -> impl IntoView {
     card("backup-head", words.title, content.into_any())
 }
 
-/// When each node made its last backup; if none makes any, how that is changed.
+/// The time of each node's last backup, or setup instructions if no node has scheduled backups.
 #[component]
 fn Schedule() -> impl IntoView {
     let (live, client) = (Live::here(), Session::here().client());
     let report = RwSignal::new(None::<BackupReport>);
     spawn_local(async move {
-        // A node of an older version does not tell, and nothing is said of it then.
+        // Older nodes don't report their backups. In that case, show nothing.
         if let Ok(told) = client.node_backups().await {
             report.try_set(Some(told));
         }

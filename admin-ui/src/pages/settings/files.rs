@@ -1,4 +1,4 @@
-//! Files of the person at the browser: one that is chosen and read, and one that is saved.
+//! Local files in the browser: reading a file that the user selects, and saving a download.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use web_sys::{Blob, HtmlAnchorElement, Url};
 use crate::components::{Labelled, fresh_id};
 use crate::i18n::{either, say};
 
-/// Largest file that the API takes, in bytes; its own text is longer.
+/// Maximum file size that the API accepts, in bytes. The request that carries the file is larger.
 const FILE_MAX_BYTES: f64 = 32.0 * 1_048_576.0;
-/// How long the browser may take to begin to save a file.
+/// How long a download's object URL stays valid, so that the browser has time to start saving.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 
-/// The input of a file.
+/// A reference to a file input element.
 pub(super) type FileInput = NodeRef<html::Input>;
 
-/// A field for a file, which is read once it is needed. What is wrong with it stands in `error`.
+/// A file field. The file is read only when it is needed. `error` holds the message to show for it.
 #[component]
 pub(super) fn FileField(
     label: &'static str,
@@ -44,7 +44,7 @@ pub(super) fn FileField(
     }
 }
 
-/// What is in the file that was chosen, or why that can't be said.
+/// Reads the selected file. The error is a message for the user.
 pub(super) async fn content_of(input: FileInput) -> Result<Vec<u8>, String> {
     let file = input.get_untracked().and_then(|input| input.files()?.get(0));
     let Some(file) = file else {
@@ -54,7 +54,7 @@ pub(super) async fn content_of(input: FileInput) -> Result<Vec<u8>, String> {
     if file.size() > FILE_MAX_BYTES {
         return Err(say!("{name} is larger than 32 MiB", "{name} 大于 32 MiB"));
     }
-    // Browsers read no file that has changed since it was chosen.
+    // Browsers refuse to read a file that has changed since it was selected.
     let content = JsFuture::from(file.array_buffer()).await;
     let content = content.map_err(|_| {
         say!("Could not read {name}. Choose the file again", "无法读取 {name}：请重新选择")
@@ -62,9 +62,9 @@ pub(super) async fn content_of(input: FileInput) -> Result<Vec<u8>, String> {
     Ok(Uint8Array::new(&content).to_vec())
 }
 
-/// Has the browser save a file.
+/// Makes the browser save `content` as a file.
 pub(crate) fn save_as(name: &str, content: &[u8]) {
-    // Fails only where the browser has no memory left, which it says itself.
+    // Fails only if the browser is out of memory, which it reports itself.
     let _ = try_save(name, content);
 }
 
@@ -75,7 +75,7 @@ fn try_save(name: &str, content: &[u8]) -> Result<(), JsValue> {
     link.set_href(&url);
     link.set_download(name);
     link.click();
-    // Some browsers read it only after the click.
+    // Revoke the URL later, because some browsers read it only after `click` returns.
     let forget = move || drop(Url::revoke_object_url(&url));
     set_timeout(forget, FORGET_AFTER);
     Ok(())

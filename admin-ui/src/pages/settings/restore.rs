@@ -1,4 +1,4 @@
-//! Restoring a backup: a file and what opens it; what it would change is shown before.
+//! Restoring a backup from a file and its passphrase, after a preview of the changes.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::i18n::words;
 use crate::writing::Wanted;
 
 words! {
-    /// What the card says.
+    /// UI strings of the card.
     Words {
         accounts: "Also restore users and tokens, except your own account", "同时恢复用户和令牌（您自己的账户除外）";
         file: "Backup file", "备份文件";
@@ -28,7 +28,7 @@ words! {
     }
 }
 
-/// The card.
+/// The Restore card.
 #[component]
 pub(super) fn RestoreCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
     let words = Words::chosen();

@@ -1,4 +1,4 @@
-//! What clients got lately: answers by class, failures by reason, since when it goes wrong, and what may be why.
+//! Recent responses: counts by status class, failures by reason, when the errors began, and possible causes.
 
 use ballast_model::Role;
 use ballast_model::measurements::MissingPart;
@@ -15,11 +15,11 @@ use crate::measured::marks::{Happening, happenings};
 use crate::virtual_server::answers::{Answers, NO_ANSWER, percent};
 use crate::virtual_server::served::{By, Typed};
 
-/// Width of the picture, in units of its own.
+/// Width of the bar, in SVG user units.
 const BAR_WIDTH: u64 = 1_000;
 
 words! {
-    /// What stands around the numbers.
+    /// UI strings of the card.
     Words {
         by_others: "These errors came from members or policy rules, not from a load balancer failure.", "这些错误由成员或策略规则返回，并非负载均衡器故障所致。";
         no_answer: "no response", "无响应";
@@ -31,7 +31,7 @@ words! {
     }
 }
 
-/// The part of the page.
+/// Renders the card of recent responses.
 pub(super) fn draw(site: Site) -> AnyView {
     let (words, past) = (Words::chosen(), site.past);
     let read = Memo::new(move |_| past.with(Answers::new));
@@ -71,7 +71,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     .into_any()
 }
 
-/// Since when it goes wrong, and what happened shortly before.
+/// When requests began to fail, and the events shortly before that.
 fn since(answers: Memo<Answers>) -> AnyView {
     let began = Memo::new(move |_| {
         answers.with(|answers| Some((answers.wrong_since_ms?, answers.causes.clone())))
@@ -120,7 +120,7 @@ fn cause(happening: Happening) -> AnyView {
     .into_any()
 }
 
-/// Answers by the class of their status, as a picture and in numbers.
+/// Responses by status class, as a stacked bar and as numbers.
 fn classes(site: Site, answers: Memo<Answers>) -> AnyView {
     let names = Memo::new(move |_| {
         answers.with(|it| it.classes.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>())
@@ -129,7 +129,7 @@ fn classes(site: Site, answers: Memo<Answers>) -> AnyView {
         answers.with(|answers| {
             let mut x = 0;
             let part = |(name, count): &(String, u64)| {
-                // The smallest part still shows.
+                // The minimum width keeps the smallest segment visible.
                 let width = (count * BAR_WIDTH / answers.requests.max(1)).max(4);
                 let start = x;
                 x += width;
@@ -191,7 +191,7 @@ fn tone(class: &str) -> Tone {
     }
 }
 
-/// A button that shows such requests live, for users who may see them.
+/// Wraps `content` in a button that shows matching requests live, if the user may watch requests.
 fn watched(site: Site, wanted: Typed, content: AnyView) -> AnyView {
     if !untrack(|| site.session.may(Role::Operator)) {
         return content;

@@ -1,4 +1,4 @@
-//! "Test a packet": which member one would get to, by the program that forwards them.
+//! "Test a packet": shows which member would receive a packet, using the logic of the XDP program.
 
 use ballast_model::Problem;
 use ballast_model::packets::{PacketFate, PacketReport};
@@ -13,7 +13,7 @@ use crate::packets::{AskedPacket, PacketFaults, verdict};
 use crate::session::explain;
 
 words! {
-    /// What stands around the packet.
+    /// UI strings of the card.
     Words {
         destination: "Destination address", "目标地址";
         destination_hint: "Leave empty to use the virtual server's first address and port.", "留空则使用虚拟服务器的第一个地址和端口。";
@@ -27,7 +27,7 @@ words! {
     }
 }
 
-/// The part of the page.
+/// Renders the packet test card.
 pub(super) fn draw(site: Site) -> AnyView {
     let words = Words::chosen();
     let (source, destination) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
@@ -48,7 +48,7 @@ pub(super) fn draw(site: Site) -> AnyView {
         let client = site.session.client();
         spawn_local(async move {
             let told = client.explain_packet(&question).await;
-            // The page may be gone.
+            // The page may have been closed.
             busy.try_set(false);
             match told {
                 Err(error) if error.status() == Some(401) => site.session.expired(),
@@ -90,7 +90,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     .into_any()
 }
 
-/// Who gets it, and why.
+/// The test result: where the packet would go, and why.
 fn told(report: &PacketReport) -> AnyView {
     let (class, symbol) = match report.verdict.fate {
         PacketFate::Dropped => ("notice bad", Symbol::Down),

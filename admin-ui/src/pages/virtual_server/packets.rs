@@ -1,4 +1,4 @@
-//! What the kernel of nodes does for a virtual server: who serves it, how many packets, what is dropped and why, members.
+//! Kernel forwarding statistics of a virtual server: counters per node and per member, and drops by reason.
 
 use ballast_model::Kind;
 use ballast_model::status::{KernelMember, KernelVirtualServer, ServedBy};
@@ -13,7 +13,7 @@ use crate::kind;
 use crate::packets::{dropped, meaning, members, seen, served_by};
 
 words! {
-    /// What stands around the numbers.
+    /// UI strings of the card.
     Words {
         bytes: "Bytes", "字节";
         dropped: "Dropped packets", "被丢弃的数据包";
@@ -31,7 +31,7 @@ words! {
     }
 }
 
-/// The part of the page.
+/// Renders the Packets card.
 pub(super) fn draw(site: Site) -> AnyView {
     let words = Words::chosen();
     let seen = Memo::new(move |_| {
@@ -62,7 +62,7 @@ pub(super) fn draw(site: Site) -> AnyView {
 
 type Seen = Memo<Vec<(String, KernelVirtualServer)>>;
 
-/// The heads of what is counted of nodes and of members alike.
+/// The headings of the counter columns, which the node and member tables share.
 fn counted(words: &Words) -> [(&'static str, &'static str); 4] {
     [
         (words.packets, "number"),
@@ -116,7 +116,7 @@ fn nodes(seen: Seen) -> AnyView {
     .into_any()
 }
 
-/// What was dropped, with what each reason means.
+/// Dropped packets by reason, with an explanation of each reason.
 fn drops(seen: Seen) -> AnyView {
     let dropped = Memo::new(move |_| seen.with(|seen| dropped(seen)));
     let line = |(reason, count): (String, u64)| {

@@ -1,6 +1,6 @@
-//! Requests as they are served: a filter, the last of them, and what those that fail have in common.
+//! Live requests: a filter, the most recent requests, and the attributes that failed requests have in common.
 //!
-//! Invariant: while a request is open, the list stands still, and new requests wait.
+//! Invariant: while a request is expanded, the list is frozen and new requests are buffered.
 
 use std::collections::BTreeMap;
 
@@ -22,11 +22,11 @@ use crate::live::{Live, clock};
 use crate::session::Session;
 use crate::virtual_server::served::{By, Log, Served, Typed, filter};
 
-/// How long a page that nobody looks at is told of requests, in ms: a node tells only some readers.
+/// How long a hidden tab keeps its stream open, in ms. A node allows only a limited number of viewers.
 const UNSEEN_MAX_MS: u64 = 10 * 60 * 1_000;
 
 words! {
-    /// What stands around requests.
+    /// UI strings of the card.
     Words {
         all: "All", "全部";
         apply: "Apply", "应用";
@@ -51,39 +51,39 @@ words! {
     }
 }
 
-/// How the page hears of requests.
+/// The connection state of the live stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Link {
-    /// Not at all.
+    /// Not started, or paused.
     Off,
     Opening,
     Open,
     Refused,
 }
 
-/// What is watched, and what came of it. Cheap to copy.
+/// The filter, the stream, and the requests received. Cheap to copy.
 #[derive(Clone, Copy)]
 pub(super) struct Watch {
     session: Session,
     live: Live,
     virtual_server: StoredValue<String>,
-    /// What is typed, in the order of [`By::ALL`].
+    /// The filter inputs, in the order of [`By::ALL`].
     typed: [RwSignal<String>; By::ALL.len()],
     faults: RwSignal<Typed>,
-    /// The filter that the requests below passed.
+    /// The active filter, which all requests in `log` match.
     applied: RwSignal<Typed>,
     pub(super) link: RwSignal<Link>,
     log: RwSignal<Log>,
     newer: StoredValue<Log>,
     newer_count: RwSignal<usize>,
-    /// The request of which all is shown.
+    /// The key of the expanded request.
     opened: RwSignal<Option<u64>>,
     unseen_since_ms: StoredValue<Option<u64>>,
     stream: StoredValue<Option<Stream>, LocalStorage>,
 }
 
 impl Watch {
-    /// Watches nothing yet; ends with the present owner.
+    /// Creates an idle watch. Its stream is closed when the current reactive owner is cleaned up.
     pub(super) fn new(virtual_server: &str) -> Self {
         let watch = Self {
             session: Session::here(),
@@ -104,13 +104,13 @@ impl Watch {
         watch
     }
 
-    /// Watches those requests, and brings the user there.
+    /// Starts watching the requests that match `wanted`, and moves the focus to the card.
     pub(super) fn show(self, wanted: Typed) {
         self.choose(&wanted);
         go_to("requests-head");
     }
 
-    /// Watches those requests.
+    /// Sets the filter to `wanted` and starts watching.
     fn choose(self, wanted: &Typed) {
         for (by, typed) in By::ALL.into_iter().zip(self.typed) {
             typed.set(wanted.get(&by).cloned().unwrap_or_default());
@@ -143,12 +143,12 @@ impl Watch {
     }
 
     fn stop(self) {
-        // Closed where it is dropped.
+        // Dropping the stream closes it.
         self.stream.set_value(None);
         self.link.set(Link::Off);
     }
 
-    /// Something came.
+    /// Buffers an event from the stream.
     pub(super) fn take(self, event: TailEvent) {
         self.newer.update_value(|log| match event {
             TailEvent::Record(record) => log.push(record),
@@ -159,7 +159,7 @@ impl Watch {
         });
     }
 
-    /// Shows what came, unless somebody reads of a request.
+    /// Moves the buffered requests into the list, unless a request is expanded.
     pub(super) fn show_newer(self) {
         if self.is_forgotten() {
             return self.stop();
@@ -178,7 +178,7 @@ impl Watch {
         }
     }
 
-    /// Whether the page has been out of view for long.
+    /// Whether the tab has been hidden for longer than [`UNSEEN_MAX_MS`].
     fn is_forgotten(self) -> bool {
         if !document().hidden() {
             self.unseen_since_ms.set_value(None);
@@ -191,7 +191,7 @@ impl Watch {
     }
 }
 
-/// The part of the page.
+/// Renders the Live requests card.
 pub(super) fn draw(site: Site) -> AnyView {
     let words = Words::chosen();
     let content = move || match site.session.may(Role::Operator) {
@@ -217,7 +217,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     .into_any()
 }
 
-/// Whether requests come.
+/// A badge with the connection state of the stream.
 fn state(watch: Watch) -> Option<AnyView> {
     let t = texts();
     let (tone, symbol, text) = match watch.link.get() {
@@ -230,7 +230,7 @@ fn state(watch: Watch) -> Option<AnyView> {
     Some(view! { <span role="status"><Badge tone symbol text /></span> }.into_any())
 }
 
-/// What is to be shown: the usual choices at one press, everything else in a form.
+/// The filter controls: buttons for common filters, and a form for all others.
 fn controls(watch: Watch) -> AnyView {
     let words = Words::chosen();
     let usual = [
@@ -268,7 +268,7 @@ fn controls(watch: Watch) -> AnyView {
                 {usual.collect_view()}
             </div>
             <span class="spacer"></span>
-            // One button, so that nobody loses their place.
+            // Watch and Pause share one button, so that it keeps the keyboard focus.
             <button
                 type="button"
                 class="button"
@@ -292,7 +292,7 @@ fn controls(watch: Watch) -> AnyView {
     .into_any()
 }
 
-/// The filter that is applied, each part with a cross.
+/// The active filter, with a removable chip for each condition.
 fn chosen(watch: Watch) -> Option<AnyView> {
     let applied = watch.applied.get();
     if applied.is_empty() {
@@ -322,7 +322,7 @@ fn chosen(watch: Watch) -> Option<AnyView> {
     Some(view! { <ul class="chips">{parts.collect_view()}</ul> }.into_any())
 }
 
-/// What most of the requests that failed have in common; a press shows those alone.
+/// The attributes that most failed requests share. Clicking one adds it to the filter.
 fn in_common(watch: Watch) -> AnyView {
     let common = Memo::new(move |_| {
         watch.log.with(|log| watch.applied.with(|applied| log.in_common(applied)))
@@ -412,7 +412,7 @@ fn list(site: Site) -> AnyView {
     .into_any()
 }
 
-/// How many came while somebody read of one.
+/// A button with the number of requests that arrived while one was expanded.
 fn newer(watch: Watch) -> AnyView {
     let press = move || {
         watch.opened.set(None);
@@ -427,7 +427,7 @@ fn newer(watch: Watch) -> AnyView {
     view! { <Show when=is_there>{button}</Show> }.into_any()
 }
 
-/// What is not among those that are shown.
+/// Notes on requests that are missing from the list, because of their volume or an unreachable node.
 fn notes(left_out_count: u64, silent: &BTreeMap<String, String>) -> AnyView {
     let left_out = (left_out_count > 0).then(|| {
         let count = format::count(left_out_count);
@@ -445,7 +445,7 @@ fn notes(left_out_count: u64, silent: &BTreeMap<String, String>) -> AnyView {
     view! { {left_out} {silent.collect_view()} }.into_any()
 }
 
-/// A request, and below it all that is known of it while it is open.
+/// A request's row, followed by its details while it is expanded.
 fn row(site: Site, served: Served) -> AnyView {
     let (watch, key) = (site.watch, served.key);
     let is_open = Memo::new(move |_| watch.opened.get() == Some(key));

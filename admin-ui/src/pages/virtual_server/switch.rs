@@ -1,4 +1,4 @@
-//! Turning a virtual server off, after saying what that does, and on again.
+//! Enabling a virtual server, and disabling it after a confirmation that explains the effects.
 
 use ballast_model::{Kind, Problem};
 use leptos::prelude::*;
@@ -15,7 +15,7 @@ use crate::rates::Subject;
 use crate::session::{explain, may_be_done};
 use crate::writing::Writer;
 
-/// The button, for users who may press it, and its question.
+/// Renders the Enable/Disable button, if the user may edit virtual servers, and its confirmation dialog.
 pub(super) fn draw(site: Site) -> AnyView {
     let t = texts();
     let (editor, writer, toasts) = (Editor::here(), Writer::here(), Toasts::here());
@@ -51,7 +51,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     let dismiss = Callback::new(move |()| is_asked.set(false));
     view! {
         <Show when=move || editor.may_write(Kind::VirtualServer)>
-            // One button, so that nobody loses their place.
+            // Enable and Disable share one button, so that it keeps the keyboard focus.
             <button
                 type="button"
                 class="button"
@@ -76,7 +76,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     .into_any()
 }
 
-/// What disabling does to the clients that there are now.
+/// Describes how disabling would affect current clients.
 fn consequences(site: Site) -> String {
     let subject = Subject::VirtualServer(site.name.get_value());
     let rates = site.live.meter.with(|meter| meter.rates(&subject)).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! "Test a request": what would become of one, by which rules, at which member, and why.
+//! "Test a request": shows which rules would match a request, which member would serve it, and why.
 
 use ballast_model::explain::{ExplainReport, ExplainRequest, ExplainStep};
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
@@ -23,7 +23,7 @@ use crate::virtual_server::asked::{Asked, Faults, outcome};
 use crate::virtual_server::served::Served;
 
 words! {
-    /// What stands around the request.
+    /// UI strings of the card.
     Words {
         address: "URL", "URL";
         address_hint: "Enter a full URL or just a path.", "请输入完整的 URL 或仅输入路径。";
@@ -45,7 +45,7 @@ words! {
     }
 }
 
-/// What is typed, and what would become of it. Cheap to copy.
+/// The form's input and the test results. Cheap to copy.
 #[derive(Clone, Copy)]
 pub(super) struct Trial {
     session: Session,
@@ -61,7 +61,7 @@ pub(super) struct Trial {
     busy: RwSignal<bool>,
     report: RwSignal<Option<ExplainReport>>,
     problem: RwSignal<Option<Problem>>,
-    /// What came back where it was sent.
+    /// The response, if the request was actually sent.
     answer: RwSignal<Option<Result<ServerTestReport, Problem>>>,
 }
 
@@ -86,7 +86,7 @@ impl Trial {
         }
     }
 
-    /// Asks about a request that was served.
+    /// Fills in the form from a served request, and runs the test.
     pub(super) fn explain(self, served: &Served) {
         self.method.set(served.text("method").to_owned());
         self.address.set(format!("{}{}", served.text("host"), served.text("uri")));
@@ -98,7 +98,7 @@ impl Trial {
         go_to("trial-head");
     }
 
-    /// The request that is typed; none, and that is said, where something is wrong with it.
+    /// Builds the request from the form. If the input is invalid, shows the errors and returns `None`.
     fn request(self) -> Option<ExplainRequest> {
         let asked = Asked {
             method: self.method.get_untracked(),
@@ -117,7 +117,7 @@ impl Trial {
         request.ok()
     }
 
-    /// Asks what would become of it.
+    /// Asks the API how the request would be handled, without sending it.
     fn run(self) {
         let Some(request) = self.request() else { return };
         self.busy.set(true);
@@ -125,7 +125,7 @@ impl Trial {
         let client = self.session.client();
         spawn_local(async move {
             let told = client.explain(&request).await;
-            // The page may be gone.
+            // The page may have been closed.
             self.busy.try_set(false);
             match told {
                 Ok(report) => {
@@ -141,7 +141,7 @@ impl Trial {
         });
     }
 
-    /// Has the node send it, as a client would, too.
+    /// Runs the test, and also has the node send the request as a client would.
     fn send(self) {
         let Some(request) = self.request() else { return };
         self.run();
@@ -162,7 +162,7 @@ impl Trial {
     }
 }
 
-/// The part of the page.
+/// Renders the request test card.
 pub(super) fn draw(site: Site) -> AnyView {
     let (words, trial) = (Words::chosen(), site.trial);
     let submit = move |event: SubmitEvent| {
@@ -279,7 +279,7 @@ fn connection(trial: Trial) -> AnyView {
     .into_any()
 }
 
-/// What would become of the request.
+/// The test result: how the request would be handled.
 fn told(site: Site, report: ExplainReport) -> AnyView {
     let is_bad = report.status.is_some_and(|status| status >= 400);
     let (class, symbol) =
@@ -375,7 +375,7 @@ fn step(site: Site, step: ExplainStep) -> AnyView {
     .into_any()
 }
 
-/// The members that there are to choose from; the one that would answer is marked.
+/// The candidate members. The one that would be selected is marked.
 fn members(members: Vec<MemberStatus>, chosen: Option<&str>) -> AnyView {
     let one = |member: MemberStatus| {
         let is_chosen = chosen == Some(member.member.as_str());

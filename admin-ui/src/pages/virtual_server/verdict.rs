@@ -1,4 +1,4 @@
-//! Whether a virtual server serves clients, everything that is wrong with what it needs, and its traffic now.
+//! The health summary of a virtual server: its status, the problems of its dependencies, and its current traffic.
 
 use ballast_model::Diagnostic;
 use ballast_model::diagnostic::Severity;
@@ -15,7 +15,7 @@ use crate::summary::{self, ServerState, server_state};
 use crate::virtual_server::problems::about;
 
 words! {
-    /// How a virtual server is, in a sentence.
+    /// The headline for each status.
     Words {
         degraded: "Degraded: some sites are unavailable", "部分故障：部分站点不可用";
         disabled: "Disabled: clients cannot connect", "已停用：客户端无法连接";
@@ -27,13 +27,13 @@ words! {
     }
 }
 
-/// How it is.
+/// The overall status of a virtual server.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     Refuses,
     /// Only certain host names are not served.
     Degraded,
-    /// Many answers are errors, of members or of the node itself.
+    /// Many responses are errors, whether from members or from the node itself.
     Fails,
     ServesSomehow,
     Starting,
@@ -77,7 +77,7 @@ impl Verdict {
     }
 }
 
-/// The first part of the page.
+/// Renders the health summary at the top of the page.
 pub(super) fn draw(site: Site) -> AnyView {
     let problems = Memo::new(move |_| {
         let all = site.live.status.with(|status| status.as_ref().map(summary::problems));
@@ -116,7 +116,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     .into_any()
 }
 
-/// What happens in a second, and how many connections there are.
+/// The current rates per second, and the number of open connections.
 fn traffic(site: Site) -> AnyView {
     let t = texts();
     let subject = Subject::VirtualServer(site.name.get_value());
@@ -128,7 +128,7 @@ fn traffic(site: Site) -> AnyView {
         let own = servers.filter(|server| site.name.with_value(|name| server.name == *name));
         own.map(|server| server.connections).sum::<u64>()
     });
-    // A rate takes two looks.
+    // A rate is unknown until there are two samples.
     let rate = |read: fn(f64) -> String, value: Option<f64>| value.map_or("–".to_owned(), read);
     let failures = rates.map(|rates| rates.failures);
     let facts = [

@@ -1,6 +1,6 @@
-//! The way of requests, drawn: addresses, rules, pools, members, each as it is now.
+//! The request path diagram: addresses, rules, pools and members, each with its current state.
 //!
-//! What changes by itself is drawn inside of what does not, so that nobody loses their place.
+//! Live values are rendered inside stable elements, so that updates don't reset the user's focus.
 
 use ballast_model::{Kind, ResourceRef};
 use leptos::prelude::*;
@@ -18,11 +18,11 @@ use crate::rates::Subject;
 use crate::summary::{self, Condition, Listener, MemberRow};
 use crate::virtual_server::branches::{Branch, End, Rule};
 
-/// Most members of a pool that are drawn: those first that are not up.
+/// Maximum number of members shown per pool. If there are more, those that are not up come first.
 const MEMBER_MAX_COUNT: usize = 8;
 
 words! {
-    /// What stands along the way.
+    /// UI strings of the diagram.
     Words {
         all: "All requests", "所有请求";
         closed: "Connection closed", "连接被关闭";
@@ -44,7 +44,7 @@ words! {
     }
 }
 
-/// The part of the page.
+/// Renders the Request path card.
 pub(super) fn draw(site: Site) -> AnyView {
     let words = Words::chosen();
     let branches = move || {
@@ -84,7 +84,7 @@ pub(super) fn draw(site: Site) -> AnyView {
     .into_any()
 }
 
-/// Where clients connect to.
+/// The addresses that clients connect to.
 fn listeners(site: Site) -> AnyView {
     let listener = |listener: &Listener| {
         let (class, symbol) = match (listener.faults.is_empty(), listener.node_count) {
@@ -149,7 +149,7 @@ fn http3(site: Site) -> AnyView {
     (move || text.get().map(item)).into_any()
 }
 
-/// One place where requests end up, with what sends them there.
+/// One destination of requests, with the rules that send requests there.
 fn line(site: Site, branch: Branch, has_rules: bool) -> AnyView {
     let words = Words::chosen();
     let Branch { end, pool, rules, more_count, is_rest, is_unreachable } = branch;
@@ -230,7 +230,7 @@ fn rule(rule: Rule) -> AnyView {
         let text = say!("Unreachable: {earlier} matches first", "不可达：{earlier} 会先匹配");
         view! { <p class="reason">{text}</p> }
     });
-    // What has no policy is a setting of the virtual server.
+    // A name without a policy prefix refers to a setting of the virtual server.
     let policy = name.split_once('/').map(|(policy, _)| kind::path(Kind::Policy, policy));
     let title = match policy {
         Some(href) => view! { <A href>{name}</A> }.into_any(),
@@ -282,7 +282,7 @@ fn pool_and_members(site: Site, pool: String) -> AnyView {
     .into_any()
 }
 
-/// The names of the members that are drawn, in their order.
+/// The names of the members to show, in display order.
 fn drawn(rows: &[MemberRow]) -> Vec<String> {
     let mut rows: Vec<_> = rows.iter().collect();
     if rows.len() > MEMBER_MAX_COUNT {

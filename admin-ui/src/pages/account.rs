@@ -42,12 +42,12 @@ words! {
 
 /// The signed-in user's account, or the error from loading it. Cheap to copy.
 #[derive(Clone, Copy)]
-struct Own {
+struct OwnAccount {
     session: Session,
     read: RwSignal<Option<Result<AccountInfo, Problem>>>,
 }
 
-impl Own {
+impl OwnAccount {
     fn new() -> Self {
         let own = Self { session: Session::here(), read: RwSignal::new(None) };
         own.refresh();
@@ -72,7 +72,7 @@ impl Own {
 pub(crate) fn Account() -> impl IntoView {
     let words = Words::chosen();
     name_page(words.title);
-    let own = Own::new();
+    let own = OwnAccount::new();
     let content = move || match own.read.get() {
         None => view! { <Loading /> }.into_any(),
         Some(Err(problem)) => view! { <Failure title=texts().not_reached problem /> }.into_any(),
@@ -87,7 +87,7 @@ pub(crate) fn Account() -> impl IntoView {
 }
 
 #[component]
-fn Cards(own: Own, info: AccountInfo) -> impl IntoView {
+fn Cards(own: OwnAccount, info: AccountInfo) -> impl IntoView {
     let words = Words::chosen();
     let labels = match info.scope.is_empty() {
         true => words.all.to_owned(),

@@ -191,7 +191,7 @@ fn Page(
             None => State::Loading,
             Some(Err(problem)) => State::Failed(problem.clone()),
             Some(Ok(all)) if all.is_empty() => State::Empty,
-            Some(Ok(_)) => State::There,
+            Some(Ok(_)) => State::Loaded,
         })
     });
     let content = move || match state.get() {
@@ -203,7 +203,7 @@ fn Page(
             let title = either("None yet", "尚无");
             view! { <Empty symbol=symbol_of(kind) title hint=kind::purpose(kind) /> }.into_any()
         }
-        State::There => {
+        State::Loaded => {
             let (columns, actions) = (columns.clone(), actions.clone());
             view! { <List caption=kind::many(kind) columns rows actions first=0 /> }.into_any()
         }
@@ -228,5 +228,5 @@ enum State {
     Empty,
     Failed(Problem),
     Loading,
-    There,
+    Loaded,
 }

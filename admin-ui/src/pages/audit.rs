@@ -5,7 +5,7 @@ use ballast_model::history::{AuditNode, AuditReport};
 use leptos::prelude::*;
 use leptos::task::spawn_local;
 
-use super::changes::{Lines, Reader, Source};
+use super::changes::{HistoryList, HistoryReader, Source};
 use super::name_page;
 use crate::components::{Badge, Button, Failure, Foreign, Symbol, Table, Tone};
 use crate::format;
@@ -34,7 +34,7 @@ words! {
 pub(crate) fn Audit() -> impl IntoView {
     let (words, session) = (Words::chosen(), Session::here());
     name_page(words.title);
-    let reader = Reader::new(Source::Trail);
+    let reader = HistoryReader::new(Source::Trail);
     let busy = RwSignal::new(false);
     let found = RwSignal::new(None::<Result<AuditReport, Problem>>);
     let check = move || {
@@ -71,7 +71,7 @@ pub(crate) fn Audit() -> impl IntoView {
             <div class="card-head">
                 <h2 id="trail-head">{words.trail}</h2>
             </div>
-            <Lines reader undo=None />
+            <HistoryList reader undo=None />
         </section>
     }
 }

@@ -22,9 +22,9 @@ use crate::session::{Session, explain, may_be_done};
 use crate::writing::Writer;
 
 /// Debounce delay between the last keystroke and the dry run, in ms.
-const PAUSE_MS: u32 = 300;
+const DEBOUNCE_MS: u32 = 300;
 /// How long a new warning blocks saving, in ms, so that a double click can't skip it.
-const WARNED_MIN_MS: u32 = 1_000;
+const WARNING_DELAY_MS: u32 = 1_000;
 /// Maximum number of save attempts when other users change the same resource concurrently.
 const TRY_MAX_COUNT: usize = 5;
 
@@ -33,7 +33,7 @@ pub(crate) type Edit = Arc<dyn Fn(&mut Value) -> bool + Send + Sync>;
 
 /// The state of the dialog.
 #[derive(Clone, Copy)]
-struct Change {
+struct EditState {
     kind: Kind,
     name: StoredValue<String>,
     edit: StoredValue<Edit>,
@@ -48,26 +48,26 @@ struct Change {
     problem: RwSignal<Option<Problem>>,
     busy: RwSignal<bool>,
     /// Whether the user submitted the form before the resource had loaded.
-    is_awaited: StoredValue<bool>,
+    is_save_queued: StoredValue<bool>,
     saved: Option<Callback<()>>,
     session: Session,
     writer: Writer,
 }
 
-impl Change {
+impl EditState {
     /// Loads the resource each time the dialog opens, and dry-runs the edit whenever typing pauses.
     fn follow(self) {
         Effect::new(move |_| {
             self.base.set(None);
             self.problem.set(None);
-            self.is_awaited.set_value(false);
+            self.is_save_queued.set_value(false);
             if self.open.get() {
                 spawn_local(async move {
-                    match self.newest().await {
+                    match self.load_latest().await {
                         Ok(document) => {
                             self.base.try_set(Some(document));
-                            if self.is_awaited.try_get_value() == Some(true) {
-                                self.is_awaited.set_value(false);
+                            if self.is_save_queued.try_get_value() == Some(true) {
+                                self.is_save_queued.set_value(false);
                                 self.save();
                             }
                         }
@@ -86,12 +86,12 @@ impl Change {
             let Some(mut document) = self.base.get() else { return };
             if self.edit.get_value()(&mut document) {
                 let ask = move || spawn_local(self.plan(document));
-                pause.set_value(Some(Timeout::new(PAUSE_MS, ask)));
+                pause.set_value(Some(Timeout::new(DEBOUNCE_MS, ask)));
             }
         });
     }
 
-    async fn newest(self) -> Result<Value, Problem> {
+    async fn load_latest(self) -> Result<Value, Problem> {
         let Some(name) = self.name.try_get_value() else { return Ok(Value::Null) };
         let read = self.session.client().get_value(self.kind, &name).await;
         let mut document = read.map_err(|error| explain(&error))?;
@@ -144,7 +144,7 @@ impl Change {
         }
         // Save once the resource has loaded. If loading fails, the dialog shows the error.
         if self.base.with_untracked(Option::is_none) {
-            return self.is_awaited.set_value(true);
+            return self.is_save_queued.set_value(true);
         }
         self.problem.set(None);
         let Some(document) = self.changed() else {
@@ -153,15 +153,15 @@ impl Change {
         };
         self.busy.set(true);
         spawn_local(async move {
-            if self.is_told(document).await {
-                self.make().await;
+            if self.may_save(document).await {
+                self.apply().await;
             }
             self.busy.try_set(false);
         });
     }
 
     /// Whether saving may proceed: the user has seen the dry run, or it finds no errors and no risk to traffic.
-    async fn is_told(self, document: Value) -> bool {
+    async fn may_save(self, document: Value) -> bool {
         let is_known = |planned: &Option<Value>| planned.as_ref() == Some(&document);
         if self.planned.try_with_untracked(is_known) == Some(true) {
             return true;
@@ -169,14 +169,14 @@ impl Change {
         self.plan(document).await;
         let is_grave = self.outlook.try_with_untracked(Outlook::is_grave);
         if is_grave == Some(true) {
-            TimeoutFuture::new(WARNED_MIN_MS).await;
+            TimeoutFuture::new(WARNING_DELAY_MS).await;
         }
         is_grave == Some(false) && self.faults.try_with_untracked(Vec::is_empty) == Some(true)
     }
 
-    async fn make(self) {
+    async fn apply(self) {
         for left in (0..TRY_MAX_COUNT).rev() {
-            let mut document = match self.newest().await {
+            let mut document = match self.load_latest().await {
                 Ok(document) => document,
                 Err(problem) => return self.refused(&Value::Null, problem),
             };
@@ -220,7 +220,7 @@ pub(crate) fn ChangeDialog(
     is_blocked: Signal<bool>,
     children: ChildrenFn,
 ) -> impl IntoView {
-    let change = Change {
+    let change = EditState {
         kind,
         name: StoredValue::new(name),
         edit: StoredValue::new(edit),
@@ -231,7 +231,7 @@ pub(crate) fn ChangeDialog(
         planned: RwSignal::new(None),
         problem: RwSignal::new(None),
         busy: RwSignal::new(false),
-        is_awaited: StoredValue::new(false),
+        is_save_queued: StoredValue::new(false),
         saved,
         session: Session::here(),
         writer: Writer::here(),
@@ -271,7 +271,7 @@ fn faults(faults: &[String]) -> Option<AnyView> {
         .then(|| view! { <div role="alert"><ul class="unplaced">{lines}</ul></div> }.into_any())
 }
 
-fn refusal(change: Change) -> Option<AnyView> {
+fn refusal(change: EditState) -> Option<AnyView> {
     let problem = change.problem.get()?;
     let title = match may_be_done(&problem) {
         true => either("Your changes may have been saved", "无法确认是否已保存"),

@@ -1,13 +1,13 @@
 //! The Changes page: drafts, the change history, and rollback.
 
-mod drafted;
+mod drafts;
 mod items;
 mod lines;
-mod one;
+mod detail;
 mod reader;
 mod review;
 mod times;
-mod unsettled;
+mod pending;
 
 use ballast_model::{Kind, Role};
 use leptos::prelude::*;
@@ -18,13 +18,13 @@ use crate::i18n::words;
 use crate::past::history_path;
 use crate::session::Session;
 use crate::writing::Wanted;
-use drafted::DraftsCard;
+use drafts::DraftsCard;
 
-pub(crate) use lines::Lines;
-pub(crate) use one::Change;
-pub(crate) use reader::{Reader, Source};
+pub(crate) use lines::HistoryList;
+pub(crate) use detail::Change;
+pub(crate) use reader::{HistoryReader, Source};
 pub(crate) use review::ReviewDialog;
-pub(crate) use unsettled::Unsettled;
+pub(crate) use pending::Unsettled;
 
 words! {
     /// UI strings of the page.
@@ -41,7 +41,7 @@ words! {
 pub(crate) fn Changes() -> impl IntoView {
     let words = Words::chosen();
     name_page(words.title);
-    let reader = Reader::new(Source::Changes);
+    let reader = HistoryReader::new(Source::Changes);
     let wanted = RwSignal::new(None::<Wanted>);
     let undo = undo(wanted);
     view! {
@@ -54,7 +54,7 @@ pub(crate) fn Changes() -> impl IntoView {
                 <h2 id="past-head">{words.who_did_what}</h2>
                 <A href="/audit">{words.audit}</A>
             </div>
-            <Lines reader undo />
+            <HistoryList reader undo />
         </section>
         <ReviewDialog wanted />
     }
@@ -66,7 +66,7 @@ pub(super) fn resource_history(kind: Kind, name: &str) -> AnyView {
     let resource = format!("{}/{name}", kind.plural());
     // On a resource's page, the URL's filter belongs to the list on the first tab.
     let search = RwSignal::new(String::new());
-    let reader = Reader::of(Source::Changes, Memo::new(move |_| resource.clone()), search);
+    let reader = HistoryReader::of(Source::Changes, Memo::new(move |_| resource.clone()), search);
     let wanted = RwSignal::new(None::<Wanted>);
     let (undo, path) = (undo(wanted), history_path(kind, name));
     view! {
@@ -75,7 +75,7 @@ pub(super) fn resource_history(kind: Kind, name: &str) -> AnyView {
                 <h2 id="past-head">{words.who_did_what}</h2>
                 <A href=path>{words.open}</A>
             </div>
-            <Lines reader undo />
+            <HistoryList reader undo />
         </section>
         <ReviewDialog wanted />
     }

@@ -50,9 +50,9 @@ struct View {
 }
 
 /// Identifies a route within a site: its policy, if any, and its pool.
-type WayKey = (Option<String>, String);
+type RouteKey = (Option<String>, String);
 
-fn way_key(way: &Way) -> WayKey {
+fn route_key(way: &Way) -> RouteKey {
     (way.policy.clone(), way.pool.name.clone())
 }
 
@@ -162,10 +162,10 @@ fn SiteLine(view: View, name: String) -> impl IntoView {
     let ways = Memo::new(move |_| {
         site.with(|site| {
             let ways = site.iter().flat_map(|site| &site.ways);
-            ways.map(way_key).collect::<Vec<_>>()
+            ways.map(route_key).collect::<Vec<_>>()
         })
     });
-    let way = move |key: WayKey| view! { <WayLine view site key /> };
+    let way = move |key: RouteKey| view! { <RouteLine view site key /> };
     let is_bad = move || site.with(|site| site.as_ref().is_some_and(|it| it.refusal.is_some()));
     view! {
         <li class="map-site">
@@ -174,7 +174,7 @@ fn SiteLine(view: View, name: String) -> impl IntoView {
                 {about}
             </div>
             <ul class="map-ways">
-                <For each=move || ways.get() key=WayKey::clone children=way />
+                <For each=move || ways.get() key=RouteKey::clone children=way />
             </ul>
         </li>
     }
@@ -217,11 +217,11 @@ fn about(site: &Site) -> AnyView {
 
 /// A route to a pool: the policy that sends requests there, the pool, and its members.
 #[component]
-fn WayLine(view: View, site: Memo<Option<Site>>, key: WayKey) -> impl IntoView {
+fn RouteLine(view: View, site: Memo<Option<Site>>, key: RouteKey) -> impl IntoView {
     let (policy, pool) = key.clone();
     let health = Memo::new(move |_| {
         site.with(|site| {
-            let way = site.iter().flat_map(|site| &site.ways).find(|way| way_key(way) == key);
+            let way = site.iter().flat_map(|site| &site.ways).find(|way| route_key(way) == key);
             way.map(|way| Arc::clone(&way.pool))
         })
     });

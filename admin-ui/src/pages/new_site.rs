@@ -3,7 +3,7 @@
 //! Invariant: all resources are created atomically, and the input survives navigation to other pages.
 
 mod certificate;
-mod made;
+mod created;
 mod parts;
 mod sharing;
 
@@ -33,12 +33,12 @@ use crate::site::sharing::{receiver, server_for};
 use crate::site::{self, Check, HTTP_PORT, Part, Site, Source, part_of, server_at};
 use crate::writing::Writer;
 use certificate::CertificatePart;
-use made::{Made, MadeSite};
+use created::{CreatedSite, CreatedSiteView};
 use parts::{AddressPart, ServersPart};
 use sharing::{Prepared, Refusal};
 
 /// Debounce delay between the last keystroke and the dry run, in ms.
-const PAUSE_MS: u32 = 500;
+const DEBOUNCE_MS: u32 = 500;
 
 /// Special values of select fields. They start with a space, so they can't collide with a resource name.
 const NEW: &str = " new";
@@ -90,7 +90,7 @@ pub(crate) struct SiteForm {
     email: RwSignal<String>,
     terms_agreed: RwSignal<bool>,
     /// The site that was just created.
-    made: RwSignal<Option<Made>>,
+    made: RwSignal<Option<CreatedSite>>,
 }
 
 impl SiteForm {
@@ -209,7 +209,7 @@ pub(crate) fn NewSite() -> impl IntoView {
     name_page(words.title);
     let form = SiteForm::here();
     let content = move || match form.made.get() {
-        Some(made) => view! { <MadeSite form made /> }.into_any(),
+        Some(made) => view! { <CreatedSiteView form made /> }.into_any(),
         None => view! { <Form form /> }.into_any(),
     };
     view! {
@@ -309,12 +309,12 @@ impl Checks {
             session: Session::here(),
             live,
         };
-        checks.plan_in_pauses();
+        checks.plan_when_idle();
         checks
     }
 
     /// Dry-runs the configuration whenever typing pauses.
-    fn plan_in_pauses(self) {
+    fn plan_when_idle(self) {
         let pause = StoredValue::new_local(None::<Timeout>);
         Effect::new(move |_| {
             heed(self.site);
@@ -348,7 +348,7 @@ impl Checks {
                     }
                 });
             };
-            pause.set_value(Some(Timeout::new(PAUSE_MS, ask)));
+            pause.set_value(Some(Timeout::new(DEBOUNCE_MS, ask)));
         });
     }
 
@@ -513,7 +513,7 @@ impl Checks {
         let name = &site.name;
         let title = say!("Site {name} created", "站点 {name} 已创建");
         let index = self.writer.create_all(&declaration, &updated, title).await?;
-        if form.made.try_set(Some(Made::new(site, &declaration, index))).is_none() {
+        if form.made.try_set(Some(CreatedSite::new(site, &declaration, index))).is_none() {
             form.clear();
         }
         Ok(())

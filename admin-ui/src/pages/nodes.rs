@@ -19,7 +19,7 @@ use crate::live::Live;
 use crate::session::Session;
 use alone::{ContinueAlone, Dropped};
 use change::{Change, ChangeDialog};
-use join::{JoinDialog, Joiner};
+use join::{JoinDialog, JoinKind};
 
 words! {
     /// What stands on the page.
@@ -40,7 +40,7 @@ struct Desk {
     /// What the cluster knows of itself; none before it is read, and for users who may not read it.
     cluster: RwSignal<Option<ClusterInfo>>,
     /// Who is about to join.
-    joining: RwSignal<Option<Joiner>>,
+    joining: RwSignal<Option<JoinKind>>,
     /// What is about to be changed.
     changing: RwSignal<Option<Change>>,
 }
@@ -113,7 +113,7 @@ pub(crate) fn Nodes() -> impl IntoView {
                         look=Look::Primary
                         symbol=Symbol::Add
                         text=words.add
-                        press=move || desk.joining.set(Some(Joiner::New))
+                        press=move || desk.joining.set(Some(JoinKind::New))
                     />
                 </div>
             </Show>
@@ -226,7 +226,7 @@ fn Actions(
     let words = Words::chosen();
     let is_silent = move || known.get().is_some_and(|(_, is_silent)| is_silent);
     let label = move |text: &str| format!("{} {}", text.trim_end_matches('…'), *name.read_value());
-    let replace = move || desk.joining.set(Some(Joiner::InPlaceOf(name.get_value())));
+    let replace = move || desk.joining.set(Some(JoinKind::Replace(name.get_value())));
     let remove = move || desk.changing.set(Some(Change::Remove(name.get_value())));
     let other_role = move || {
         let (role, text) = match known.get()?.0 {

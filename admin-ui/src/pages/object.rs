@@ -63,7 +63,7 @@ pub(crate) fn Object() -> impl IntoView {
 enum Read {
     Failed(Problem),
     Gone,
-    There(Value),
+    Loaded(Value),
 }
 
 #[component]
@@ -92,7 +92,7 @@ fn Named(kind: Kind, name: String) -> impl IntoView {
             let title = crate::format::spaced(&say!("Could not find {title}", "找不到{title}"));
             view! { <Empty symbol=symbol_of(kind) title /> }.into_any()
         }
-        (Some(Read::There(document)), Some(forms)) => summary(kind, &wanted, forms, &document),
+        (Some(Read::Loaded(document)), Some(forms)) => summary(kind, &wanted, forms, &document),
         _ => view! { <Loading /> }.into_any(),
     };
     let entries = match kind {
@@ -199,7 +199,7 @@ fn document_of(kind: Kind, name: &str) -> RwSignal<Option<Read>> {
                 Err(error) if error.status() == Some(401) => return session.expired(),
                 Err(error) if error.status() == Some(404) => Read::Gone,
                 Err(error) => Read::Failed(explain(&error)),
-                Ok(document) => Read::There(document),
+                Ok(document) => Read::Loaded(document),
             };
             read.try_set(Some(found));
         });
@@ -211,7 +211,7 @@ fn document_of(kind: Kind, name: &str) -> RwSignal<Option<Read>> {
 fn document_in(read: RwSignal<Option<Read>>) -> Memo<Value> {
     Memo::new(move |_| {
         read.with(|read| match read {
-            Some(Read::There(document)) => document.clone(),
+            Some(Read::Loaded(document)) => document.clone(),
             _ => Value::Null,
         })
     })

@@ -306,14 +306,14 @@ pub(crate) fn Finding(opener: Opener) -> impl IntoView {
             {entries}
         </ul>
         <p class="palette-foot quiet small">
-            <span role="status">{move || told(search)}</span>
+            <span role="status">{move || status_text(search)}</span>
             <span class="palette-keys">{words.keys}</span>
         </p>
     }
 }
 
 /// The status line with the number of results.
-fn told(search: Search) -> String {
+fn status_text(search: Search) -> String {
     let count = search.found.with(|(_, count)| *count);
     let more = count.saturating_sub(SHOWN_MAX_COUNT);
     match (count, more) {

@@ -95,7 +95,7 @@ pub(crate) fn Settings() -> impl IntoView {
             <BackupCard />
             <div class="columns">
                 <RestoreCard wanted />
-                <WholeCard wanted />
+                <ImportExportCard wanted />
             </div>
             <SupportCard />
             <ReviewDialog wanted />
@@ -126,7 +126,7 @@ fn card(id: &'static str, title: &'static str, content: AnyView) -> AnyView {
 
 /// Exports the configuration as a file, and imports one after a preview of its changes.
 #[component]
-fn WholeCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
+fn ImportExportCard(wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
     let (words, download) = (Words::chosen(), Download::new());
     let export = move || {
         let client = download.session.client();

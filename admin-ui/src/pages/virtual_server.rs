@@ -1,17 +1,17 @@
 //! The page of a virtual server: its health, request path, recent responses, live requests and request tester. If the
 //! kernel forwards its packets, the page shows the packet equivalents instead.
 
-mod answers;
+mod responses;
 mod cache;
 mod connections;
-mod packet_trial;
+mod packet_tester;
 mod packets;
 mod requests;
 mod stream;
 mod switch;
-mod trial;
+mod tester;
 mod verdict;
-mod way;
+mod request_path;
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ use crate::summary::{Listener, MemberRow, Reports};
 use crate::virtual_server::branches::{Branch, branches};
 use crate::virtual_server::reasons::Reasons;
 use requests::Watch;
-use trial::Trial;
+use tester::Tester;
 
 /// The page of the virtual server named in the URL.
 #[component]
@@ -64,17 +64,17 @@ struct Site {
     has_cache: RwSignal<bool>,
     /// The error from loading the branches and policies.
     problem: RwSignal<Option<Problem>>,
-    seen: Memo<Seen>,
+    seen: Memo<ReportedStatus>,
     /// Its metrics for the last hour.
     past: Past,
     reasons: RwSignal<Reasons>,
     watch: Watch,
-    trial: Trial,
+    tester: Tester,
 }
 
 /// The status that nodes report for the virtual server and its pools.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Seen {
+struct ReportedStatus {
     listeners: Vec<Listener>,
     members: BTreeMap<String, Vec<MemberRow>>,
 }
@@ -103,7 +103,7 @@ impl Site {
             past: Past::follow(Signal::stored(View::new(Subject::VirtualServer(name.to_owned())))),
             reasons: reasons(),
             watch: Watch::new(name),
-            trial: Trial::new(name),
+            tester: Tester::new(name),
         };
         site.follow_branches();
         site
@@ -173,7 +173,7 @@ fn seen(
     live: Live,
     server: Memo<Option<Resource<ServerView>>>,
     branches: RwSignal<Vec<Branch>>,
-) -> Seen {
+) -> ReportedStatus {
     live.status.with(|status| {
         let reports = Reports::new(status.as_ref());
         let listeners = server.with(|server| server.as_ref().map(|it| reports.listeners(it)));
@@ -187,7 +187,7 @@ fn seen(
                 needed.map(rows).collect()
             })
         });
-        Seen { listeners: listeners.unwrap_or_default(), members }
+        ReportedStatus { listeners: listeners.unwrap_or_default(), members }
     })
 }
 
@@ -235,13 +235,13 @@ fn found(site: Site) -> AnyView {
         true => view! {
             {packets::draw(site)}
             {connections::draw(site)}
-            {packet_trial::draw(site)}
+            {packet_tester::draw(site)}
         }
         .into_any(),
         false => view! {
             <div class="columns">
-                {answers::draw(site)}
-                {move || is_http.get().then(|| trial::draw(site))}
+                {responses::draw(site)}
+                {move || is_http.get().then(|| tester::draw(site))}
             </div>
             {cache::draw(site)}
             {requests::draw(site)}
@@ -251,7 +251,7 @@ fn found(site: Site) -> AnyView {
     let uses = view! { <Uses kind=Kind::VirtualServer name /> };
     view! {
         {verdict::draw(site)}
-        {way::draw(site)}
+        {request_path::draw(site)}
         {of_requests}
         <section class="card" aria-label=texts().summary>
             <dl class="facts-list">{pair(either("Uses", "引用"), uses.into_any())}</dl>
@@ -261,7 +261,7 @@ fn found(site: Site) -> AnyView {
 }
 
 /// Moves the focus to a section of the page, once it has been rendered.
-fn go_to(id: &'static str) {
+fn focus_section(id: &'static str) {
     request_animation_frame(move || {
         let found = document().get_element_by_id(id);
         if let Some(part) = found.and_then(|found| found.dyn_into::<HtmlElement>().ok()) {

@@ -12,7 +12,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 use qrcodegen::{QrCode, QrCodeEcc};
 
-use super::Own;
+use super::OwnAccount;
 use crate::components::{Button, Copyable, Failure, Look, TextField, Toasts};
 use crate::i18n::{either, say, texts, words};
 use crate::live::clock;
@@ -45,11 +45,11 @@ words! {
 #[derive(Clone)]
 enum Stage {
     /// The form asks for the password.
-    Begun,
+    EnterPassword,
     /// The user adds the secret to an authenticator app and enters its first code.
-    Offered(SecondFactorOffer),
+    VerifyCode(SecondFactorOffer),
     /// 2FA is enabled. Holds the recovery codes.
-    Added(String),
+    SaveRecoveryCodes(String),
 }
 
 /// The state of an API call: whether it is in progress, and its error. Cheap to copy.
@@ -100,7 +100,7 @@ impl Attempt {
 
 /// The card that shows the 2FA status, with the form to enable or disable it.
 #[component]
-pub(super) fn FactorCard(own: Own, info: AccountInfo) -> impl IntoView {
+pub(super) fn FactorCard(own: OwnAccount, info: AccountInfo) -> impl IntoView {
     let title = match info.second_factor_since_ms {
         Some(_) => either("Two-factor authentication (2FA)", "双因素认证（2FA）"),
         None => either("Set up 2FA", "设置双因素认证"),
@@ -141,7 +141,7 @@ pub(super) fn FactorCard(own: Own, info: AccountInfo) -> impl IntoView {
 #[component]
 pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
     let (words, attempt) = (Words::chosen(), Attempt::new());
-    let stage = RwSignal::new(Stage::Begun);
+    let stage = RwSignal::new(Stage::EnterPassword);
     let (password, code) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let begin = move |event: SubmitEvent| {
         event.prevent_default();
@@ -150,11 +150,11 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
         let call = async move { client.begin_second_factor(&request).await };
         attempt.run(call, move |offer| {
             password.try_set(String::new());
-            stage.try_set(Stage::Offered(offer));
+            stage.try_set(Stage::VerifyCode(offer));
         });
     };
     move || match stage.get() {
-        Stage::Begun => view! {
+        Stage::EnterPassword => view! {
             <form class="stack" on:submit=begin>
                 <TextField
                     label=texts().password
@@ -171,7 +171,7 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
             </form>
         }
         .into_any(),
-        Stage::Offered(offer) => {
+        Stage::VerifyCode(offer) => {
             let enrolment = StoredValue::new(offer.enrolment.clone());
             let confirm = move |event: SubmitEvent| {
                 event.prevent_default();
@@ -181,7 +181,7 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
                 let client = attempt.session.client();
                 let call = async move { client.confirm_second_factor(&confirmation).await };
                 attempt.run(call, move |codes| {
-                    stage.try_set(Stage::Added(codes.recovery_codes.join("\n")));
+                    stage.try_set(Stage::SaveRecoveryCodes(codes.recovery_codes.join("\n")));
                 });
             };
             let secret = offer.secret.clone();
@@ -209,7 +209,7 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
             }
             .into_any()
         }
-        Stage::Added(codes) => view! {
+        Stage::SaveRecoveryCodes(codes) => view! {
             <div class="stack">
                 <p role="status">
                     <strong>{words.enabled}</strong>
@@ -227,7 +227,7 @@ pub(crate) fn Enrol(done: Callback<()>) -> impl IntoView {
 
 /// The form that disables 2FA.
 #[component]
-fn Disable(own: Own) -> impl IntoView {
+fn Disable(own: OwnAccount) -> impl IntoView {
     let (words, attempt, toasts) = (Words::chosen(), Attempt::new(), Toasts::here());
     let (password, code) = (RwSignal::new(String::new()), RwSignal::new(String::new()));
     let submit = move |event: SubmitEvent| {

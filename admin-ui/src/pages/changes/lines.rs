@@ -4,7 +4,7 @@ use ballast_model::ResourceRef;
 use leptos::prelude::*;
 use leptos_router::components::A;
 
-use super::reader::{Dated, Reader, Source};
+use super::reader::{DatedLine, HistoryReader, Source};
 use super::times::{Span, hour};
 use crate::components::{
     Badge, Button, Empty, Failure, Finder, Loading, ObjectLink, Said, SelectField, Symbol, Tone,
@@ -35,7 +35,7 @@ words! {
 
 /// The list of entries. If `undo` is set, changes that can be undone get an Undo button.
 #[component]
-pub(crate) fn Lines(reader: Reader, undo: Option<Callback<u64>>) -> impl IntoView {
+pub(crate) fn HistoryList(reader: HistoryReader, undo: Option<Callback<u64>>) -> impl IntoView {
     let words = Words::chosen();
     let is_read = Memo::new(move |_| reader.feed.with(Option::is_some));
     let is_empty = Memo::new(move |_| reader.count().0 == 0);
@@ -43,7 +43,7 @@ pub(crate) fn Lines(reader: Reader, undo: Option<Callback<u64>>) -> impl IntoVie
         let problem = reader.problem.get()?;
         Some(view! { <Failure title=words.unreadable problem /> })
     };
-    let key = |dated: &Dated| (dated.line.key.clone(), dated.line.actor.clone(), dated.day.clone());
+    let key = |dated: &DatedLine| (dated.line.key.clone(), dated.line.actor.clone(), dated.day.clone());
     let content = move || match (is_read.get(), is_empty.get()) {
         (false, _) if reader.problem.with(Option::is_some) => ().into_any(),
         (false, _) => view! { <Loading /> }.into_any(),
@@ -73,7 +73,7 @@ pub(crate) fn Lines(reader: Reader, undo: Option<Callback<u64>>) -> impl IntoVie
 
 /// The search box and filter controls.
 #[component]
-fn Filter(reader: Reader) -> impl IntoView {
+fn Filter(reader: HistoryReader) -> impl IntoView {
     let words = Words::chosen();
     let count = move || {
         let (count, has_older) = reader.count();
@@ -112,8 +112,8 @@ fn Filter(reader: Reader) -> impl IntoView {
 }
 
 #[component]
-fn PastLine(reader: Reader, dated: Dated, undo: Option<Callback<u64>>) -> impl IntoView {
-    let Dated { line, day } = dated;
+fn PastLine(reader: HistoryReader, dated: DatedLine, undo: Option<Callback<u64>>) -> impl IntoView {
+    let DatedLine { line, day } = dated;
     let day = day.map(|day| view! { <h3 class="past-day">{day}</h3> });
     let index = line.index;
     let digest = Memo::new(move |_| reader.digests.with(|all| all.get(&index).cloned()));

@@ -21,15 +21,15 @@ use crate::session::{Session, explain};
 /// Number of entries per request. This is the API's maximum page size.
 const PAGE_COUNT: u32 = 500;
 /// Number of entries reloaded after a write.
-const NEWS_COUNT: u32 = 50;
+const REFRESH_COUNT: u32 = 50;
 /// Number of entries shown initially, and added by each "Show older".
 const SHOWN_COUNT: usize = 100;
 /// How long nodes retain events, such as member failures and failovers, in ms.
-const SEEN_KEPT_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
+const EVENT_RETENTION_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// The step of the metrics query, in ms. It is coarse, because only the events in the response are used.
-const SEEN_STEP_MS: u64 = 24 * 60 * 60 * 1_000;
+const EVENT_STEP_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Interval between polls for node events, in ms.
-const SEEN_INTERVAL_MS: u64 = 30_000;
+const EVENT_POLL_INTERVAL_MS: u64 = 30_000;
 
 /// The log that the entries come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,30 +41,30 @@ pub(crate) enum Source {
 
 /// The filter that is sent to the API.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Asked {
+struct HistoryFilter {
     /// Only the entries of this resource, such as `pools/web`. Empty for all resources.
     resource: String,
     span: Span,
 }
 
 /// Which page of entries to load.
-enum Part {
+enum PageRequest {
     First,
-    News,
+    Latest,
     /// The page that starts at this cursor.
     Older(String),
 }
 
 /// An entry to display. The first entry of each day carries that day's heading.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Dated {
+pub(super) struct DatedLine {
     pub(super) line: Line,
     pub(super) day: Option<String>,
 }
 
 /// The loaded entries and their filters. Cheap to copy.
 #[derive(Clone, Copy)]
-pub(crate) struct Reader {
+pub(crate) struct HistoryReader {
     session: Session,
     live: Live,
     pub(super) source: Source,
@@ -85,7 +85,7 @@ pub(crate) struct Reader {
     found: Memo<Vec<Line>>,
 }
 
-impl Reader {
+impl HistoryReader {
     /// Starts loading entries, filtered by the URL's query parameters.
     pub(crate) fn new(source: Source) -> Self {
         let query = use_query_map();
@@ -130,7 +130,7 @@ impl Reader {
         };
         reader.follow();
         if source == Source::Changes {
-            reader.look_at_nodes();
+            reader.poll_node_events();
         }
         reader.load_digests();
         reader
@@ -144,13 +144,13 @@ impl Reader {
     }
 
     /// The entries to display.
-    pub(super) fn shown(self) -> Vec<Dated> {
+    pub(super) fn shown(self) -> Vec<DatedLine> {
         let (days, mut last) = (Days::of(self.live.now_ms.get_untracked()), String::new());
         let dated = |line: &Line| {
             let name = days.name(line.at_ms);
             let day = (name != last).then(|| name.clone());
             last = name;
-            Dated { line: line.clone(), day }
+            DatedLine { line: line.clone(), day }
         };
         let count = self.shown_count.get();
         self.found.with(|found| found.iter().take(count).map(dated).collect())
@@ -172,7 +172,7 @@ impl Reader {
 
     /// The download URL of the latest audit entries.
     pub(crate) fn file(self) -> String {
-        let Asked { resource, span } = self.asked();
+        let HistoryFilter { resource, span } = self.asked();
         let (since_ms, until_ms) = span.bounds(self.live.now_ms.get_untracked());
         let mut path = format!("/api/v1/audit?limit={PAGE_COUNT}");
         let times = [("since_ms", since_ms), ("until_ms", until_ms)];
@@ -186,23 +186,23 @@ impl Reader {
         path
     }
 
-    fn asked(self) -> Asked {
-        Asked { resource: self.resource.get(), span: self.span.get() }
+    fn asked(self) -> HistoryFilter {
+        HistoryFilter { resource: self.resource.get(), span: self.span.get() }
     }
 
     fn follow(self) {
         let index = Memo::new(move |_| {
             self.live.status.with(|status| status.as_ref().map(|status| status.index))
         });
-        Effect::new(move |before: Option<Asked>| {
+        Effect::new(move |before: Option<HistoryFilter>| {
             heed(index);
             let asked = self.asked();
             if before.as_ref() == Some(&asked) {
-                self.read(&asked, Part::News);
+                self.read(&asked, PageRequest::Latest);
             } else {
                 self.feed.set(None);
                 self.shown_count.set(SHOWN_COUNT);
-                self.read(&asked, Part::First);
+                self.read(&asked, PageRequest::First);
             }
             asked
         });
@@ -223,29 +223,29 @@ impl Reader {
             .feed
             .with_untracked(|feed| feed.as_ref().and_then(|feed| feed.next_cursor.clone()));
         if let Some(cursor) = cursor.filter(|_| !self.is_reading.get_untracked()) {
-            self.read(&untrack(|| self.asked()), Part::Older(cursor));
+            self.read(&untrack(|| self.asked()), PageRequest::Older(cursor));
         }
     }
 
-    fn read(self, asked: &Asked, part: Part) {
+    fn read(self, asked: &HistoryFilter, part: PageRequest) {
         let mut query = HistoryQuery::default();
-        let count = if matches!(part, Part::News) { NEWS_COUNT } else { PAGE_COUNT };
+        let count = if matches!(part, PageRequest::Latest) { REFRESH_COUNT } else { PAGE_COUNT };
         query.limit = Some(count);
         query.resource = Some(asked.resource.clone()).filter(|it| !it.is_empty());
         (query.since_ms, query.until_ms) = asked.span.bounds(self.live.now_ms.get_untracked());
-        if let Part::Older(cursor) = &part {
+        if let PageRequest::Older(cursor) = &part {
             query.cursor = Some(cursor.clone());
             self.is_reading.set(true);
         }
         let (client, asked) = (self.session.client(), asked.clone());
         spawn_local(async move {
             let page = page(&client, self.source, &query).await;
-            if matches!(part, Part::Older(_)) {
+            if matches!(part, PageRequest::Older(_)) {
                 self.is_reading.try_set(false);
             }
             // The filter may have changed, or the page may have been closed, during the request.
             let Some(resource) = self.resource.try_get_untracked() else { return };
-            if (Asked { resource, span: self.span.get_untracked() }) != asked {
+            if (HistoryFilter { resource, span: self.span.get_untracked() }) != asked {
                 return;
             }
             match page {
@@ -303,8 +303,8 @@ impl Reader {
     }
 
     /// Polls the nodes for events while the user has chosen to include them.
-    fn look_at_nodes(self) {
-        let turn = Memo::new(move |_| self.live.now_ms.get() / SEEN_INTERVAL_MS);
+    fn poll_node_events(self) {
+        let turn = Memo::new(move |_| self.live.now_ms.get() / EVENT_POLL_INTERVAL_MS);
         // Omit events older than the oldest loaded change, since the changes around them would be missing.
         let oldest_ms = Memo::new(move |_| {
             self.feed.with(|feed| {
@@ -320,10 +320,10 @@ impl Reader {
             let (asked, oldest_ms) = (self.asked(), oldest_ms.get());
             let now_ms = self.live.now_ms.get_untracked();
             let (since_ms, until_ms) = asked.span.bounds(now_ms);
-            let since_ms = since_ms.max(oldest_ms).unwrap_or(now_ms.saturating_sub(SEEN_KEPT_MS));
+            let since_ms = since_ms.max(oldest_ms).unwrap_or(now_ms.saturating_sub(EVENT_RETENTION_MS));
             let client = self.session.client();
             spawn_local(async move {
-                match seen_by_nodes(&client, since_ms, until_ms).await {
+                match node_events(&client, since_ms, until_ms).await {
                     Ok(mut lines) => {
                         lines.retain(|line| {
                             let mut resources = line.resources.iter().map(ToString::to_string);
@@ -354,11 +354,11 @@ async fn page(client: &Client, source: Source, query: &HistoryQuery) -> Result<F
     })
 }
 
-fn take(feed: &mut Option<Feed>, part: Part, page: Feed) {
+fn take(feed: &mut Option<Feed>, part: PageRequest, page: Feed) {
     match part {
-        Part::First => *feed = Some(page),
-        Part::News => feed.get_or_insert_default().renew(page),
-        Part::Older(cursor) => {
+        PageRequest::First => *feed = Some(page),
+        PageRequest::Latest => feed.get_or_insert_default().renew(page),
+        PageRequest::Older(cursor) => {
             // A refresh may have replaced the entries that this page follows.
             if let Some(feed) = feed.as_mut().filter(|it| it.next_cursor.as_ref() == Some(&cursor))
             {
@@ -368,13 +368,13 @@ fn take(feed: &mut Option<Feed>, part: Part, page: Feed) {
     }
 }
 
-async fn seen_by_nodes(
+async fn node_events(
     client: &Client,
     since_ms: u64,
     until_ms: Option<u64>,
 ) -> Result<Vec<Line>, ClientError> {
     let mut query = MeasurementsQuery::default();
     (query.since_ms, query.until_ms) = (Some(since_ms), until_ms);
-    query.step_ms = Some(SEEN_STEP_MS);
+    query.step_ms = Some(EVENT_STEP_MS);
     Ok(seen(&client.measurements(&query).await?.marks))
 }

@@ -98,7 +98,7 @@ pub(super) fn ChangeDialog(desk: Desk) -> impl IntoView {
         desk.changing.with(|change| change.as_ref().map(Change::title)).unwrap_or_default()
     });
     let dismiss = Callback::new(move |()| desk.changing.set(None));
-    let content = move || desk.changing.get().map(|change| view! { <Asking desk change /> });
+    let content = move || desk.changing.get().map(|change| view! { <Confirmation desk change /> });
     view! {
         <Dialog title open dismiss wide=true>
             {content}
@@ -107,7 +107,7 @@ pub(super) fn ChangeDialog(desk: Desk) -> impl IntoView {
 }
 
 #[component]
-fn Asking(desk: Desk, change: Change) -> impl IntoView {
+fn Confirmation(desk: Desk, change: Change) -> impl IntoView {
     let (words, writer) = (Words::chosen(), Writer::here());
     let busy = RwSignal::new(false);
     let problem = RwSignal::new(None::<Problem>);

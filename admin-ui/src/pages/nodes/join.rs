@@ -37,9 +37,9 @@ words! {
 
 /// Whether the joining node is new or a replacement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Joiner {
+pub(super) enum JoinKind {
     /// Replaces the named dead node.
-    InPlaceOf(String),
+    Replace(String),
     New,
 }
 
@@ -48,7 +48,7 @@ pub(super) enum Joiner {
 pub(super) fn JoinDialog(desk: Desk) -> impl IntoView {
     let open = Memo::new(move |_| desk.joining.with(Option::is_some));
     let title = Signal::derive(move || match desk.joining.get() {
-        Some(Joiner::InPlaceOf(node)) => say!("Replace node {node}", "替换节点 {node}"),
+        Some(JoinKind::Replace(node)) => say!("Replace node {node}", "替换节点 {node}"),
         _ => either("Add node", "添加节点").to_owned(),
     });
     let dismiss = Callback::new(move |()| desk.joining.set(None));
@@ -64,11 +64,11 @@ pub(super) fn JoinDialog(desk: Desk) -> impl IntoView {
 type Ready = (String, Machine, JoinTokenInfo);
 
 #[component]
-fn Form(desk: Desk, joiner: Joiner) -> impl IntoView {
+fn Form(desk: Desk, joiner: JoinKind) -> impl IntoView {
     let (words, writer) = (Words::chosen(), Writer::here());
     let replaced = match &joiner {
-        Joiner::InPlaceOf(node) => Some(node.clone()),
-        Joiner::New => None,
+        JoinKind::Replace(node) => Some(node.clone()),
+        JoinKind::New => None,
     };
     let names = desk.live.index.with_untracked(|index| index.names(Kind::Node));
     let name = RwSignal::new(replaced.clone().unwrap_or_else(|| next_name(&names)));
@@ -209,7 +209,7 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
         });
         match (is_joining, answers) {
             (true, _) => Stage::Joining,
-            (false, true) => Stage::There,
+            (false, true) => Stage::Joined,
             (false, false) => Stage::Awaited,
         }
     });
@@ -220,7 +220,7 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
                 let text = either("Joined, syncing the configuration", "已加入，正在同步配置");
                 (Tone::Accent, Symbol::Checking, text)
             }
-            Stage::There => (Tone::Good, Symbol::Up, either("Ready", "已就绪")),
+            Stage::Joined => (Tone::Good, Symbol::Up, either("Ready", "已就绪")),
         };
         view! { <Badge tone symbol text /> }
     };
@@ -249,5 +249,5 @@ fn Commands(desk: Desk, name: String, machine: Machine, token: JoinTokenInfo) ->
 enum Stage {
     Awaited,
     Joining,
-    There,
+    Joined,
 }

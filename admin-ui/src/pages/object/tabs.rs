@@ -8,7 +8,7 @@ use super::{document_of, text_of};
 use crate::i18n::either;
 use crate::kind;
 use crate::pages::changes::resource_history;
-use crate::pages::numbers::{resource_metrics, subject_of};
+use crate::pages::metrics::{resource_metrics, subject_of};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Tab {

@@ -50,7 +50,7 @@ impl Findings {
     }
 
     /// The number of problems above `Info` severity.
-    fn wrong_count(&self) -> usize {
+    fn actionable_count(&self) -> usize {
         let problems = self.troubles.iter().flat_map(|trouble| &trouble.problems);
         problems.filter(|problem| problem.severity != Severity::Info).count()
     }
@@ -58,7 +58,7 @@ impl Findings {
     /// The one-sentence headline. If there are several findings, it reports the most severe.
     fn title(&self, is_empty: bool) -> String {
         let t = texts();
-        match (self.unserved_count, &self.errors, self.wrong_count()) {
+        match (self.unserved_count, &self.errors, self.actionable_count()) {
             (1, ..) => either("1 virtual server is unavailable", "1 个虚拟服务器不可用").to_owned(),
             (count @ 2.., ..) => {
                 say!("{count} virtual servers are unavailable", "{count} 个虚拟服务器不可用")
@@ -77,7 +77,7 @@ impl Findings {
     fn look(&self) -> (&'static str, Symbol) {
         if self.is_grave {
             ("verdict bad", Symbol::Warning)
-        } else if self.wrong_count() > 0 || self.errors.is_some() {
+        } else if self.actionable_count() > 0 || self.errors.is_some() {
             ("verdict warning", Symbol::Warning)
         } else {
             ("verdict good", Symbol::Up)
@@ -176,7 +176,7 @@ fn trouble(trouble: &Trouble) -> AnyView {
         .then(|| view! { <li class="quiet">{say!("and {more} more", "另有 {more} 项")}</li> });
     view! {
         <li class=class>
-            <div class="line-head">{subject} {turned_away(unserved)}</div>
+            <div class="line-head">{subject} {unavailable_servers(unserved)}</div>
             <ul class="problems">
                 {problems.iter().take(PROBLEM_MAX_COUNT).map(sentence).collect_view()} {more}
             </ul>
@@ -185,7 +185,7 @@ fn trouble(trouble: &Trouble) -> AnyView {
     .into_any()
 }
 
-fn turned_away(servers: &[String]) -> Option<AnyView> {
+fn unavailable_servers(servers: &[String]) -> Option<AnyView> {
     let link = |name: &String| {
         let resource = reference(Kind::VirtualServer, name);
         view! { <ObjectLink resource /> }

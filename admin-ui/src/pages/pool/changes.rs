@@ -81,7 +81,7 @@ pub(super) fn WeightDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
         is_changed
     });
     let title = Signal::derive(move || {
-        let who = told(members);
+        let who = members_text(members);
         crate::format::spaced(&say!("Set weight for {who}", "设置{who}的权重"))
     });
     let saved = Callback::new(move |()| weight.set(String::new()));
@@ -113,7 +113,7 @@ pub(super) fn RemoveDialog(pool: String, members: RwSignal<Vec<String>>) -> impl
         is_changed
     });
     let title = Signal::derive(move || {
-        let who = told(members);
+        let who = members_text(members);
         say!("Remove {who}?", "移除{who}？")
     });
     view! {
@@ -139,7 +139,7 @@ fn is_one_of(members: RwSignal<Vec<String>>, entry: &Value) -> bool {
     member_name(entry).is_some_and(|name| members.with(|members| members.contains(&name)))
 }
 
-fn told(members: RwSignal<Vec<String>>) -> String {
+fn members_text(members: RwSignal<Vec<String>>) -> String {
     members.with(|members| match members.as_slice() {
         [one] => one.clone(),
         several => {

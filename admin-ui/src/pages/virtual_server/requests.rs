@@ -12,7 +12,7 @@ use leptos::prelude::*;
 use web_sys::js_sys::Date;
 
 use super::stream::Stream;
-use super::{Site, go_to};
+use super::{Site, focus_section};
 use crate::components::{
     Badge, Button, Empty, Icon, Symbol, Table, TextField, Tone, focus_first_fault,
 };
@@ -23,7 +23,7 @@ use crate::session::Session;
 use crate::virtual_server::served::{By, Log, Served, Typed, filter};
 
 /// How long a hidden tab keeps its stream open, in ms. A node allows only a limited number of viewers.
-const UNSEEN_MAX_MS: u64 = 10 * 60 * 1_000;
+const HIDDEN_MAX_MS: u64 = 10 * 60 * 1_000;
 
 words! {
     /// UI strings of the card.
@@ -53,7 +53,7 @@ words! {
 
 /// The connection state of the live stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Link {
+pub(super) enum StreamState {
     /// Not started, or paused.
     Off,
     Opening,
@@ -72,13 +72,13 @@ pub(super) struct Watch {
     faults: RwSignal<Typed>,
     /// The active filter, which all requests in `log` match.
     applied: RwSignal<Typed>,
-    pub(super) link: RwSignal<Link>,
+    pub(super) link: RwSignal<StreamState>,
     log: RwSignal<Log>,
     newer: StoredValue<Log>,
     newer_count: RwSignal<usize>,
     /// The key of the expanded request.
     opened: RwSignal<Option<u64>>,
-    unseen_since_ms: StoredValue<Option<u64>>,
+    hidden_since_ms: StoredValue<Option<u64>>,
     stream: StoredValue<Option<Stream>, LocalStorage>,
 }
 
@@ -92,12 +92,12 @@ impl Watch {
             typed: By::ALL.map(|_| RwSignal::new(String::new())),
             faults: RwSignal::new(Typed::new()),
             applied: RwSignal::new(Typed::new()),
-            link: RwSignal::new(Link::Off),
+            link: RwSignal::new(StreamState::Off),
             log: RwSignal::new(Log::default()),
             newer: StoredValue::new(Log::default()),
             newer_count: RwSignal::new(0),
             opened: RwSignal::new(None),
-            unseen_since_ms: StoredValue::new(None),
+            hidden_since_ms: StoredValue::new(None),
             stream: StoredValue::new_local(None),
         };
         on_cleanup(move || drop(watch.stream.try_update_value(Option::take)));
@@ -107,7 +107,7 @@ impl Watch {
     /// Starts watching the requests that match `wanted`, and moves the focus to the card.
     pub(super) fn show(self, wanted: Typed) {
         self.choose(&wanted);
-        go_to("requests-head");
+        focus_section("requests-head");
     }
 
     /// Sets the filter to `wanted` and starts watching.
@@ -136,16 +136,16 @@ impl Watch {
         self.opened.set(None);
         self.log.update(Log::clear);
         self.newer.update_value(Log::clear);
-        self.unseen_since_ms.set_value(None);
+        self.hidden_since_ms.set_value(None);
         let stream = Stream::open(&self.session.client().tail_url(&wanted, None), self);
-        self.link.set(if stream.is_some() { Link::Opening } else { Link::Refused });
+        self.link.set(if stream.is_some() { StreamState::Opening } else { StreamState::Refused });
         self.stream.set_value(stream);
     }
 
     fn stop(self) {
         // Dropping the stream closes it.
         self.stream.set_value(None);
-        self.link.set(Link::Off);
+        self.link.set(StreamState::Off);
     }
 
     /// Buffers an event from the stream.
@@ -161,7 +161,7 @@ impl Watch {
 
     /// Moves the buffered requests into the list, unless a request is expanded.
     pub(super) fn show_newer(self) {
-        if self.is_forgotten() {
+        if self.is_hidden_too_long() {
             return self.stop();
         }
         let (count, has_news) = self.newer.with_value(|newer| {
@@ -178,16 +178,16 @@ impl Watch {
         }
     }
 
-    /// Whether the tab has been hidden for longer than [`UNSEEN_MAX_MS`].
-    fn is_forgotten(self) -> bool {
+    /// Whether the tab has been hidden for longer than [`HIDDEN_MAX_MS`].
+    fn is_hidden_too_long(self) -> bool {
         if !document().hidden() {
-            self.unseen_since_ms.set_value(None);
+            self.hidden_since_ms.set_value(None);
             return false;
         }
         let now_ms = self.live.now_ms.get_untracked();
-        let since_ms = self.unseen_since_ms.get_value().unwrap_or(now_ms);
-        self.unseen_since_ms.set_value(Some(since_ms));
-        now_ms.saturating_sub(since_ms) > UNSEEN_MAX_MS
+        let since_ms = self.hidden_since_ms.get_value().unwrap_or(now_ms);
+        self.hidden_since_ms.set_value(Some(since_ms));
+        now_ms.saturating_sub(since_ms) > HIDDEN_MAX_MS
     }
 }
 
@@ -221,11 +221,11 @@ pub(super) fn draw(site: Site) -> AnyView {
 fn state(watch: Watch) -> Option<AnyView> {
     let t = texts();
     let (tone, symbol, text) = match watch.link.get() {
-        Link::Off if watch.log.with(|log| log.served.is_empty()) => return None,
-        Link::Off => (Tone::Neutral, Symbol::Disabled, Words::chosen().paused),
-        Link::Opening => (Tone::Neutral, Symbol::Checking, t.connecting),
-        Link::Open => (Tone::Good, Symbol::Up, t.live),
-        Link::Refused => (Tone::Bad, Symbol::Down, t.no_contact),
+        StreamState::Off if watch.log.with(|log| log.served.is_empty()) => return None,
+        StreamState::Off => (Tone::Neutral, Symbol::Disabled, Words::chosen().paused),
+        StreamState::Opening => (Tone::Neutral, Symbol::Checking, t.connecting),
+        StreamState::Open => (Tone::Good, Symbol::Up, t.live),
+        StreamState::Refused => (Tone::Bad, Symbol::Down, t.no_contact),
     };
     Some(view! { <span role="status"><Badge tone symbol text /></span> }.into_any())
 }
@@ -242,7 +242,7 @@ fn controls(watch: Watch) -> AnyView {
     let usual = usual.map(|(text, wanted)| {
         let own = wanted.clone();
         let is_chosen = move || {
-            let is_it = watch.link.get() != Link::Off && watch.applied.with(|it| *it == own);
+            let is_it = watch.link.get() != StreamState::Off && watch.applied.with(|it| *it == own);
             if is_it { "true" } else { "false" }
         };
         let press = move |_| watch.choose(&wanted);
@@ -260,7 +260,7 @@ fn controls(watch: Watch) -> AnyView {
         event.prevent_default();
         watch.start();
     };
-    let is_off = Memo::new(move |_| matches!(watch.link.get(), Link::Off | Link::Refused));
+    let is_off = Memo::new(move |_| matches!(watch.link.get(), StreamState::Off | StreamState::Refused));
     let toggle = move |_| if is_off.get_untracked() { watch.start() } else { watch.stop() };
     view! {
         <div class="watch-bar">
@@ -378,10 +378,10 @@ fn list(site: Site) -> AnyView {
     let is_empty = Memo::new(move |_| watch.log.with(|log| log.served.is_empty()));
     let left_out = move || watch.log.with(|log| notes(log.left_out_count, &log.silent));
     let content = move || match (is_empty.get(), watch.link.get()) {
-        (_, Link::Refused) => {
+        (_, StreamState::Refused) => {
             view! { <p class="reason" role="alert">{words.refused}</p> }.into_any()
         }
-        (true, Link::Off) => {
+        (true, StreamState::Off) => {
             view! { <Empty symbol=Symbol::Search title=words.watch_hint hint=words.hint /> }
                 .into_any()
         }
@@ -520,7 +520,7 @@ fn facts(site: Site, served: &Served) -> AnyView {
     let facts = served.facts().into_iter().map(fact).collect_view();
     let asked = served.clone();
     let ask = (!served.text("method").is_empty()).then(|| {
-        let press = move || site.trial.explain(&asked);
+        let press = move || site.tester.explain(&asked);
         view! { <Button symbol=Symbol::Policies text=Words::chosen().which_rule press /> }
     });
     view! {

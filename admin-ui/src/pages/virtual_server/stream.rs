@@ -7,7 +7,7 @@ use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 use web_sys::{EventSource, MessageEvent};
 
-use super::requests::{Link, Watch};
+use super::requests::{StreamState, Watch};
 
 /// Interval between updates of the request list, in ms.
 const SHOW_EVERY_MS: u32 = 500;
@@ -35,13 +35,13 @@ impl Stream {
             // Fails only if the event name is not a string.
             let _ = source.add_event_listener_with_callback(kind, on_told.as_ref().unchecked_ref());
         }
-        let on_open = Closure::new(move |_: MessageEvent| watch.link.set(Link::Open));
+        let on_open = Closure::new(move |_: MessageEvent| watch.link.set(StreamState::Open));
         source.set_onopen(Some(on_open.as_ref().unchecked_ref()));
         let own = source.clone();
         let on_error = Closure::new(move |_: MessageEvent| {
             // The browser reconnects automatically after a dropped connection, but not after a rejected request.
             let is_refused = own.ready_state() == EventSource::CLOSED;
-            watch.link.set(if is_refused { Link::Refused } else { Link::Opening });
+            watch.link.set(if is_refused { StreamState::Refused } else { StreamState::Opening });
         });
         source.set_onerror(Some(on_error.as_ref().unchecked_ref()));
         let show = Interval::new(SHOW_EVERY_MS, move || watch.show_newer());

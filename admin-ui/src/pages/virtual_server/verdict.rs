@@ -35,7 +35,7 @@ enum Verdict {
     Degraded,
     /// Many responses are errors, whether from members or from the node itself.
     Fails,
-    ServesSomehow,
+    NeedsAttention,
     Starting,
     Disabled,
     Serves,
@@ -58,7 +58,7 @@ impl Verdict {
             Some(ServerState::Listening) => match errors {
                 Some(errors) if errors.is_grave => Self::Fails,
                 None if !has(Severity::Warning) => Self::Serves,
-                _ => Self::ServesSomehow,
+                _ => Self::NeedsAttention,
             },
         }
     }
@@ -71,7 +71,7 @@ impl Verdict {
             Self::Fails => ("verdict bad", Symbol::Down, words.fails),
             Self::Refuses => ("verdict bad", Symbol::Down, words.refuses),
             Self::Serves => ("verdict good", Symbol::Up, words.serves),
-            Self::ServesSomehow => ("verdict warning", Symbol::Partial, words.serves_somehow),
+            Self::NeedsAttention => ("verdict warning", Symbol::Partial, words.serves_somehow),
             Self::Starting => ("verdict", Symbol::Checking, words.starting),
         }
     }

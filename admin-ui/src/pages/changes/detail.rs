@@ -45,7 +45,7 @@ words! {
 
 /// The data that the page shows.
 #[derive(Clone)]
-struct Found {
+struct ChangeData {
     about: About,
     /// The history entry, if the page shows a single change.
     entry: Option<HistoryEntry>,
@@ -78,7 +78,7 @@ fn Named(about: About) -> impl IntoView {
     };
     name_page(&title);
     let session = Session::here();
-    let found = RwSignal::new(None::<Result<Found, Problem>>);
+    let found = RwSignal::new(None::<Result<ChangeData, Problem>>);
     let wanted = RwSignal::new(None::<Wanted>);
     spawn_local(async move {
         match read(&session.client(), about).await {
@@ -97,7 +97,7 @@ fn Named(about: About) -> impl IntoView {
     };
     let has_way_back = move || {
         found.with(|found| match found {
-            Some(Ok(Found { entry: Some(entry), .. })) => {
+            Some(Ok(ChangeData { entry: Some(entry), .. })) => {
                 matches!(Line::of_change(entry).what, What::Done { has_way_back: true, .. })
             }
             _ => false,
@@ -106,7 +106,7 @@ fn Named(about: About) -> impl IntoView {
     let buttons = move || {
         let is_there = found.with(|found| matches!(found, Some(Ok(_))));
         (is_there && session.may(Role::Editor))
-            .then(|| view! { <Ways about wanted undo=has_way_back() /> })
+            .then(|| view! { <RollbackButtons about wanted undo=has_way_back() /> })
     };
     view! {
         <p class="back">
@@ -124,7 +124,7 @@ fn Named(about: About) -> impl IntoView {
     }
 }
 
-async fn read(client: &Client, about: About) -> Result<Found, ClientError> {
+async fn read(client: &Client, about: About) -> Result<ChangeData, ClientError> {
     let mut query = HistoryQuery::default();
     query.limit = Some(CHOICE_COUNT);
     let others = client.history(&query).await?.items;
@@ -135,12 +135,12 @@ async fn read(client: &Client, about: About) -> Result<Found, ClientError> {
         }
         About::Between(from, to) => (None, client.diff(from, to).await?.items),
     };
-    Ok(Found { about, entry, items, others })
+    Ok(ChangeData { about, entry, items, others })
 }
 
 /// The Undo and Roll back buttons.
 #[component]
-fn Ways(about: About, wanted: RwSignal<Option<Wanted>>, undo: bool) -> impl IntoView {
+fn RollbackButtons(about: About, wanted: RwSignal<Option<Wanted>>, undo: bool) -> impl IntoView {
     let words = Words::chosen();
     let (About::Change(to) | About::Between(to, _)) = about;
     let undo = undo.then(|| {
@@ -159,9 +159,9 @@ fn Ways(about: About, wanted: RwSignal<Option<Wanted>>, undo: bool) -> impl Into
 }
 
 #[component]
-fn Details(found: Found, wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
+fn Details(found: ChangeData, wanted: RwSignal<Option<Wanted>>) -> impl IntoView {
     let words = Words::chosen();
-    let Found { about, entry, items, others } = found;
+    let ChangeData { about, entry, items, others } = found;
     // The state before a change is the state after the preceding index.
     let to = match about {
         About::Change(index) => index.saturating_sub(1),

@@ -9,7 +9,7 @@ use leptos::prelude::*;
 use leptos::task::spawn_local;
 use leptos_router::components::A;
 
-use super::{Site, go_to};
+use super::{Site, focus_section};
 use crate::components::{
     Button, EnglishDetail, Failure, Foreign, HealthBadge, Icon, Labelled, Look, Symbol, TextField,
     focus_first_fault, fresh_id,
@@ -47,7 +47,7 @@ words! {
 
 /// The form's input and the test results. Cheap to copy.
 #[derive(Clone, Copy)]
-pub(super) struct Trial {
+pub(super) struct Tester {
     session: Session,
     virtual_server: StoredValue<String>,
     method: RwSignal<String>,
@@ -65,7 +65,7 @@ pub(super) struct Trial {
     answer: RwSignal<Option<Result<ServerTestReport, Problem>>>,
 }
 
-impl Trial {
+impl Tester {
     pub(super) fn new(virtual_server: &str) -> Self {
         let text = || RwSignal::new(String::new());
         Self {
@@ -95,7 +95,7 @@ impl Trial {
         }
         self.source.set(served.client());
         self.run();
-        go_to("trial-head");
+        focus_section("trial-head");
     }
 
     /// Builds the request from the form. If the input is invalid, shows the errors and returns `None`.
@@ -164,23 +164,23 @@ impl Trial {
 
 /// Renders the request test card.
 pub(super) fn draw(site: Site) -> AnyView {
-    let (words, trial) = (Words::chosen(), site.trial);
+    let (words, tester) = (Words::chosen(), site.tester);
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
-        trial.run();
+        tester.run();
     };
-    let result = move || match (trial.problem.get(), trial.report.get()) {
+    let result = move || match (tester.problem.get(), tester.report.get()) {
         (Some(problem), _) => view! { <Failure title=words.not_told problem /> }.into_any(),
         (None, Some(report)) => told(site, report),
         (None, None) => view! { <p class="hint">{words.hint}</p> }.into_any(),
     };
     let answer = move || {
-        trial.answer.get().map(|answer| match answer {
+        tester.answer.get().map(|answer| match answer {
             Ok(report) => view! { <Answer report way=None /> }.into_any(),
             Err(problem) => view! { <Failure title=words.not_sent problem /> }.into_any(),
         })
     };
-    let may_send = move || trial.report.with(Option::is_some) && trial.session.may(Role::Editor);
+    let may_send = move || tester.report.with(Option::is_some) && tester.session.may(Role::Editor);
     view! {
         <section class="card stack" aria-labelledby="trial-head">
             <h2 id="trial-head" tabindex="-1">
@@ -188,26 +188,26 @@ pub(super) fn draw(site: Site) -> AnyView {
             </h2>
             <form class="stack" novalidate=true on:submit=submit>
                 <div class="trial-request">
-                    <TextField label=words.method value=trial.method placeholder="GET" />
+                    <TextField label=words.method value=tester.method placeholder="GET" />
                     <TextField
                         label=words.address
-                        value=trial.address
+                        value=tester.address
                         placeholder="https://shop.example/cart?id=1"
                         hint=words.address_hint
                     />
-                    <Button look=Look::Primary text=words.test submit=true busy=trial.busy />
+                    <Button look=Look::Primary text=words.test submit=true busy=tester.busy />
                 </div>
                 <details>
                     <summary>{words.more}</summary>
                     <div class="stack">
-                        {headers(trial)}
+                        {headers(tester)}
                         <TextField
                             label=words.source
-                            value=trial.source
+                            value=tester.source
                             placeholder="127.0.0.1"
-                            error=Signal::derive(move || trial.faults.get().source)
+                            error=Signal::derive(move || tester.faults.get().source)
                         />
-                        {connection(trial)}
+                        {connection(tester)}
                     </div>
                 </details>
             </form>
@@ -217,8 +217,8 @@ pub(super) fn draw(site: Site) -> AnyView {
                     <Button
                         symbol=Symbol::Move
                         text=words.send
-                        busy=trial.busy
-                        press=move || trial.send()
+                        busy=tester.busy
+                        press=move || tester.send()
                     />
                 </div>
             </Show>
@@ -228,11 +228,11 @@ pub(super) fn draw(site: Site) -> AnyView {
     .into_any()
 }
 
-fn headers(trial: Trial) -> AnyView {
+fn headers(tester: Tester) -> AnyView {
     let id = fresh_id();
-    let error = Signal::derive(move || trial.faults.get().headers);
+    let error = Signal::derive(move || tester.faults.get().headers);
     let described = format!("{id}-error");
-    let write = move |event: leptos::ev::Event| trial.headers.set(event_target_value(&event));
+    let write = move |event: leptos::ev::Event| tester.headers.set(event_target_value(&event));
     view! {
         <Labelled label=Words::chosen().headers id=id.clone() hint=None error>
             <textarea
@@ -243,7 +243,7 @@ fn headers(trial: Trial) -> AnyView {
                 placeholder="Cookie: session=1"
                 aria-invalid=move || error.get().map(|_| "true")
                 aria-describedby=move || error.get().map(|_| described.clone())
-                prop:value=move || trial.headers.get()
+                prop:value=move || tester.headers.get()
                 on:input=write
             ></textarea>
         </Labelled>
@@ -252,18 +252,18 @@ fn headers(trial: Trial) -> AnyView {
 }
 
 /// The properties of the connection that rules can match.
-fn connection(trial: Trial) -> AnyView {
+fn connection(tester: Tester) -> AnyView {
     let (words, id) = (Words::chosen(), fresh_id());
-    let write = move |event: leptos::ev::Event| trial.certificate.set(event_target_value(&event));
+    let write = move |event: leptos::ev::Event| tester.certificate.set(event_target_value(&event));
     let no_error = Signal::derive(|| None::<String>);
     view! {
         <TextField
             label=words.port
-            value=trial.port
+            value=tester.port
             numeric=true
-            error=Signal::derive(move || trial.faults.get().port)
+            error=Signal::derive(move || tester.faults.get().port)
         />
-        <TextField label=words.sni value=trial.sni />
+        <TextField label=words.sni value=tester.sni />
         <Labelled label=words.certificate id=id.clone() hint=None error=no_error>
             <textarea
                 id=id
@@ -271,7 +271,7 @@ fn connection(trial: Trial) -> AnyView {
                 spellcheck="false"
                 autocapitalize="off"
                 placeholder="-----BEGIN CERTIFICATE-----"
-                prop:value=move || trial.certificate.get()
+                prop:value=move || tester.certificate.get()
                 on:input=write
             ></textarea>
         </Labelled>

@@ -34,13 +34,13 @@ words! {
 
 /// A change to one aspect of the current view.
 #[derive(Clone)]
-enum Turn {
+enum ViewChange {
     At(Period),
     Of(Subject),
     On(Option<String>),
 }
 
-impl Turn {
+impl ViewChange {
     fn apply(&self, view: &View) -> View {
         match self {
             Self::At(period) => view.at(*period),
@@ -58,7 +58,7 @@ pub(super) fn draw(frame: Frame, view: Memo<View>) -> AnyView {
     let words = ChoiceWords::chosen();
     let lengths = LENGTHS_MS.into_iter().map(|length_ms| {
         let text = format::span(texts(), length_ms);
-        choice(view, Turn::At(Period::Last(length_ms)), text, false)
+        choice(view, ViewChange::At(Period::Last(length_ms)), text, false)
     });
     let lengths = lengths.collect_view();
     view! {
@@ -79,7 +79,7 @@ pub(super) fn draw(frame: Frame, view: Memo<View>) -> AnyView {
 }
 
 /// A link to the view that results from `turn`. It is marked as current if that is the view being shown.
-fn choice(view: Memo<View>, turn: Turn, text: String, is_bad: bool) -> AnyView {
+fn choice(view: Memo<View>, turn: ViewChange, text: String, is_bad: bool) -> AnyView {
     let other = Memo::new(move |_| view.with(|view| turn.apply(view)));
     let is_chosen = move || view.with(|view| other.with(|other| other == view)).then_some("true");
     view! {
@@ -154,7 +154,7 @@ fn links_to_parts(view: Memo<View>) -> AnyView {
             Subject::Pool(_) => kind::title(Kind::Pool, &part.name),
             _ => part.name,
         };
-        choice(view, Turn::Of(part.of), text, part.is_bad)
+        choice(view, ViewChange::Of(part.of), text, part.is_bad)
     };
     let way_back = move || {
         let up = view.with(|view| match &view.of {
@@ -163,10 +163,10 @@ fn links_to_parts(view: Memo<View>) -> AnyView {
             }
             _ => None,
         });
-        up.map(|(of, text)| choice(view, Turn::Of(of), text, false))
+        up.map(|(of, text)| choice(view, ViewChange::Of(of), text, false))
     };
     view! {
-        {choice(view, Turn::Of(Subject::All), Words::chosen().all.to_owned(), false)}
+        {choice(view, ViewChange::Of(Subject::All), Words::chosen().all.to_owned(), false)}
         {way_back}
         {move || found.get().1.into_iter().map(link).collect_view()}
     }
@@ -256,8 +256,8 @@ fn nodes(view: Memo<View>) -> Option<AnyView> {
         nodes.map(|node| node.name.clone()).collect::<Vec<_>>()
     });
     (names.len() > 1).then(|| {
-        let all = choice(view, Turn::On(None), words.all_nodes.to_owned(), false);
-        let link = |name: String| choice(view, Turn::On(Some(name.clone())), name, false);
+        let all = choice(view, ViewChange::On(None), words.all_nodes.to_owned(), false);
+        let link = |name: String| choice(view, ViewChange::On(Some(name.clone())), name, false);
         view! {
             <nav class="tabs" aria-label=words.node>
                 {all}

@@ -19,8 +19,8 @@ use crate::session::Session;
 use crate::writing::Writer;
 
 /// The diagnostic codes for an unconfirmed change, and for one that can't be rolled back.
-const WAITS: &str = "change_unconfirmed";
-const STUCK: &str = "change_not_undone";
+const UNCONFIRMED: &str = "change_unconfirmed";
+const ROLLBACK_FAILED: &str = "change_not_undone";
 /// Interval between countdown updates, in ms. The server's time is updated half as often.
 const SECOND_MS: u32 = 1_000;
 
@@ -37,7 +37,7 @@ words! {
 
 /// A change that awaits confirmation.
 #[derive(Clone, Debug, PartialEq)]
-struct Waiting {
+struct PendingChange {
     change: UnconfirmedChange,
     /// The confirmation deadline, in ms since the Unix epoch.
     until_ms: u64,
@@ -48,7 +48,7 @@ struct Waiting {
 pub(crate) fn Unsettled() -> impl IntoView {
     let waiting = waiting();
     let now_ms = seconds();
-    let notice = move |waiting: Waiting| view! { <Countdown waiting now_ms /> };
+    let notice = move |waiting: PendingChange| view! { <Countdown waiting now_ms /> };
     view! {
         <div class="unsettled" role="status">
             <For
@@ -62,13 +62,13 @@ pub(crate) fn Unsettled() -> impl IntoView {
 }
 
 /// The unconfirmed changes. Reloaded after every write, as long as the status reports any.
-fn waiting() -> RwSignal<Vec<Waiting>> {
+fn waiting() -> RwSignal<Vec<PendingChange>> {
     let (session, live, writer) = (Session::here(), Live::here(), Writer::here());
     let waiting = RwSignal::new(Vec::new());
     let index = Memo::new(move |_| {
         live.status.with(|status| {
             let status = status.as_ref()?;
-            let is_one = |it: &Diagnostic| matches!(it.code.as_str(), WAITS | STUCK);
+            let is_one = |it: &Diagnostic| matches!(it.code.as_str(), UNCONFIRMED | ROLLBACK_FAILED);
             status.diagnostics.iter().any(is_one).then_some(status.index)
         })
     });
@@ -82,7 +82,7 @@ fn waiting() -> RwSignal<Vec<Waiting>> {
                 Ok(changes) => {
                     let Some(now_ms) = live.now_ms.try_get_untracked() else { return };
                     let changes = changes.into_iter();
-                    let until = |change: UnconfirmedChange| Waiting {
+                    let until = |change: UnconfirmedChange| PendingChange {
                         until_ms: now_ms.saturating_add(change.left_ms),
                         change,
                     };
@@ -114,10 +114,10 @@ fn seconds() -> Signal<u64> {
 }
 
 #[component]
-fn Countdown(waiting: Waiting, now_ms: Signal<u64>) -> impl IntoView {
+fn Countdown(waiting: PendingChange, now_ms: Signal<u64>) -> impl IntoView {
     let (words, live) = (Words::chosen(), Live::here());
     let (session, writer) = (Session::here(), Writer::here());
-    let Waiting { change, until_ms } = waiting;
+    let PendingChange { change, until_ms } = waiting;
     let (index, actor) = (change.change, who(&change.actor));
     let title = move || match until_ms.saturating_sub(now_ms.get()) {
         0 => say!("Rolling back change {index} by {actor}", "正在回滚 {actor} 的更改 {index}"),
@@ -148,7 +148,7 @@ fn Countdown(waiting: Waiting, now_ms: Signal<u64>) -> impl IntoView {
                 <strong role="timer" aria-live="off">
                     {title}
                 </strong>
-                {move || stuck(live, index)}
+                {move || rollback_error(live, index)}
                 {links(&change.resources, change.resource_count)}
                 {also}
                 <div class="button-row start">
@@ -175,9 +175,9 @@ fn Countdown(waiting: Waiting, now_ms: Signal<u64>) -> impl IntoView {
 }
 
 /// The reason that a change can't be rolled back, if there is one.
-fn stuck(live: Live, index: u64) -> Option<AnyView> {
+fn rollback_error(live: Live, index: u64) -> Option<AnyView> {
     let is_it = |it: &&Diagnostic| {
-        it.code == STUCK && it.parameters.get("change").is_some_and(|change| *change == index)
+        it.code == ROLLBACK_FAILED && it.parameters.get("change").is_some_and(|change| *change == index)
     };
     let found = live.status.with(|status| {
         status.as_ref().and_then(|status| status.diagnostics.iter().find(is_it).cloned())

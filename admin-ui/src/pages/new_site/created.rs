@@ -30,7 +30,7 @@ const DOWN_MAX_COUNT: usize = 5;
 
 /// A newly created site.
 #[derive(Clone, PartialEq)]
-pub(super) struct Made {
+pub(super) struct CreatedSite {
     name: String,
     /// The virtual server, which is named differently if the site shares it.
     server: String,
@@ -48,7 +48,7 @@ pub(super) struct Made {
     index: u64,
 }
 
-impl Made {
+impl CreatedSite {
     pub(super) fn new(site: &Site, declaration: &Value, index: u64) -> Self {
         let first = |kind: Kind| declaration[kind.field()][0]["name"].as_str().map(str::to_owned);
         let server = first(Kind::VirtualServer).unwrap_or_default();
@@ -85,7 +85,7 @@ impl Made {
 
 /// The view that replaces the form once the site is created.
 #[component]
-pub(super) fn MadeSite(form: SiteForm, made: Made) -> impl IntoView {
+pub(super) fn CreatedSiteView(form: SiteForm, made: CreatedSite) -> impl IntoView {
     let live = Live::here();
     let here = use_location().pathname;
     on_cleanup(move || {
@@ -163,9 +163,9 @@ fn verdict(SiteState { state, text, reason, is_about_member }: SiteState) -> Any
 }
 
 #[component]
-fn Outcome(form: SiteForm, made: Made, state: Memo<Option<SiteState>>) -> impl IntoView {
+fn Outcome(form: SiteForm, made: CreatedSite, state: Memo<Option<SiteState>>) -> impl IntoView {
     let live = Live::here();
-    let Made { name, server, pool, resources, ordered, protocol, host, .. } = made;
+    let CreatedSite { name, server, pool, resources, ordered, protocol, host, .. } = made;
     let links = resources.into_iter().map(|ResourceRef { kind, name }| {
         let (href, text) = (kind::path(kind, &name), sentence(&kind::title(kind, &name)));
         view! { <li><A href attr:class="object">{text}</A></li> }

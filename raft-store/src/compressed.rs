@@ -1,11 +1,11 @@
-//! Large entries of the log, compressed for the disk and for other nodes. Declarations repeat themselves: ten thousand
-//! virtual servers shrink to a twentieth, and LZ4 takes less time than it saves in copying them.
+//! Compresses large log entries for storage and replication. Configurations are repetitive: 10,000 virtual servers
+//! shrink to a twentieth of their size, and LZ4 costs less time than it saves in copying.
 //!
 //! ```text
 //! LZ4 frame of the JSON │ length of the JSON, u32 LE
 //! ```
 //!
-//! Invariant: nothing is unpacked to more than the largest message between nodes.
+//! Invariant: decompressed data never exceeds the maximum size of a message between nodes.
 
 use std::io::{self, Read, Write};
 
@@ -14,10 +14,10 @@ use serde::Serialize;
 
 use crate::transport::MESSAGE_MAX_BYTES;
 
-/// Commands of fewer bytes stay as they are.
+/// Commands smaller than this are not compressed.
 pub(crate) const MIN_BYTES: usize = 64 * 1024;
 
-/// The compressed JSON of `value`. Takes a while.
+/// Serializes `value` as JSON and compresses it. CPU-intensive.
 pub(crate) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let frame = FrameInfo::new().block_size(BlockSize::Max256KB);
     let mut json = Counted { into: FrameEncoder::with_frame_info(frame, Vec::new()), bytes: 0 };
@@ -28,7 +28,7 @@ pub(crate) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
     Ok(compressed)
 }
 
-/// The JSON that [`encode`] has compressed. Takes a while.
+/// Decompresses the output of [`encode`] back to JSON. CPU-intensive.
 pub(crate) fn decode(compressed: &[u8]) -> io::Result<Vec<u8>> {
     let (frame, length) = compressed.split_last_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
     let length = u32::from_le_bytes(*length) as usize;
@@ -42,7 +42,7 @@ pub(crate) fn decode(compressed: &[u8]) -> io::Result<Vec<u8>> {
     Ok(json)
 }
 
-/// Counts what is written through it.
+/// A writer that counts the bytes passing through it.
 struct Counted<W> {
     into: W,
     bytes: usize,

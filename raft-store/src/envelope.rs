@@ -1,6 +1,7 @@
-//! Secrets that travel through the log to one node alone.
+//! Encrypts secrets that are sent through the Raft log but that only one node may read.
 //!
-//! X25519 (RFC 7748) of a fresh key and the node's, HKDF-SHA256 (RFC 5869) over both public keys, AES-256-GCM.
+//! Uses X25519 (RFC 7748) with an ephemeral key and the node's key, HKDF-SHA256 (RFC 5869) over both public keys, and
+//! AES-256-GCM.
 
 use aws_lc_rs::agreement::{PrivateKey, UnparsedPublicKey, X25519, agree};
 use aws_lc_rs::encoding::{AsBigEndian, Curve25519SeedBin};
@@ -11,12 +12,12 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::keys::{ClusterKey, KEY_BYTES};
 
-/// Ties what is derived to this product and this scheme (RFC 5869 §3.1).
+/// Binds derived keys to this product and scheme (RFC 5869 §3.1).
 const SALT: &[u8] = b"ballast envelope v1";
-/// An envelope's key has no number of its own.
+/// A placeholder, because envelope keys have no ID.
 const KEY_ID: u32 = 0;
 
-/// What opens a node's envelopes.
+/// The private key that decrypts a node's envelopes.
 pub(crate) struct EnvelopeKey(PrivateKey);
 
 impl EnvelopeKey {
@@ -24,19 +25,19 @@ impl EnvelopeKey {
         PrivateKey::generate(&X25519).ok().map(Self)
     }
 
-    /// The key written by [`EnvelopeKey::to_base64`].
+    /// Parses the output of [`EnvelopeKey::to_base64`].
     pub(crate) fn from_base64(text: &str) -> Option<Self> {
         let bytes = STANDARD.decode(text.trim()).ok()?;
         PrivateKey::from_private_key(&X25519, &bytes).ok().map(Self)
     }
 
-    /// The key itself. Secret.
+    /// Encodes the private key. The result is secret.
     pub(crate) fn to_base64(&self) -> Option<String> {
         let bytes: Curve25519SeedBin<'static> = self.0.as_be_bytes().ok()?;
         Some(STANDARD.encode(bytes.as_ref()))
     }
 
-    /// What others seal for it with.
+    /// The public key that other nodes encrypt to, in Base64.
     pub(crate) fn public_key(&self) -> Option<String> {
         Some(STANDARD.encode(self.0.compute_public_key().ok()?.as_ref()))
     }
@@ -49,7 +50,7 @@ impl EnvelopeKey {
     }
 }
 
-/// Seals a secret for who has the private half of `public_key`; none where that is no key.
+/// Encrypts `secret` to `public_key`. Returns `None` if that is not a valid key.
 pub(crate) fn seal_for(node_id: u64, public_key: &str, secret: &[u8]) -> Option<Envelope> {
     let recipient = STANDARD.decode(public_key).ok()?;
     let once = PrivateKey::generate(&X25519).ok()?;

@@ -1,14 +1,14 @@
-//! What has changed, by whom, and what it was before: kept beside the state, so that there is a way back.
+//! The change history: what changed, who changed it and the previous values. It is kept beside the state for rollback.
 //!
 //! ```text
-//! entry ─► state changes ─► record: who, when, note, documents as they were before (compressed)
-//!                             │ SHA-256 over the record before it and its own content
+//! entry ─► state changes ─► record: who, when, note, previous documents (compressed)
+//!                             │ SHA-256 over the previous record's hash and its own content
 //!                             ▼
-//!               changes: r1 ◄─ r2 ◄─ r3 ◄─ head        refusals, accesses, controllers: the same, each bounded apart
+//!               changes: r1 ◄─ r2 ◄─ r3 ◄─ head        refusals, accesses, controllers: own chains, own limits
 //! ```
 //!
-//! Invariant: it is made from the log alone, so that every node has the same, and no command's outcome depends on
-//! it. It begins with the entry by which every node can keep it.
+//! Invariant: the history is derived from the log alone, so it is identical on every node, and no command's outcome
+//! depends on it. It starts at the first entry after which every node supports it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -32,18 +32,18 @@ mod record;
 mod returning;
 pub(crate) mod scribe;
 
-/// What [`CommandBody::named`] calls refused tries.
+/// The action name that [`CommandBody::named`] gives to refused requests.
 const REFUSED: &str = "refused";
 /// The label of resources that a controller owns.
 const CONTROLLER_LABEL: &str = "ballast.lb/controller";
-/// What an [`Event`] weighs however few resources there are.
+/// The base weight of an [`Event`], regardless of the number of resources.
 const EVENT_WEIGHT: usize = 200;
 
-/// The latest changes, oldest first, and the latest refused tries.
+/// The most recent changes and audit records, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct History {
-    /// There is a way back to what was after this entry and later ones; none before the history begins.
+    /// The oldest index that can be rolled back to. `None` until the history starts.
     oldest: Option<u64>,
     changes: Chain,
     refusals: Chain,
@@ -54,38 +54,38 @@ pub struct History {
     controllers: Chain,
 }
 
-/// Records of which each holds the hash of the one before.
+/// A hash chain: each record holds the hash of the previous one.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct Chain {
-    /// The hash of the newest record, also where that is no longer kept.
+    /// The hash of the newest record, even if that record is no longer kept.
     head: Digest,
     records: VecDeque<Arc<Record>>,
-    /// What the records take, in bytes.
+    /// Approximate total size of the records, in bytes.
     bytes: usize,
     /// The index of the newest record that was removed; 0 if none was.
     dropped_index: u64,
 }
 
-/// An entry that was applied, as the history sees it.
+/// An applied log entry, with the data that the history needs.
 pub(crate) struct Event {
     change: Arc<Change>,
     note: Option<String>,
-    /// What was done, and with what; none for what is not told.
+    /// The action and its subject. `None` for entries that are not recorded.
     named: Option<(&'static str, String)>,
     refused: Vec<Refusal>,
     accessed: Vec<Access>,
-    /// Whether there is a way back from it.
+    /// Whether it changes the declared configuration, and can therefore be rolled back.
     is_declared: bool,
     is_by_controller: bool,
-    /// Whether every node keeps the history after it.
+    /// Whether every node supports the history after this entry.
     is_kept: bool,
     before: Config,
     after: Config,
 }
 
 impl Event {
-    /// Of a command that made this change, and led from `before` to `after`.
+    /// Builds the event for a command that made `change` and led from `before` to `after`.
     pub(crate) fn of(
         change: Arc<Change>,
         command: &Command,
@@ -104,7 +104,7 @@ impl Event {
             CommandBody::RecordAccesses { accesses } => accesses.clone(),
             _ => Vec::new(),
         };
-        // There is no way back from a secret that was only sealed anew: it is the same, and the key before is not used.
+        // Re-encrypting a secret cannot be rolled back: the secret is unchanged, and the old key is no longer used.
         let is_declared = !matches!(body, CommandBody::Reseal { .. }) && !body.is_operation();
         // Older nodes would put it into another chain, and compute other hashes.
         let is_by_controller = matches!(body, CommandBody::Edit { .. })
@@ -128,7 +128,7 @@ impl Event {
         }
     }
 
-    /// Of a change that no command made.
+    /// Builds the event for a change that was made without a command.
     pub(crate) fn outside_log(
         change: Arc<Change>,
         action: &'static str,
@@ -149,12 +149,12 @@ impl Event {
         }
     }
 
-    /// The same with the operator's note.
+    /// Attaches the operator's note.
     pub(crate) fn noted(self, note: Option<String>) -> Self {
         Self { note, ..self }
     }
 
-    /// What it keeps in memory, about, counted in references to resources: each state has its own tables of them.
+    /// Approximate memory use, counted in references to resources, because each state has its own tables of them.
     fn weight(&self) -> usize {
         let Config { policies, pools, virtual_servers, .. } = &self.after;
         EVENT_WEIGHT + policies.len() + pools.len() + virtual_servers.len()
@@ -162,22 +162,22 @@ impl Event {
 }
 
 impl History {
-    /// The changes that are kept, the newest last.
+    /// The retained changes, oldest first.
     pub fn records(&self) -> impl DoubleEndedIterator<Item = &Arc<Record>> {
         self.changes.records.iter()
     }
 
-    /// The refused tries that are kept, the newest last.
+    /// The retained refused requests, oldest first.
     pub fn refusals(&self) -> impl DoubleEndedIterator<Item = &Arc<Record>> {
         self.refusals.records.iter()
     }
 
-    /// The sign-ins and downloads that are kept, the newest last.
+    /// The retained sign-ins and downloads, oldest first.
     pub fn accesses(&self) -> impl DoubleEndedIterator<Item = &Arc<Record>> {
         self.accesses.records.iter()
     }
 
-    /// The controllers' changes that are kept, the newest last.
+    /// The retained changes by controllers, oldest first.
     pub fn controller_changes(&self) -> impl DoubleEndedIterator<Item = &Arc<Record>> {
         self.controllers.records.iter()
     }
@@ -203,17 +203,17 @@ impl History {
         records.get(place)
     }
 
-    /// The oldest index that there is a way back to; none where there is no history yet.
+    /// The oldest index that can be rolled back to, or `None` if there is no history yet.
     pub fn oldest(&self) -> Option<u64> {
         self.oldest
     }
 
-    /// Whether nothing is in it.
+    /// Whether the history has not started yet.
     pub(crate) fn is_empty(&self) -> bool {
         self.oldest.is_none()
     }
 
-    /// The ends of the chains as they were after entry `until`.
+    /// The heads of the chains as of entry `until`.
     pub fn heads(&self, until: u64) -> AuditHeads {
         let end = |chain: &Chain| {
             let newest = chain.records.iter().rev().find(|record| record.index <= until);
@@ -230,10 +230,10 @@ impl History {
         }
     }
 
-    /// Goes over every record: its hash, the hash of the one before, and the documents that it keeps. Takes long.
+    /// Verifies each record's hash, its link to the previous record, and its documents. This is slow.
     ///
     /// # Errors
-    /// The first record that does not fit.
+    /// Returns the first record that fails verification.
     pub fn verify(&self) -> Result<(), AuditFault> {
         self.changes.verify()?;
         self.refusals.verify()?;
@@ -241,11 +241,11 @@ impl History {
         self.accesses.verify()
     }
 
-    /// Takes in the next entry.
+    /// Adds the next applied entry to the history.
     pub(crate) fn follow(this: &mut Arc<Self>, event: &Event, scribe: &mut Scribe) {
         let Event { change, note, named, refused, is_declared, is_kept, before, after, .. } = event;
         if !is_kept {
-            // What an older node changes meanwhile would be missing, and no way would lead back across it.
+            // Discard the history: an older node's changes would be missing, and no rollback could cross that gap.
             if !this.is_empty() {
                 *this = Arc::default();
             }
@@ -299,7 +299,7 @@ impl History {
         history.keep_to(HISTORY_MAX_COUNT, HISTORY_MAX_BYTES);
     }
 
-    /// Forgets the oldest records beyond `max_count`; beyond `max_bytes` the oldest lose their documents.
+    /// Drops the oldest records beyond `max_count`, then strips the oldest documents to fit in `max_bytes`.
     fn keep_to(&mut self, max_count: usize, max_bytes: usize) {
         while self.changes.records.len() > max_count {
             let gone = self.changes.pop();
@@ -334,7 +334,7 @@ impl Chain {
         Some(oldest)
     }
 
-    /// Takes its documents from the record at `place`; its index, where it had any.
+    /// Strips the documents from the record at `place`. Returns its index if anything was removed.
     fn shorten(&mut self, place: usize) -> Option<u64> {
         let record = self.records.get_mut(place)?;
         let shorter = record.without_documents()?;

@@ -1,6 +1,6 @@
-//! What people do with their own accounts: password, second factor, sessions.
+//! Self-service account management: password, two-factor authentication (2FA) and sessions.
 //!
-//! Whoever has found an open session can't take the account over: each of these needs the password again.
+//! Changing the password or 2FA requires the current password, so a stolen session cannot take over the account.
 
 mod factor;
 
@@ -32,16 +32,16 @@ pub(crate) use factor::{UsedCodes, check_code};
 
 /// How many recovery codes a user gets.
 const RECOVERY_CODE_COUNT: usize = 10;
-/// How long the first code may take to come, in ms (10 min).
+/// Time limit for confirming a 2FA setup with the first code, in ms (10 min).
 const ENROLMENT_MS: u64 = 10 * 60 * 1_000;
 
-/// Everybody has an account.
+/// Every role may manage its own account.
 const OWN: Access = Access::AtLeast(Role::Viewer);
 
-/// A user's resource as it is stored.
+/// A stored user resource.
 type User = Arc<Resource<UserSpec>>;
 
-/// The routes of accounts.
+/// Returns the account routes.
 pub(crate) fn routes() -> Vec<Route> {
     let own = own_routes().into_iter().map(|route| {
         let route = route.of_account();
@@ -51,7 +51,7 @@ pub(crate) fn routes() -> Vec<Route> {
     own.chain(common_routes()).collect()
 }
 
-/// What can be done with the caller's own account.
+/// Routes for the caller's own account.
 fn own_routes() -> Vec<Route> {
     let totp = "/api/v1/account/totp";
     vec![
@@ -94,7 +94,7 @@ fn own_routes() -> Vec<Route> {
     ]
 }
 
-/// What concerns all accounts, or those of others.
+/// Routes for the account rules and for other users' accounts.
 fn common_routes() -> Vec<Route> {
     let admin = Access::AtLeast(Role::Admin);
     let (rules, end) = ("/api/v1/account-rules", "/api/v1/users/{name}/end-sessions");
@@ -201,7 +201,7 @@ async fn change_password(call: &Call) -> Answer {
     sessions::open(call, &user.name, hash, StatusCode::OK)
 }
 
-/// The faults of a new password, as pointers into the request.
+/// Validates a new password. The error pointers refer to the request body.
 fn check_new(name: &str, spec: &UserSpec) -> Result<(), Failure> {
     let mut errors = FieldErrors::default();
     Draft::new(name, spec.clone()).validate(&mut errors);
@@ -253,7 +253,7 @@ async fn confirm_factor(call: &Call) -> Answer {
     let Some(step) = totp::step_of(&secret, &code, now_ms()) else {
         return Err(factor::wrong_code(403));
     };
-    // The code that was shown here must not open a session as well.
+    // Consume the confirmation code, so that it cannot also be used to sign in.
     factor::use_up(call, &user, step).await?;
     call.app.throttle.succeeded(&user.name, &call.source);
     let codes: Vec<String> = (0..RECOVERY_CODE_COUNT).map(|_| factor::recovery_code()).collect();
@@ -273,7 +273,7 @@ async fn disable_factor(call: &Call) -> Answer {
     let user = own_user(call)?;
     check_password(call, &user, &request.password).await?;
     check_code(call, &user, request.code.as_deref()).await?;
-    // A recovery code is gone by now.
+    // Reload the user, because using a recovery code changes the resource.
     let user = own_user(call)?;
     let mut draft = user.to_draft();
     draft.spec.second_factor = Some(SecondFactor::default());
@@ -296,7 +296,7 @@ async fn end_sessions(call: &Call, name: &str) -> Answer {
     Ok(failure::no_content())
 }
 
-/// The user who is signed in.
+/// Returns the signed-in local user.
 fn own_user(call: &Call) -> Answer<User> {
     let caller = call.caller.as_ref().filter(|caller| caller.session.is_some());
     let snapshot = call.app.snapshot();
@@ -310,7 +310,7 @@ fn own_user(call: &Call) -> Answer<User> {
     })
 }
 
-/// Asks for the password again, under the same limits as signing in.
+/// Verifies the current password, with the same rate limits as a sign-in.
 async fn check_password(call: &Call, user: &User, password: &str) -> Answer<()> {
     sessions::throttle(call, &user.name)?;
     let _share = call.app.passwords.share(&call.source)?;
@@ -323,24 +323,24 @@ async fn check_password(call: &Call, user: &User, password: &str) -> Answer<()> 
     Ok(())
 }
 
-/// Stores a user as long as nobody else has changed it.
+/// Stores the user, unless it was modified concurrently.
 async fn store(call: &Call, user: &User, draft: AnyDraft, what: &str) -> Answer<()> {
     let edit = Edit::put(draft, random_id()).only_if(Precondition::Revision(user.revision));
     propose(call, &user.name, CommandBody::Edit { edits: vec![edit] }, what).await
 }
 
-/// Does what the caller's role and labels don't matter for: it is the caller's own account. `what` begins the
-/// note of an edit, whose secrets the audit trail does not show.
+/// Proposes an account change without checking the caller's role or scope. For an edit, `what` is prepended to the
+/// note, because the audit trail does not show changes to secrets.
 async fn propose(call: &Call, user: &str, body: CommandBody, what: &str) -> Answer<()> {
     let mut command = call.command(body)?;
     if matches!(command.body, CommandBody::Edit { .. }) {
         let note = command.note.take();
         command.note = Some(note.map_or_else(|| what.to_owned(), |note| format!("{what}: {note}")));
     }
-    // What is good once can't be repeated under a key.
+    // Single-use operations must not be replayable with an idempotency key.
     command.idempotency = None;
     if command.origin.actor.is_empty() {
-        // Who is just signing in.
+        // The user is still signing in, so the request has no actor yet.
         user.clone_into(&mut command.origin.actor);
     }
     call.app.snapshot().state.check(&command)?;

@@ -1,7 +1,7 @@
-//! Backups of the whole cluster, and what comes back from them.
+//! Backup and restore of the whole cluster.
 //!
-//! Secret keys that open backups never come here: whoever has one opens the backup and sends what is in it. What is
-//! restored is planned, checked and written as a declaration is: all of it in one entry, or nothing.
+//! Private keys that decrypt backups are never sent to the server: the client decrypts the backup and sends its
+//! contents. A restore is planned, validated and written like a configuration file: atomically, in one log entry.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -44,12 +44,12 @@ mod failback;
 
 pub(crate) use credentials::revived_for_clients;
 
-/// How long another node may take to tell of its backups.
+/// Timeout for fetching another node's list of backups.
 const PEER_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Largest list of who can open a backup, in bytes: post-quantum keys have 2 KiB each.
+/// Maximum size of a backup's encryption settings, in bytes. Each post-quantum recipient key takes 2 KiB.
 const LOCK_MAX_BYTES: usize = 128 * 1024;
 
-/// The routes of backups.
+/// Returns the backup and restore routes.
 pub(crate) fn routes() -> Vec<Route> {
     let (admin, viewer) = (Access::AtLeast(Role::Admin), Access::AtLeast(Role::Viewer));
     vec![
@@ -134,10 +134,10 @@ fn parameter(name: &str) -> Option<ParameterText> {
     }
 }
 
-/// An encrypted backup of the cluster, as this node knows it. Blocks, for a second where there is a passphrase.
+/// Creates an encrypted backup from this node's copy of the state. Blocks for about a second with a passphrase.
 ///
 /// # Errors
-/// Where nobody could open it.
+/// Fails if `lock` has no usable passphrase or recipient.
 pub fn back_up(store: &Store, lock: &BackupLock) -> Result<Vec<u8>, SealError> {
     ballast_backup::check(lock)?;
     let origin = BackupOrigin {
@@ -159,7 +159,7 @@ pub fn back_up(store: &Store, lock: &BackupLock) -> Result<Vec<u8>, SealError> {
 /// `POST /backup`.
 async fn make(call: &Call) -> Answer {
     let lock: BackupLock = call.json()?;
-    // Without a quorum, what this node knows is better than no backup.
+    // Without a quorum, a possibly stale backup is better than none.
     let _newest = call.app.store.read_barrier().await;
     let store = call.app.store.clone();
     let made = tokio::task::spawn_blocking(move || back_up(&store, &lock));
@@ -195,14 +195,14 @@ async fn kept(call: &Call) -> Answer {
     failure::json(StatusCode::OK, &BackupReport { nodes: join_all(nodes).await })
 }
 
-/// The backup that a body holds: as it was decrypted, or still in its file.
+/// Reads the backup from a request body, which holds either the decrypted backup or the encrypted file.
 fn read(body: Value) -> Answer<Backup> {
     let is_file = body.get("file").is_some();
     let document = if is_file { open(&call::read(body)?)? } else { body };
     Backup::read(document).map_err(|error| unusable(&error))
 }
 
-/// What is in a file. Takes a moment and 64 MiB where there is a passphrase.
+/// Decrypts a backup file. Deriving the key from a passphrase is slow and takes 64 MiB of memory.
 fn open(sent: &BackupFile) -> Answer<Value> {
     let fault = |field: &str, code: &str, why: Message| {
         let mut faults = FieldErrors::default();
@@ -220,7 +220,7 @@ fn open(sent: &BackupFile) -> Answer<Value> {
             );
             return Err(fault("file", "needs_identity", why));
         }
-        // Somebody may have decrypted it already.
+        // The file may already be decrypted.
         Err(OpenError::Foreign) => {
             let why = message!(
                 "restore.not_a_backup",
@@ -294,7 +294,7 @@ async fn restore(call: &Call) -> Answer {
         }
         revived.extend(credentials::reconcile(&mut draft, &snapshot.state.config, is_same_cluster));
         snapshot.state.complete_for_older_nodes(&mut draft);
-        // What only the server makes, such as hashes of passwords, is there already.
+        // The backup already contains server-generated fields, such as password hashes.
         if draft.kind().is_declarable() && !is_sealed {
             prepare(&call.app, &snapshot.state.config, &mut draft, &mut faults).await?;
         }
@@ -369,7 +369,7 @@ fn choice(call: &Call) -> Answer<RestoreChoice> {
     Ok(RestoreChoice { only, with_accounts, actor: call.actor().to_owned() })
 }
 
-/// Refuses where something was declared since the preview that the caller goes by.
+/// Fails if the configuration has changed since the caller's preview (`if_index`).
 fn check_unchanged(call: &Call, snapshot: &Snapshot) -> Answer<()> {
     if call.parameter("if_index").is_none() {
         return Ok(());
@@ -388,7 +388,7 @@ fn check_unchanged(call: &Call, snapshot: &Snapshot) -> Answer<()> {
     Err(Failure::new(412, "configuration_changed", "The configuration has changed", detail))
 }
 
-/// Seals with this cluster's key, unless the same secret stands there already: a new nonce would make it a change.
+/// Encrypts `secret` with the cluster key. Reuses `present` if it has the same secret: a new nonce would be a change.
 pub(crate) fn seal_again(keys: &ClusterKey, secret: &[u8], present: Option<Sealed>) -> Sealed {
     let is_same = |sealed: &Sealed| keys.open(sealed).is_ok_and(|present| present == secret);
     present.filter(is_same).unwrap_or_else(|| keys.seal(secret))

@@ -1,4 +1,4 @@
-//! Certificates that the cluster gets from authorities by itself: how far they are, and getting one now.
+//! Automatic certificates (ACME): issuance status and renewal on demand.
 
 use axum::http::{Method, StatusCode};
 use ballast_clock::now_ms;
@@ -11,7 +11,7 @@ use crate::openapi::schema;
 use crate::route::{Access, Route};
 use crate::{scope, write};
 
-/// The routes.
+/// Returns the routes for ACME certificates.
 pub(crate) fn routes() -> Vec<Route> {
     let path = |rest: &str| format!("/api/v1/certificates/{{name}}/{rest}");
     let (viewer, operator) = (Access::AtLeast(Role::Viewer), Access::AtLeast(Role::Operator));
@@ -59,7 +59,7 @@ async fn renew(call: &Call) -> Answer {
     Ok(done.note(failure::json(StatusCode::ACCEPTED, &report(call, &done.state)?)?))
 }
 
-/// How far a certificate is, of those that the caller sees.
+/// Returns the issuance status of a certificate, if it is visible to the caller.
 fn report(call: &Call, state: &State) -> Answer<IssuanceReport> {
     let name = call.name();
     if !scope::sees(call.scope(), &state.config, Kind::Certificate, name)

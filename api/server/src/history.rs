@@ -1,4 +1,4 @@
-//! Past changes: who made them, what differs since, and the way back.
+//! The configuration history: who changed what, diffs and rollback.
 
 pub(crate) mod accesses;
 mod audit;
@@ -29,19 +29,19 @@ use crate::{outlook, scope, write};
 pub(crate) use audit::{audit, verify};
 pub(crate) use routes::routes;
 
-/// Most entries on a page.
+/// Maximum page size.
 const LIMIT_MAX_COUNT: u64 = 500;
-/// How many unless told otherwise.
+/// Default page size.
 const LIMIT_DEFAULT_COUNT: u64 = 100;
-/// Most resources that are named of a change.
+/// Maximum number of resources listed for one change.
 const NAMED_MAX_COUNT: usize = 100;
-/// Documents of the past have to be unpacked, whatever the request holds.
+/// Old documents must be decompressed, so the work is heavy regardless of the request size.
 const ALWAYS_HEAVY: usize = usize::MAX;
 
-/// Which entries, from where on, and how many.
+/// The filter and pagination parameters of a list request.
 struct Filter {
     limit: usize,
-    /// Only older ones.
+    /// Only entries with a lower index are returned.
     before: u64,
     since_ms: u64,
     until_ms: u64,
@@ -87,12 +87,12 @@ impl Filter {
         self.actor.as_ref().is_none_or(|wanted| wanted == actor)
     }
 
-    /// The page of `matching`, the newest first; `index` says where each stands.
+    /// Returns one page of `matching`, which is sorted newest first. `index` returns the log index of an entry.
     fn page<T>(&self, matching: Vec<T>, index: impl Fn(&T) -> u64) -> Page<T> {
         let total = matching.len();
         let mut items: Vec<T> =
             matching.into_iter().filter(|entry| index(entry) < self.before).collect();
-        // Refusals that entered together have one index: a page ends between two indexes.
+        // Refusals that were recorded in one batch share an index, so a page must end between two indexes.
         let last = items.get(self.limit.saturating_sub(1)).map(&index);
         let end = last.and_then(|last| items.iter().position(|entry| index(entry) < last));
         let next_cursor = end.and(last).map(|last| last.to_string());
@@ -101,7 +101,7 @@ impl Filter {
     }
 }
 
-/// `pools/web`, `pool/web`.
+/// Parses a resource reference such as `pools/web` or `pool/web`.
 fn read_resource(text: &str) -> Option<ResourceRef> {
     let (kind, name) = text.split_once('/')?;
     Some(ResourceRef { kind: Kind::from_noun(kind)?, name: name.to_owned() })
@@ -122,7 +122,7 @@ pub(crate) async fn list(call: &Call) -> Answer {
     failure::page(&filter.page(entries, |entry| entry.index))
 }
 
-/// What is told of one change.
+/// Converts a record to its API representation.
 pub(crate) fn entry(history: &History, record: &Record) -> HistoryEntry {
     let changed = record.changed.iter().take(NAMED_MAX_COUNT).map(|it| it.resource.clone());
     HistoryEntry {
@@ -144,7 +144,7 @@ pub(crate) async fn show(call: &Call) -> Answer {
     let index: u64 = text.parse().map_err(|_| {
         Failure::parameter("index", message!("api.not_a_number", "must be a number"))
     })?;
-    // In this order: the history must hold all that has led to the snapshot.
+    // Take the snapshot first, so that the history contains every change that led to it.
     let snapshot = call.app.snapshot();
     let history = call.app.store.history().await;
     if let Some(record) = controller_changes(call, &history).find(|it| it.index == index) {
@@ -195,7 +195,7 @@ fn controller_detail(history: &History, record: &Record) -> HistoryDetail {
 
 /// `GET /diff`.
 pub(crate) async fn diff(call: &Call) -> Answer {
-    // In this order: the history must hold all that has led to the snapshot.
+    // Take the snapshot first, so that the history contains every change that led to it.
     let snapshot = call.app.snapshot();
     let history = call.app.store.history().await;
     if call.parameter("from").is_none() {
@@ -236,7 +236,7 @@ pub(crate) async fn roll_back(call: &Call) -> Answer {
         );
         return Err(Failure::new(422, "not_restorable", "Cannot roll back the resource", detail));
     }
-    // In this order: the history must hold all that has led to the snapshot.
+    // Take the snapshot first, so that the history contains every change that led to it.
     let snapshot = call.app.fresh_snapshot().await?;
     let history = call.app.store.history().await;
     let before = snapshot.state.config.clone();
@@ -266,7 +266,7 @@ pub(crate) async fn roll_back(call: &Call) -> Answer {
     Ok(done.note(failure::json(StatusCode::OK, &report)?))
 }
 
-/// The history keeps secrets as they were sealed then, maybe with a key that was stolen and replaced since.
+/// Re-encrypts secrets from the history with the current key. Their old key may have been compromised and rotated.
 fn seal_with_present_key(keys: &ClusterKey, config: &Config, edits: &mut [Edit]) {
     for edit in edits {
         let EditAction::Put { draft, .. } = &mut edit.action else { continue };
@@ -281,7 +281,7 @@ fn seal_with_present_key(keys: &ClusterKey, config: &Config, edits: &mut [Edit])
     }
 }
 
-/// What these edits would change.
+/// Computes the plan for `edits`.
 fn plan_of(snapshot: &Snapshot, edits: &[Edit]) -> Plan {
     let put = |edit: &Edit| match &edit.action {
         EditAction::Put { draft, .. } => Some(AnyDraft::clone(draft)),
@@ -300,7 +300,7 @@ fn plan_of(snapshot: &Snapshot, edits: &[Edit]) -> Plan {
     plan
 }
 
-/// Refuses where something that can be declared has changed since the index that the caller goes by (`if_index`).
+/// Fails if a declarable resource has changed since the index that the caller gave in `if_index`.
 fn check_unchanged(call: &Call, snapshot: &Snapshot, history: &History, view: &View) -> Answer<()> {
     if call.parameter("if_index").is_none() || write::is_repetition(call, snapshot)? {
         return Ok(());
@@ -335,7 +335,7 @@ fn check_past(snapshot: &Snapshot, index: u64) -> Answer<()> {
     Err(Failure::not_found(Failure::future_index(index, snapshot.index)))
 }
 
-/// What was then is not kept.
+/// The error for an index that the history does not cover.
 fn gone(error: NotKept) -> Failure {
     let detail = match error.oldest {
         u64::MAX => {

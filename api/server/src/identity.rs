@@ -1,12 +1,12 @@
-//! People of identity providers: signing in by a directory (LDAP) or a service (OpenID Connect).
+//! Single sign-on (SSO) with an identity provider: an LDAP directory or OpenID Connect (OIDC).
 //!
 //! ```text
 //!  POST /sessions ──► log_in ──► ldap ──────────────────────────────┐
 //!  GET /sign-in/{name} ──► oidc ──► provider ──► …/callback ────────┴─► Person ─ groups ─► role ─► session
 //! ```
 //!
-//! Invariant: local users come first, and no provider is asked about them, so that a directory that is down or lies
-//! neither locks them out nor lets anybody in as them.
+//! Invariant: local users take precedence and are never looked up with a provider. A directory that is down or
+//! compromised can therefore neither lock them out nor impersonate them.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -44,41 +44,41 @@ mod steps;
 use ldap::Attempt;
 use steps::Steps;
 
-/// Most people who are being looked up with providers at once.
+/// Maximum number of concurrent sign-ins with identity providers.
 const TURN_MAX_COUNT: usize = 32;
-/// Most of them from one source.
+/// Maximum number of concurrent sign-ins from one source address.
 const PER_SOURCE_MAX_COUNT: usize = 8;
-/// Longest name that is looked up, in bytes.
+/// Maximum length of a username, in bytes.
 const USERNAME_MAX_BYTES: usize = 256;
-/// Longest identifier of a provider's that a session holds as it is, in bytes: cookies are short.
+/// Maximum length of a subject that a session stores verbatim, in bytes. Longer ones are hashed to fit in the cookie.
 const SUBJECT_MAX_BYTES: usize = 256;
-/// Most one-time values that are remembered as used.
+/// Maximum number of one-time values that are remembered as used.
 const USED_MAX_COUNT: usize = 10_000;
 
-/// Somebody whom a provider knows.
+/// A user of an identity provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Person {
-    /// What people call them.
+    /// The username.
     name: String,
-    /// What the provider calls them for good.
+    /// The provider's stable identifier for the user.
     subject: String,
     groups: Vec<String>,
 }
 
-/// Why somebody is not let in by a directory.
+/// Why an LDAP sign-in failed.
 #[derive(Debug)]
 enum Refusal {
-    /// Name and password don't go together.
+    /// Invalid username or password.
     Credentials,
-    /// The directory has nobody of that name.
+    /// The directory has no such user.
     Unknown,
     /// There were too many attempts.
     Throttled(Failure),
-    /// It can't be found out, for this reason.
+    /// The credentials could not be checked, for the given reason.
     Unavailable(String),
 }
 
-/// Somebody who may have a session.
+/// An authenticated user who has a role and may open a session.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Vouched {
     /// `name@provider`. Names of local users have no `@`.
@@ -87,12 +87,12 @@ struct Vouched {
     lifetime_s: u32,
 }
 
-/// What this node remembers of providers.
+/// This node's SSO state: concurrency limits, the discovery cache and used one-time values.
 pub(crate) struct Identities {
     turns: Semaphore,
     shares: Shares,
     discovered: oidc::Cache,
-    /// One-time values that were used, and when they would have expired, in ms since the Unix epoch.
+    /// Used one-time values and their expiry times, in ms since the Unix epoch.
     used: Mutex<BTreeMap<String, u64>>,
 }
 
@@ -108,7 +108,7 @@ impl Default for Identities {
 }
 
 impl Identities {
-    /// Leave for `source` to have a provider asked, so that nobody holds all the places.
+    /// Acquires a permit to contact a provider. The per-source limit keeps one client from taking every permit.
     fn turn(&self, source: &str) -> Result<(Share, SemaphorePermit<'_>), Failure> {
         // Only tests have no address.
         let source = source.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
@@ -117,7 +117,7 @@ impl Identities {
         turn.ok_or_else(|| Failure::busy(message!("sso.busy", "too many sign-ins are in progress")))
     }
 
-    /// Uses up what is good once. False: it was used, or too much is remembered already.
+    /// Consumes a one-time value. Returns false if it was already used or the table is full.
     fn use_once(&self, id: &str, expires_at_ms: u64, now_ms: u64) -> bool {
         let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
         if used.len() >= USED_MAX_COUNT {
@@ -127,7 +127,7 @@ impl Identities {
     }
 }
 
-/// What there is for people of identity providers.
+/// Returns the SSO routes.
 pub(crate) fn routes() -> Vec<Route> {
     let begun = "The new session; the session cookie is set";
     vec![
@@ -180,7 +180,7 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-/// What the status reports about identity providers.
+/// Returns the identity provider problems for the cluster status.
 pub(crate) fn problems(state: &State) -> Vec<Diagnostic> {
     let mut problems = Vec::new();
     for provider in state.config.identity_providers.iter().filter(|it| !it.spec.disabled) {
@@ -213,7 +213,7 @@ fn options(call: &Call) -> Answer {
     failure::json(StatusCode::OK, &SignInOptions { providers: providers.collect() })
 }
 
-/// Signs somebody in with a directory. None: the name is a local user's, or there is no directory.
+/// Signs a user in with LDAP. Returns `None` if the name belongs to a local user or no directory is enabled.
 pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Option<Response>> {
     let snapshot = call.app.snapshot();
     let config = &snapshot.state.config;
@@ -225,7 +225,7 @@ pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Opt
         |it: &&Arc<Resource<IdentityProviderSpec>>| it.spec.ldap.is_some() && !it.spec.disabled;
     let mut directories: Vec<_> = config.identity_providers.iter().filter(is_open).collect();
     let mut username = typed;
-    // Users of Active Directory may have an @ in their names.
+    // Split at the last @, because Active Directory usernames may contain one.
     if let Some((name, provider)) = typed.rsplit_once('@')
         && let Some(named) = directories.iter().position(|it| it.name == provider)
     {
@@ -240,7 +240,7 @@ pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Opt
     let _share = call.app.passwords.share(&call.source)?;
     let _turn = call.app.identities.turn(&call.source)?;
     let mut unavailable = None;
-    // The entries that would be this person's in directories that refuse name and password.
+    // The user's DNs in the directories that rejected the credentials.
     let mut refused = Vec::<String>::new();
     for provider in directories {
         match ask(call, provider, username, &credentials.password).await {
@@ -257,7 +257,7 @@ pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Opt
             Err(Refusal::Credentials) => {
                 let settings = provider.spec.ldap.as_ref();
                 match settings.and_then(|settings| ldap::known_dn(settings, username)) {
-                    // Whether it knows the name, it does not say; the next one may.
+                    // A failed bind does not reveal whether the user exists here, so try the next directory.
                     Some(dn) => refused.push(dn),
                     None => return Err(wrong_credentials()),
                 }
@@ -272,7 +272,7 @@ pub(crate) async fn log_in(call: &Call, credentials: &Credentials) -> Answer<Opt
     }
     let Some(provider) = unavailable else { return Err(wrong_credentials()) };
     if refused.is_empty() {
-        // Nobody has tried the password: whoever tries again later has not guessed.
+        // No directory checked the password, so this does not count as a failed attempt.
         call.app.throttle.take_back(&tried, &call.source);
     }
     Err(provider_unavailable(provider))
@@ -299,24 +299,24 @@ async fn ask(
     let secret = secret_of(&call.app, &provider.spec).map_err(Refusal::Unavailable)?;
     let attempt =
         Attempt { settings, secret: secret.as_deref(), username, password: Some(password) };
-    // One entry may have many names: a password is not guessed faster by trying them all.
+    // Throttle by DN too. An entry can match many usernames, and cycling through them must not allow more guesses.
     let admit = |dn: &str| throttle(call, &entry_key(dn)).map_err(Refusal::Throttled);
     ldap::sign_in(attempt, &admit, &mut Steps::default()).await
 }
 
-/// Under which name attempts at an entry are counted.
+/// The throttle key for attempts on a directory entry.
 fn entry_key(dn: &str) -> String {
     format!("entry/{}", dn.to_lowercase())
 }
 
-/// The secret of a provider, if it has one.
+/// Decrypts the provider's secret, if it has one.
 fn secret_of(app: &App, spec: &IdentityProviderSpec) -> Result<Option<String>, String> {
     let Some(sealed) = &spec.secret_sealed else { return Ok(None) };
     let secret = app.store.keys().open(sealed).map_err(|error| error.to_string())?;
     String::from_utf8(secret).map(Some).map_err(|_| "the secret is not valid UTF-8".to_owned())
 }
 
-/// What a provider's user may have here, by the configuration of `index`.
+/// Maps a provider's user to a role and scope, using the configuration at `index`.
 fn vouch(
     provider: &Resource<IdentityProviderSpec>,
     person: &Person,
@@ -353,7 +353,7 @@ fn vouch(
     Ok(Vouched { user, from, lifetime_s: provider.spec.session_lifetime_s })
 }
 
-/// Opens a session: what it is, and its value.
+/// Opens a session. Returns its description and the cookie value.
 async fn session(call: &Call, vouched: &Vouched) -> (SessionInfo, String) {
     let Vouched { user, from, lifetime_s } = vouched;
     let expires_at_ms = now_ms() + u64::from(*lifetime_s) * 1_000;
@@ -441,7 +441,7 @@ async fn test(call: &Call) -> Answer {
     failure::json(StatusCode::OK, &report)
 }
 
-/// Notes what somebody who was found could do.
+/// Adds the role that the user would get to the test report.
 fn judge(
     provider: &Resource<IdentityProviderSpec>,
     person: &Person,

@@ -1,10 +1,10 @@
-//! `GET /measurements`: what nodes have measured of a virtual server, a pool or a member, over time.
+//! `GET /measurements`: the metrics history of a virtual server, a pool or a member.
 //!
 //! ```text
 //! this node's files ────────┐
-//! other nodes' files ─ mTLS ┴─► added up ─► points          history, events ─► marks
+//! other nodes' files ─ mTLS ┴─► sum ──────► points          history, events ─► marks
 //! ```
-//! Invariant: what nobody has measured is a gap, and what one node did not tell is named; neither looks like silence.
+//! Invariant: missing data never looks like zero traffic. Unmeasured steps are gaps, and nodes that fail are listed.
 
 use std::time::Duration;
 
@@ -37,14 +37,14 @@ mod points;
 use marks::Related;
 use points::Sum;
 
-/// How long a node may take to read its files.
+/// Timeout for a node to read its metrics files.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a question for the last day may be on its way, in ms.
+/// Allowance for transit time, so that a request for the last 24 hours still gets full resolution, in ms.
 const ON_THE_WAY_MS: u64 = 60 * 1_000;
-/// Time that is shown where none is given, in ms.
+/// Default length of the time range, in ms.
 const LENGTH_DEFAULT_MS: u64 = 60 * 60 * 1_000;
 
-/// The route.
+/// Returns the route for the metrics history.
 pub(crate) fn route() -> Route {
     let viewer = Access::AtLeast(Role::Viewer);
     Route::new(Method::GET, "/api/v1/measurements", viewer, async |call| show(&call).await)
@@ -156,7 +156,7 @@ fn steps_since(grid: Grid, since_ms: u64) -> Grid {
     Grid { start_s, count: grid.count - earlier, ..grid }
 }
 
-/// What the caller asks for.
+/// Reads the subject of the query from the parameters.
 fn subject(call: &Call) -> Answer<Subject> {
     let given = |name: &str| call.parameter(name).filter(|it| !it.is_empty()).map(str::to_owned);
     match (given("virtual_server"), given("pool"), given("member")) {
@@ -182,7 +182,7 @@ fn subject(call: &Call) -> Answer<Subject> {
     }
 }
 
-/// The resource that it is, or belongs to.
+/// Returns the subject's resource. For a member, that is its pool.
 fn resource_of(subject: &Subject) -> Option<ResourceRef> {
     let (kind, name) = match subject {
         Subject::All => return None,
@@ -192,7 +192,7 @@ fn resource_of(subject: &Subject) -> Option<ResourceRef> {
     Some(ResourceRef { kind, name: name.clone() })
 }
 
-/// Whether the configuration has it. What it had once may still be known.
+/// Whether the subject exists in the configuration. A deleted one may still have metrics.
 fn is_there(config: &Config, subject: &Subject) -> bool {
     match subject {
         Subject::All => true,
@@ -220,7 +220,7 @@ fn nothing_known(subject: &Subject) -> Failure {
     }
 }
 
-/// The steps that are asked for, or suit the time that is.
+/// Builds the time grid from the requested range. Picks a suitable step if none is given.
 fn grid(call: &Call, now_ms: u64) -> Answer<Grid> {
     let until_ms = call.number("until_ms", now_ms, 0, u64::MAX)?.min(now_ms);
     let since_ms =
@@ -231,7 +231,7 @@ fn grid(call: &Call, now_ms: u64) -> Answer<Grid> {
             message!("api.since_after_until", "must be in the past and before until_ms"),
         ));
     }
-    // Nothing is older.
+    // Clamp to the retention period.
     let since_ms = since_ms.max(now_ms.saturating_sub(KEPT_MS + LONG_STEP_MS));
     let length_ms = until_ms.saturating_sub(since_ms);
     let is_old = now_ms - since_ms > SHORT_STEPS_KEPT_MS + ON_THE_WAY_MS;
@@ -251,11 +251,11 @@ fn grid(call: &Call, now_ms: u64) -> Answer<Grid> {
         };
         return Err(Failure::parameter("step_ms", why));
     }
-    // In range by the check.
+    // Cannot fail: the range was checked above.
     let step_s = u32::try_from(step_ms / 1_000).map_err(Failure::internal)?;
     let grid = Grid::covering(since_ms / 1_000, until_ms.div_ceil(1_000), step_s);
     if u64::from(grid.count) > POINT_MAX_COUNT {
-        // The ends may take one more each.
+        // Aligning to the step can add one point at each end.
         let least_ms = plain_step_ms(length_ms, POINT_MAX_COUNT - 2, is_old);
         let why = message!(
             "api.too_many_points",
@@ -268,7 +268,7 @@ fn grid(call: &Call, now_ms: u64) -> Answer<Grid> {
     Ok(grid)
 }
 
-/// The traffic nodes that are wanted, by name and number.
+/// Returns the name and ID of each traffic node to query.
 fn nodes(call: &Call, config: &Config) -> Answer<Vec<(String, u64)>> {
     let wanted = call.parameter("node").filter(|wanted| !wanted.is_empty());
     let nodes = config.nodes.iter().filter(|node| {
@@ -284,7 +284,7 @@ fn nodes(call: &Call, config: &Config) -> Answer<Vec<(String, u64)>> {
     }
 }
 
-/// What a node has measured, or why it does not tell.
+/// Fetches one node's metrics, or the reason why they are unavailable.
 async fn measured_by(app: &App, id: u64, ask: &Ask) -> Result<Measured, String> {
     if id == app.store.node_id() {
         let reading = timeout(READ_TIMEOUT, app.node.measured(ask.clone())).await;

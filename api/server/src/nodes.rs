@@ -1,5 +1,4 @@
-//! What becomes of single nodes: another takes the place of one that is dead, or it carries traffic from now on, or
-//! no longer.
+//! Operations on individual nodes: replacing a failed node, and changing a node's role between traffic and witness.
 
 use axum::http::Method;
 use ballast_model::{CommandBody, Kind, Message, NodeRole, Role, message};
@@ -14,7 +13,7 @@ use crate::{cluster, ha, resources, write};
 
 const ADMIN: Access = Access::AtLeast(Role::Admin);
 
-/// The routes of this module.
+/// Returns the node routes.
 pub(crate) fn routes() -> Vec<Route> {
     let role =
         |role: NodeRole, id: &str, summary: &str| {
@@ -85,7 +84,7 @@ async fn replace(call: &Call) -> Answer {
 async fn set_role(call: &Call, role: NodeRole) -> Answer {
     let body = || CommandBody::SetNodeRole { name: call.name().to_owned(), role };
     let snapshot = call.app.fresh_snapshot().await?;
-    // Nothing is moved for what is refused afterwards.
+    // Validate first, so that no traffic group moves for a change that would be rejected.
     snapshot.state.check(&call.command(body())?)?;
     let node = snapshot.state.config.nodes.get(call.name());
     if node.is_some_and(|node| node.spec.role == role) {

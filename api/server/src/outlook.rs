@@ -1,6 +1,6 @@
-//! What clients would be refused after a change, with members as healthy as they are now.
+//! Predicts which virtual servers would reject clients after a change, based on the members' current health.
 //!
-//! Invariant: what can't be known before (new members, new monitors) is never called an outage.
+//! Invariant: health that cannot be known in advance (new members, new monitors) is never reported as an outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +19,12 @@ use crate::call::Call;
 use crate::status::{lists, reports, unserved};
 use crate::warnings::changed;
 
-/// What nodes see of members now. Only who plans waits for that: a write is not to be late for a silent node.
+/// Fetches the nodes' reports, but only for a dry run: an unresponsive node must not delay a real write.
 pub(crate) async fn observed(call: &Call, config: &Config, is_dry_run: bool) -> Vec<NodeReport> {
     if is_dry_run { reports(&call.app, config).await } else { Vec::new() }
 }
 
-/// Adds to `plan` what would be wrong after it and is not now.
+/// Adds warnings to `plan` for the problems that it would introduce.
 pub(crate) fn tell(plan: &mut Plan, now: &Config, next: &Config, nodes: &[NodeReport]) {
     if plan.is_empty() {
         return;
@@ -35,7 +35,7 @@ pub(crate) fn tell(plan: &mut Plan, now: &Config, next: &Config, nodes: &[NodeRe
     plan.warn(revocation_lists(next, plan));
 }
 
-/// Virtual servers that would turn clients away whom they serve now.
+/// Returns the outages that the change would introduce.
 fn outages(now: &Config, next: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic> {
     let present = unserved::problems(now, nodes);
     let expected: Vec<_> = nodes.iter().map(|node| expected(now, next, node)).collect();
@@ -44,7 +44,7 @@ fn outages(now: &Config, next: &Config, nodes: &[NodeReport]) -> Vec<Diagnostic>
     outages
 }
 
-/// Pools that stay and whose members are checked in another way, or are all replaced.
+/// Reports existing pools whose health becomes unknown, because their monitors change or all members are replaced.
 fn unchecked(now: &Config, next: &Config) -> Vec<Diagnostic> {
     let pools = next.pools.iter().filter(|pool| {
         let Some(before) = now.pools.get(&pool.name) else { return false };
@@ -81,7 +81,7 @@ fn is_checked_alike(now: &Config, next: &Config, pool: &str) -> bool {
         && names.all(|name| revision(now, name) == revision(next, name))
 }
 
-/// Certificates that change or come into use, and that clients refuse, now or soon.
+/// Reports changed or newly used certificates that clients reject now or will reject soon.
 fn certificates(next: &Config, plan: &Plan) -> Vec<Diagnostic> {
     let (now_s, changed_ones) = (now_s(), changed(plan, Kind::Certificate));
     let servers = changed(plan, Kind::VirtualServer);
@@ -100,7 +100,7 @@ fn certificates(next: &Config, plan: &Plan) -> Vec<Diagnostic> {
     names.into_iter().filter_map(problem).collect()
 }
 
-/// Lists of revoked certificates of changed virtual servers that are out of date, or soon will be.
+/// Reports CRLs of changed virtual servers that have expired or expire soon.
 fn revocation_lists(next: &Config, plan: &Plan) -> Vec<Diagnostic> {
     let servers = changed(plan, Kind::VirtualServer);
     let servers = servers.iter().filter_map(|name| next.virtual_servers.get(name));
@@ -108,7 +108,7 @@ fn revocation_lists(next: &Config, plan: &Plan) -> Vec<Diagnostic> {
     ending.map(Diagnostic::from).collect()
 }
 
-/// What a node would report once `next` is carried out.
+/// Predicts a node's report after `next` is applied.
 fn expected(now: &Config, next: &Config, node: &NodeReport) -> NodeReport {
     let mut node = node.clone();
     if let Some(status) = &mut node.status {
@@ -117,7 +117,7 @@ fn expected(now: &Config, next: &Config, node: &NodeReport) -> NodeReport {
     node
 }
 
-/// Makes of what a node reports what it would report after the change.
+/// Updates `status` to what the node would report after the change.
 fn carry_out(now: &Config, next: &Config, status: &mut NodeStatus) {
     let revision = |config: &Config, pool: &str| config.pools.get(pool).map(|it| it.revision);
     let stays = |pool: &str| {
@@ -163,8 +163,8 @@ fn carry_out(now: &Config, next: &Config, status: &mut NodeStatus) {
         .extend(seen.iter().filter(|member| !replaced.contains(member.pool.as_str())).cloned());
 }
 
-/// Notes that a pool would have no member for new clients. Of members by host name nobody knows before what they
-/// will be; where they stay as they are, they stay as good as `before`.
+/// Records an outage if the pool would have no member for new clients. DNS members cannot be resolved in advance, so a
+/// pool that has enabled ones gets `before`: its current outage cause, if those members are unchanged.
 fn expect_outage(
     status: &mut NodeStatus,
     pool: &Resource<PoolSpec>,

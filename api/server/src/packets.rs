@@ -1,7 +1,7 @@
-//! Packets that the kernel forwards: `POST /explain/packet`, what would become of one, and
-//! `GET /virtual-servers/{name}/packets`, copies of some.
+//! Diagnostics for packets that the kernel forwards: `POST /explain/packet` predicts how a packet would be handled, and
+//! `GET /virtual-servers/{name}/packets` captures packets.
 //!
-//! Invariant: copies are bounded in number, length and time, and show no more than headers to whoever is no administrator.
+//! Invariant: captures are limited in packet count, packet length and duration. Only administrators see payloads.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -39,21 +39,21 @@ pub(crate) mod delegate;
 mod pcap;
 pub(crate) mod peer;
 
-/// Largest description of a packet, in bytes.
+/// Maximum size of a request to explain a packet, in bytes.
 const BODY_MAX_BYTES: usize = 16 * 1024;
-/// Most packets of a capture.
+/// Maximum number of packets in a capture.
 const SAMPLE_MAX_COUNT: u64 = 10_000;
-/// How many there are where nothing else is asked for.
+/// Default number of packets in a capture.
 const SAMPLE_DEFAULT_COUNT: u64 = 100;
-/// Most packets of which one is copied.
+/// The largest N for sampling one in N packets.
 const ONE_OF_MAX: u64 = 1_000_000;
-/// Longest time that packets are waited for, in ms; clients wait for an answer for a minute.
+/// Maximum duration of a capture, in ms. Clients time out after a minute.
 const WAIT_MAX_MS: u64 = 30_000;
 const WAIT_DEFAULT_MS: u64 = 10_000;
-/// How long another node may take to answer besides.
+/// Time allowed for another node to respond, in addition to the capture duration.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a node is asked to copy.
+/// A capture request to one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CaptureAsk {
     /// The `uid` of the virtual server.
@@ -170,7 +170,7 @@ fn refused_name(known: &Snapshot, question: &PacketQuestion) -> Option<DropReaso
     }
 }
 
-/// The packet that is asked about, complete.
+/// Validates the question and builds the packet's 5-tuple, filling in defaults.
 fn packet(call: &Call, known: &Snapshot, question: &PacketQuestion) -> Answer<FiveTuple> {
     let mut errors = FieldErrors::default();
     let server = known.state.config.virtual_servers.get(&question.virtual_server);
@@ -253,7 +253,7 @@ fn ask(call: &Call, server: &Resource<VirtualServerSpec>) -> Answer<CaptureAsk> 
     Ok(CaptureAsk {
         uid: server.uid.clone(),
         count: call.number("count", SAMPLE_DEFAULT_COUNT, 1, SAMPLE_MAX_COUNT)?,
-        // In range by the check.
+        // Cannot fail: the range was checked above.
         one_of: u32::try_from(one_of).map_err(Failure::internal)?,
         wait_ms: call.number("wait_ms", WAIT_DEFAULT_MS, 1, WAIT_MAX_MS)?,
     })
@@ -271,7 +271,7 @@ fn not_able(why: Message) -> Failure {
     Failure::new(409, "not_able", "Cannot capture packets", why)
 }
 
-/// The first packets that come to any of the nodes, in the order of their times.
+/// Captures on all `nodes` concurrently and returns the first packets, sorted by time.
 async fn gather(
     app: &App,
     nodes: Vec<(String, u64)>,
@@ -294,7 +294,7 @@ async fn gather(
             }
             Err(fault) => faults.push(fault),
         }
-        // The others may have none to tell of: it is one node that has an address.
+        // Do not wait for the other nodes. Only one node owns an address, so they may see no packets.
         if samples.len() as u64 >= ask.count {
             break;
         }
@@ -320,7 +320,7 @@ async fn copy_of_peer(app: &App, id: u64, ask: &CaptureAsk) -> Result<Vec<Packet
     }
 }
 
-/// Packets that come to this node, until there are enough or the time is over.
+/// Captures packets on this node until the count or the time limit is reached.
 pub(crate) async fn copy(
     node: &dyn NodeView,
     ask: &CaptureAsk,

@@ -1,7 +1,7 @@
-//! Tries that were refused, on their way into the audit trail.
+//! Batches refused requests and records them in the audit trail.
 //!
-//! Invariant: a flood of them takes a bounded part of memory and of the log: the same tries are one with a count, and
-//! the longer it lasts, the less often it is told.
+//! Invariant: a flood of refused requests uses bounded memory and log space. Identical requests are merged into one
+//! entry with a count, and batches are written less often the longer the flood lasts.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -17,25 +17,25 @@ use ballast_raft_store::source::network;
 use crate::app::App;
 use crate::history::accesses;
 
-/// How soon refused tries enter the trail, and how late where they don't end.
+/// Shortest and longest interval between batches. The interval doubles while refusals continue.
 const SOONEST: Duration = Duration::from_secs(10);
 const LATEST: Duration = Duration::from_secs(80);
-/// Stands for all tries beyond those that are told one by one.
+/// The label of the overflow entry, which counts all refusals that do not fit in the batch individually.
 pub(crate) const OTHERS: &str = "(others)";
 
-/// What has been refused since the last time that it was told.
+/// The refusals since the last batch was recorded.
 #[derive(Default)]
 pub(crate) struct Refusals(Mutex<HashMap<Key, Refusal>>);
 
-/// What makes tries the same: who, from which network, what, and why not.
+/// Refusals are merged by actor, source network, request and error code.
 type Key = (String, String, String, String);
 
-/// A try that was refused.
+/// A refused request.
 pub(crate) struct Try<'a> {
-    /// Who, as far as that is known.
+    /// The caller, if known.
     pub(crate) actor: &'a str,
     pub(crate) source: &'a str,
-    /// Method and path, without what varies in it.
+    /// The method and the route's path template.
     pub(crate) request: String,
     /// Method and path with the names in it. It replaces `request` while there is room, since names vary freely.
     pub(crate) target: Option<String>,
@@ -73,7 +73,7 @@ impl Refusals {
     fn add(&self, mut refusal: Refusal) {
         let mut kept = self.kept();
         let mut key = key(&refusal);
-        // The last place is for all others.
+        // The last slot is reserved for the overflow entry.
         if !kept.contains_key(&key) && kept.len() + 1 >= REFUSAL_MAX_COUNT {
             refusal.actor.clear();
             refusal.source.clear();
@@ -105,12 +105,12 @@ fn key(refusal: &Refusal) -> Key {
     (actor.clone(), network_of(source), request.clone(), code.clone())
 }
 
-/// The network of a client's address, within which it can choose any other.
+/// Returns the network of a client's address, because a client can pick any address within its network.
 pub(crate) fn network_of(source: &str) -> String {
     source.parse::<IpAddr>().map_or_else(|_| source.to_owned(), |it| network(it).to_string())
 }
 
-/// Enters this node's refusals and its pending [`accesses`] into the audit trail, until the API stops.
+/// Records this node's refusals and pending [`accesses`] in the audit trail, until the API stops.
 pub(crate) async fn report(app: Arc<App>) {
     let refusals = in_batches(|| app.refusals.kept().is_empty(), || enter(&app));
     let accesses = in_batches(|| app.accesses.is_empty(), || accesses::commit(&app));
@@ -131,7 +131,7 @@ async fn in_batches<F: Future<Output = ()>>(is_idle: impl Fn() -> bool, commit: 
     }
 }
 
-/// Enters all that was refused so far. What can't be entered now is kept for the next time.
+/// Records all pending refusals. If the proposal fails, they are kept for the next batch.
 pub(crate) async fn enter(app: &App) {
     if !app.snapshot().state.keeps_history() {
         return;

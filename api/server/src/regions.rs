@@ -1,6 +1,6 @@
-//! Networks that leave their regions by themselves: the leader takes them out of the configuration.
+//! Expiry of temporary networks in regions: the leader removes them from the configuration.
 //!
-//! Invariant: only what is over goes, and only from a region that is as it was when that was seen.
+//! Invariant: only expired networks are removed, and only if the region has not changed since it was read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::app::App;
 
-/// How often it is looked whose time is over: each time is a change in the history, however many networks go.
+/// Interval between expiry checks. Each check adds at most one change to the history, however many networks expire.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// Most regions of one change.
+/// Maximum number of regions edited in one change.
 const REGION_MAX_COUNT: usize = 1_000;
 
-/// Takes them out until the API stops.
+/// Periodically removes expired networks, until the API stops.
 pub(crate) async fn keep(app: Arc<App>) {
     let mut tick = interval(INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -38,7 +38,7 @@ pub(crate) async fn keep(app: Arc<App>) {
     }
 }
 
-/// Takes out what is over at `now_ms`. What can't go now is looked at again the next time.
+/// Removes the networks that have expired by `now_ms`. Failed removals are retried at the next check.
 pub(crate) async fn take_out(app: &App, now_ms: u64) {
     let mut edits = edits(&app.snapshot().state.config, now_ms);
     while !edits.is_empty() {
@@ -53,7 +53,7 @@ pub(crate) async fn take_out(app: &App, now_ms: u64) {
             body: CommandBody::Edit { edits: edits.clone() },
         };
         match app.store.propose(command).await {
-            // A change of that region waits to be confirmed; the others need not wait for it.
+            // That region has an unconfirmed change. Retry with the other regions.
             Ok(Outcome::Rejected { rejection: Rejection::ChangeWaits { resource, .. } }) => {
                 let count = edits.len();
                 edits.retain(|edit| edit.resource() != resource);
@@ -61,7 +61,7 @@ pub(crate) async fn take_out(app: &App, now_ms: u64) {
                     return;
                 }
             }
-            // Somebody else has changed a region meanwhile.
+            // A region was modified concurrently.
             Ok(Outcome::Rejected { rejection: Rejection::RevisionMismatch { .. } }) => return,
             Ok(Outcome::Rejected { rejection }) => {
                 tracing::warn!(%rejection, "cannot remove expired networks from regions");

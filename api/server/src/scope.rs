@@ -1,7 +1,7 @@
-//! Accounts that are limited to labels: what they see, and what they may change.
+//! Access control for accounts that are scoped by label: what they can see and change.
 //!
-//! Invariant: every route says what becomes of a request by such an account ([`Limited`]); one that says nothing is
-//! refused. What they read comes from [`seen`], and every edit goes by [`check_command`] before it is proposed.
+//! Invariant: every route declares how it treats scoped accounts ([`Limited`]), and refuses them by default. Their
+//! reads go through [`seen`], and every edit passes [`check_command`] before it is proposed.
 
 mod domains;
 mod errors;
@@ -36,16 +36,16 @@ pub(crate) use requests::{limit_explanation, limit_matches, limit_packet, limit_
 pub(crate) use unconfirmed::owns_change;
 pub(crate) use warnings::limit_plan;
 
-/// What becomes of a request whose sender is limited to labels.
+/// How a route treats requests from scoped accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limited {
-    /// It is done, and leaves out or refuses what is not the sender's.
+    /// The handler runs, and omits or refuses anything outside the caller's scope.
     Decided,
-    /// It is refused, because it is about the whole cluster.
+    /// The request is refused, because it concerns the whole cluster.
     Refused,
 }
 
-/// Why a route can't be called by somebody who is limited.
+/// The error for a request that is outside the caller's scope.
 pub(crate) fn refused(detail: Message) -> Failure {
     Failure::new(403, "outside_scope", "Outside your account's scope", detail)
 }
@@ -66,7 +66,7 @@ fn name_taken(resource: &ResourceRef) -> Failure {
     ))
 }
 
-/// The configuration as an account may see it. Nodes stay: what older ones understand depends on them.
+/// Returns the part of a snapshot that an account can see. Nodes are kept for the checks of version compatibility.
 pub(crate) fn seen(scope: &Scope, snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
     if scope.is_unlimited() {
         return snapshot;
@@ -76,7 +76,7 @@ pub(crate) fn seen(scope: &Scope, snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
     Arc::new(Snapshot { index: snapshot.index, state })
 }
 
-/// As [`seen`].
+/// Like [`seen`], for a configuration.
 pub(crate) fn seen_config<'a>(scope: &Scope, config: &'a Config) -> Cow<'a, Config> {
     if scope.is_unlimited() {
         return Cow::Borrowed(config);
@@ -107,11 +107,11 @@ fn is_routing(kind: Kind) -> bool {
     matches!(kind, Kind::BgpPeer | Kind::DnsZone | Kind::GlobalSite)
 }
 
-/// Refuses a command that would change another team's resources or take its clients. `after` is the configuration that
-/// the command leads to, where it can be applied.
+/// Refuses a command that would change another team's resources or take its clients. `after` is the resulting
+/// configuration, or `None` if the command cannot be applied.
 ///
 /// # Errors
-/// Where it would.
+/// Fails if the command affects anything outside the scope.
 pub(crate) fn check_command(
     scope: &Scope,
     before: &State,
@@ -134,11 +134,11 @@ pub(crate) fn check_command(
     after.map_or(Ok(()), |_| unconfirmed::check_names(scope, before, body.edits()))
 }
 
-/// Refuses edits that touch what is not the account's. `after` is the configuration that they lead to, where they
-/// can be made.
+/// Refuses edits to resources that the account does not own. `after` is the resulting configuration, or `None` if the
+/// edits cannot be applied.
 ///
 /// # Errors
-/// For a resource of others: that there is none, or that its name is taken.
+/// A resource that the account cannot see is reported as not found, or its name as taken.
 pub(crate) fn check(
     scope: &Scope,
     before: &Config,
@@ -251,7 +251,7 @@ fn check_before(scope: &Scope, edit: &Edit, was: Option<&AnyResource>) -> Answer
     }
 }
 
-/// A resource stays with its owners, and names only what they see; what others had it name before may stay.
+/// Checks that an edited resource stays in scope and references only visible resources. Existing references may remain.
 fn check_after(
     scope: &Scope,
     after: &Config,
@@ -282,14 +282,14 @@ fn check_after(
             _ => target.is_some_and(|it| scope.sees(it.labels())),
         };
         if !is_seen && !before.contains(&reference.target) {
-            // As of one that does not exist.
+            // Use the same error as for a resource that does not exist.
             errors.at(&reference.pointer, "unknown_reference", || unknown_reference(*kind, name));
         }
     }
 }
 
-/// Makes edits depend on the resources being as they were when [`check`] looked at them. Members' states are left
-/// alone: they change neither labels nor references.
+/// Adds preconditions, so that the edits fail if a resource has changed since [`check`] ran. Member state changes are
+/// exempt, because they affect neither labels nor references.
 pub(crate) fn pin(scope: &Scope, before: &Snapshot, body: &mut CommandBody) {
     let (CommandBody::Edit { edits } | CommandBody::ProvisionalEdit { edits, .. }) = body else {
         return;

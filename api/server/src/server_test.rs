@@ -1,6 +1,6 @@
-//! `POST /virtual-servers/{name}/test`: sends a request to a virtual server as a client would, and tells what comes back.
+//! `POST /virtual-servers/{name}/test`: sends a client request to a virtual server and reports the response.
 //!
-//! Invariant: it goes to an address of that virtual server and nowhere else, by a method that changes nothing.
+//! Invariant: the request goes only to an address of that virtual server, and uses a safe method.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -17,15 +17,15 @@ use crate::packets::delegate;
 use crate::route::{Access, Route};
 use crate::{NodeView, ServerTest, status};
 
-/// Largest description of a request, in bytes.
+/// Maximum size of the API request body, in bytes.
 const BODY_MAX_BYTES: usize = 64 * 1024;
-/// Longest path and host, in bytes.
+/// Maximum length of the path and of the host, in bytes.
 const TEXT_MAX_BYTES: usize = 16 * 1024;
-/// Most header fields.
+/// Maximum number of header fields.
 const FIELD_MAX_COUNT: usize = 64;
-/// Methods that change nothing (RFC 9110 §9.2.1).
+/// The allowed methods, all of which are safe (RFC 9110 §9.2.1).
 const METHODS: [Method; 3] = [Method::GET, Method::HEAD, Method::OPTIONS];
-/// Fields that say how the request itself is sent.
+/// Headers that control framing, routing or the connection. The caller cannot set them.
 const OWN_FIELDS: [&str; 8] = [
     "connection",
     "content-length",
@@ -109,7 +109,7 @@ fn not_able(why: Message) -> Failure {
     Failure::new(409, "not_able", "Cannot test the virtual server", why)
 }
 
-/// Where a listener can be connected to: one on all addresses by the loopback.
+/// Returns the address to connect to. A listener on the wildcard address is reached through loopback.
 fn reachable(listener: SocketAddr) -> SocketAddr {
     let ip = match listener.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
@@ -119,7 +119,7 @@ fn reachable(listener: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip, listener.port())
 }
 
-/// What is to be sent, and the name that it asks for, which TLS needs too.
+/// Validates and builds the request. Also returns the host name, which TLS needs.
 fn request(wanted: &ServerTestRequest, address: SocketAddr) -> Answer<(String, Request<()>)> {
     let mut errors = FieldErrors::default();
     let mut request = Request::new(());

@@ -1,6 +1,6 @@
-//! The support bundle: what somebody needs to know of all nodes who is asked for help, without secrets.
+//! The support bundle: troubleshooting data from all nodes, with secrets removed.
 //!
-//! A node that does not answer is named and holds up nobody.
+//! An unresponsive node is listed as missing and does not block the bundle.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,12 +29,12 @@ mod redact;
 use machine::NodeFacts;
 use redact::Scrubber;
 
-/// How long another node may take to answer.
+/// Timeout for a request to another node.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most that the files may come to before they are compressed, in bytes.
+/// Maximum total size of the files before compression, in bytes.
 const BUNDLE_MAX_BYTES: usize = 128 * 1024 * 1024;
 
-/// The route of support bundles.
+/// Returns the route for support bundles.
 pub(crate) fn route() -> Route {
     let admin = Access::AtLeast(Role::Admin);
     Route::new(Method::GET, "/api/v1/support-bundle", admin, async |call| bundle(&call).await)
@@ -51,13 +51,13 @@ pub(crate) fn route() -> Route {
         )
 }
 
-/// What was gathered, before secrets are taken out.
+/// The collected data, before redaction.
 struct Gathered {
     snapshot: Arc<Snapshot>,
     status: Value,
     events: Value,
     nodes: Vec<(String, NodeFacts)>,
-    /// What is missing, in sentences.
+    /// Messages that describe what could not be collected.
     missing: Vec<String>,
     took_ms: Value,
 }
@@ -114,7 +114,7 @@ fn elapsed_ms(begun: Instant) -> u64 {
     u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The files of the bundle, in their order, without secrets.
+/// Returns the redacted files of the bundle, in archive order.
 fn files(gathered: Gathered) -> Vec<(String, String)> {
     let Gathered { snapshot, mut status, mut events, nodes, mut missing, took_ms } = gathered;
     let (configuration, hidden) = redact::configuration(&snapshot.state.config);
@@ -169,7 +169,7 @@ fn pack(files: Vec<(String, String)>) -> std::io::Result<Vec<u8>> {
     let made_at_s = u64::try_from(now_s()).unwrap_or_default();
     let mut seen = BTreeSet::new();
     for (name, text) in files {
-        // Nodes of later versions may tell anything.
+        // File names come from other nodes, which may run a newer version. Skip unsafe or duplicate names.
         let is_plain = |part: &str| !part.is_empty() && !part.starts_with('.');
         if !name.split('/').all(is_plain) || !seen.insert(name.clone()) {
             continue;

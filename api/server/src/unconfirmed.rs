@@ -1,4 +1,4 @@
-//! Changes that wait to be confirmed: which there are, confirming them, undoing them at once.
+//! Confirmed commits: lists the changes that await confirmation, confirms them, or rolls them back immediately.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,12 +23,12 @@ use crate::route::{Access, Route};
 use crate::{scope, write};
 
 const EDITOR: Access = Access::AtLeast(Role::Editor);
-/// Most resources that are named of a change.
+/// Maximum number of resources listed for one change.
 const NAMED_MAX_COUNT: usize = 100;
-/// How long the status tells that a change was undone, in ms (one day).
+/// How long the status reports that a change was rolled back, in ms (one day).
 const UNDONE_TOLD_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// The routes, of which the writes take these query parameters.
+/// Returns the routes. `write_parameters` are the query parameters of those that write.
 pub(crate) fn routes(write_parameters: &'static [&'static str]) -> Vec<Route> {
     let path = |rest: &str| format!("/api/v1/unconfirmed{rest}");
     let routes = vec![
@@ -104,13 +104,13 @@ fn shown(app: &App, change: &ProvisionalChange) -> UnconfirmedChange {
     }
 }
 
-/// How long a change still waits; all its time where this node has only just heard of it.
+/// Returns the time left to confirm a change. If this node has not started its timer yet, that is the full period.
 fn left(app: &App, change: &ProvisionalChange) -> Duration {
     let left = app.store.confirmable_for(change.index);
     left.unwrap_or_else(|| Duration::from_millis(change.confirm_within_ms))
 }
 
-/// Says which of the resources that `plan` changes would go back with a change that waits already.
+/// Warns about resources in `plan` that would be reverted if a pending unconfirmed change is rolled back.
 pub(crate) fn warnings(cluster: &Cluster, plan: &Plan) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for change in &cluster.provisional {
@@ -134,7 +134,7 @@ pub(crate) fn warnings(cluster: &Cluster, plan: &Plan) -> Vec<Warning> {
     warnings
 }
 
-/// What the status tells of such changes.
+/// Returns the status problems for unconfirmed and recently rolled back changes.
 pub(crate) fn problems(app: &App, snapshot: &Snapshot) -> Vec<Diagnostic> {
     let cluster = &snapshot.state.cluster;
     let waiting = cluster.provisional.iter().map(|change| {
@@ -198,14 +198,14 @@ pub(crate) fn add_own_problems(call: &Call, status: &mut ClusterStatus) {
     }
 }
 
-/// Whoever undid a change knows of it, unless there is more to know.
+/// Whether to report a recent rollback. A manual one is reported only if it overwrote or skipped resources.
 fn is_news(undone: &UndoneChange, now_ms: u64) -> bool {
     let is_plain = undone.overwritten.is_empty() && undone.left.is_empty();
     let is_known = is_plain && !undone.undone_by.starts_with("node/");
     !is_known && now_ms.saturating_sub(undone.undone_at_ms) < UNDONE_TOLD_MS
 }
 
-/// Why a change can't be undone as things stand.
+/// Returns the reason why a change cannot currently be rolled back, if there is one.
 fn refusal(snapshot: &Snapshot, change: u64) -> Option<Message> {
     let (origin, body) = (Origin::default(), CommandBody::Undo { change });
     let command = Command { origin, at_ms: 0, idempotency: None, note: None, body };

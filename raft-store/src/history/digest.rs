@@ -1,4 +1,4 @@
-//! SHA-256 as the history stores it: hexadecimal.
+//! SHA-256 digests, which the history stores in hexadecimal.
 
 use std::fmt;
 
@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 
 const BYTES: usize = 32;
 
-/// A SHA-256.
+/// A SHA-256 digest.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Digest([u8; BYTES]);
 
 impl Digest {
-    /// That of `bytes`.
+    /// Hashes `bytes`.
     pub(crate) fn of(bytes: &[u8]) -> Self {
         let mut found = [0; BYTES];
         found.copy_from_slice(digest(&SHA256, bytes).as_ref());

@@ -1,35 +1,35 @@
-//! The history while entries are applied. It is made from them a little later, so that nobody who writes waits for that.
+//! Builds the history lazily from applied entries, so that writes do not wait for it.
 //!
-//! Invariant: who asks for it gets all that was applied before. Nothing of it is lost with the process: the next one makes
-//! it from the same log.
+//! Invariant: a read includes every entry that was applied before it. A crash loses nothing, because the next process
+//! rebuilds the history from the same log.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::scribe::Scribe;
 use super::{Event, History};
 
-/// What the entries that wait to enter the history may hold together, see [`Event::weight`]. Whoever applies more makes it
-/// first.
+/// Maximum total weight of the queued entries (see [`Event::weight`]). A caller that exceeds it must process the queue
+/// itself.
 const WAITING_MAX: usize = 200_000;
-/// Resources of a change that is called large.
+/// Minimum number of resources for a change to count as large.
 const LARGE_MIN_COUNT: usize = 1_000;
 
-/// See the module. Clones share it.
+/// Holds the history and the queue of entries that have not been added to it yet. Clones share both.
 #[derive(Clone, Default)]
 pub(crate) struct HistoryKeeper(Arc<Inner>);
 
 #[derive(Default)]
 struct Inner {
-    /// Held for a moment only.
+    /// Locked only briefly.
     waiting: Mutex<Waiting>,
-    /// Held while it is made.
+    /// Locked while the history is being updated.
     made: Mutex<Made>,
 }
 
 #[derive(Default)]
 struct Waiting {
     events: Vec<Event>,
-    /// Of all of them.
+    /// Total weight of `events`.
     weight: usize,
 }
 
@@ -40,14 +40,14 @@ struct Made {
 }
 
 impl HistoryKeeper {
-    /// Goes on with that history; what waits to enter the one before is forgotten.
+    /// Replaces the history and discards the queued entries.
     pub(crate) fn replace(&self, history: History) {
         let mut made = self.made();
         *self.waiting() = Waiting::default();
         made.history = Arc::new(history);
     }
 
-    /// Takes in entries that were applied, in their order.
+    /// Queues applied entries, which must be in log order.
     pub(crate) fn follow(&self, events: Vec<Event>) {
         let weight = {
             let mut waiting = self.waiting();
@@ -60,12 +60,12 @@ impl HistoryKeeper {
         }
     }
 
-    /// Whether a change waits that takes long to write down.
+    /// Whether the queue holds a change that will be slow to record.
     pub(crate) fn awaits_large_change(&self) -> bool {
         self.waiting().events.iter().any(|event| event.change.changed.len() >= LARGE_MIN_COUNT)
     }
 
-    /// The history of all that was applied until now. Blocks for a while after a large change.
+    /// Returns the history, including every entry applied so far. May block for some time after a large change.
     pub(crate) fn read(&self) -> Arc<History> {
         let mut made = self.made();
         let waiting = std::mem::take(&mut *self.waiting());
@@ -76,11 +76,11 @@ impl HistoryKeeper {
         Arc::clone(history)
     }
 
-    /// The same where nobody may block.
+    /// Like [`Self::read`], for async callers.
     pub(crate) async fn history(&self) -> Arc<History> {
         let keeper = self.clone();
         let reading = tokio::task::spawn_blocking(move || keeper.read());
-        // An error: the runtime ends, and nobody will see it.
+        // An error means that the runtime is shutting down, so the result will not be used.
         reading.await.unwrap_or_default()
     }
 

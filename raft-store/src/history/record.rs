@@ -1,4 +1,4 @@
-//! One record: what an entry did, and the documents of what it changed as they were before.
+//! A history record: what a log entry did, and the previous documents of the resources that it changed.
 
 use std::borrow::Cow;
 use std::io::{self, Read};
@@ -13,49 +13,49 @@ use serde::{Deserialize, Serialize};
 use super::digest::Digest;
 use super::scribe::Scribe;
 
-/// Resources that a record still names after it has lost its documents.
+/// Maximum number of resources that a record lists after its documents are stripped.
 const NAMED_MAX_COUNT: usize = 100;
-/// What a resource takes in a record beside its document, and what a record takes beside those, about, in bytes.
+/// Approximate overhead of each changed resource (excluding its document) and of each record, in bytes.
 const CHANGED_BYTES: usize = 160;
 const RECORD_BYTES: usize = 512;
 
-/// What one entry of the log did.
+/// What one log entry did.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Record {
     /// Its Raft index.
     pub index: u64,
-    /// When its proposer made it, in ms since the Unix epoch.
+    /// When the entry was proposed, in ms since the Unix epoch.
     pub at_ms: u64,
-    /// Who asked.
+    /// Who requested the change.
     pub origin: Origin,
-    /// Why, in the words of who asked.
+    /// The reason that the requester gave.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// What was done, such as `edit` or `remove_node`.
     pub action: String,
-    /// What it was done with, where that is no resource.
+    /// The subject of the action, if it is not a resource.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub subject: String,
-    /// The resources that it created, changed or deleted; only the first where it has lost its documents.
+    /// The resources that the entry created, changed or deleted. Truncated when the documents are stripped.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<Changed>,
-    /// How many there were.
+    /// The number of changed resources before any truncation.
     pub changed_count: usize,
-    /// What was refused, where that is what it tells.
+    /// The refused requests, if this is a record of refusals.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<Refusal>,
-    /// Sign-ins and downloads, where that is what it records.
+    /// The sign-ins and downloads, if this is a record of accesses.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accessed: Vec<Access>,
-    /// The hash of the record before it in its chain.
+    /// The hash of the previous record in the chain.
     pub previous_sha256: Digest,
-    /// The hash over that and this record.
+    /// The hash of `previous_sha256` and this record's content.
     pub sha256: Digest,
-    /// The hash over all of `changed`, so that the chain holds without the list.
+    /// The hash of the complete `changed` list, so that the chain still verifies after the list is truncated.
     pub(super) changed_sha256: Digest,
-    /// The documents before, in the order of `changed`; none where they were too much to keep.
+    /// The previous documents, in the order of `changed`. `None` if there are none or they were stripped to save space.
     pub(super) documents: Option<Documents>,
 }
 
@@ -64,27 +64,27 @@ pub struct Record {
 pub struct Changed {
     /// The resource.
     pub resource: ResourceRef,
-    /// SHA-256 of its document before; none where there was none. Where nothing that is declared changed, there is neither.
+    /// SHA-256 of the previous document, if there was one. Both hashes are `None` if nothing declared changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Digest>,
-    /// SHA-256 of its document after; none where there is none.
+    /// SHA-256 of the new document, or `None` if the resource was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Digest>,
 }
 
-/// A resource as it was: private keys are in it, sealed with the cluster's key.
+/// A stored version of a resource. It includes private keys, encrypted with the cluster key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Document {
     pub(super) uid: String,
     pub(super) draft: AnyDraft,
 }
 
-/// Documents in JSON, a line each, compressed.
+/// Compressed JSON documents, one per line.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub(super) struct Documents(Vec<u8>);
 
-/// What the hash of a record covers besides the one before it.
+/// The fields that a record's hash covers.
 #[derive(Serialize)]
 struct Hashed<'a> {
     previous: Digest,
@@ -102,7 +102,7 @@ struct Hashed<'a> {
 }
 
 impl Changed {
-    /// Whether nothing that is declared has changed: only what operators want of members, or how a secret is sealed.
+    /// Whether the declared configuration is unchanged, because only member states or a secret's encryption changed.
     pub fn is_operation(&self) -> bool {
         self.before.is_none() && self.after.is_none()
     }
@@ -118,7 +118,7 @@ impl Changed {
 }
 
 impl Record {
-    /// With the resources that changed, and their documents before where `configs` (before, after) are given.
+    /// Adds the changed resources. Given `configs` (before, after), also adds their hashes and previous documents.
     pub(super) fn with_changes(
         mut self,
         changed: &[ResourceRef],
@@ -137,14 +137,14 @@ impl Record {
         }
         self.changed_count = changed.len();
         self.changed_sha256 = hash_of(&self.changed);
-        // What operators do to members has no way back.
+        // Member state changes cannot be rolled back, so they need no documents.
         if configs.is_some() && !changed.is_empty() {
             self.documents = scribe.finish().map(Documents);
         }
         self
     }
 
-    /// With the hashes of the resources that changed, but not their documents.
+    /// Adds the changed resources and their hashes, but not their documents.
     pub(super) fn with_hashes(
         mut self,
         changed: &[ResourceRef],
@@ -162,7 +162,7 @@ impl Record {
         self
     }
 
-    /// As the one after the record with the hash `previous`.
+    /// Links this record to the one whose hash is `previous`, and computes its own hash.
     pub(super) fn chained(self, previous: Digest) -> Self {
         let record = Self { previous_sha256: previous, ..self };
         Self { sha256: record.hash(), ..record }
@@ -183,7 +183,7 @@ impl Record {
         })
     }
 
-    /// Its lines in the audit trail: one for a change, one for each access or kind of refused try.
+    /// Returns the record's audit trail entries: one for a change, or one for each access or kind of refused request.
     pub fn audit_entries(&self) -> Vec<AuditEntry> {
         let changed = self.changed.iter().take(NAMED_MAX_COUNT).map(|it| AuditedResource {
             resource: it.resource.clone(),
@@ -191,7 +191,7 @@ impl Record {
             after_sha256: it.after.map(String::from),
             operation: it.operation().map(str::to_owned),
         });
-        // The record's own subject is hashed, and stays as released versions make it.
+        // The stored subject is hashed, so it must stay as released versions write it. Adjust only what is displayed.
         let is_switched_off = self.action == "require_second_factor" && self.subject.is_empty();
         let entry = AuditEntry {
             index: self.index,
@@ -229,13 +229,13 @@ impl Record {
         refused.collect()
     }
 
-    /// What it takes, about.
+    /// Approximate size of the record, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let documents = self.documents.as_ref().map_or(0, |documents| documents.0.len());
         RECORD_BYTES + self.changed.len() * CHANGED_BYTES + documents
     }
 
-    /// The same without its documents, and naming only the first resources; none where it is as short as that.
+    /// Returns a copy without documents and with a truncated resource list, or `None` if there is nothing to remove.
     pub(super) fn without_documents(&self) -> Option<Self> {
         if self.documents.is_none() && self.changed.len() <= NAMED_MAX_COUNT {
             return None;
@@ -258,7 +258,7 @@ impl Record {
         })
     }
 
-    /// The documents before, each in the place that its resource has in `changed`.
+    /// Decompresses the previous documents, in the order of `changed`.
     pub(super) fn documents(&self) -> Option<Vec<Option<Document>>> {
         let text = self.documents.as_ref()?.text().ok()?;
         let lines = text.split(|byte| *byte == b'\n').take(self.changed.len());
@@ -270,14 +270,14 @@ impl Record {
         (documents.len() == self.changed.len()).then_some(documents)
     }
 
-    /// The labels that each resource in `changed` had before, or none if it did not exist. None as a whole where the
-    /// documents are not kept. Decompresses them.
+    /// Returns the previous labels of each resource in `changed`, with `None` for one that did not exist. Returns
+    /// `None` if the documents are not kept. This decompresses them.
     pub fn labels_before(&self) -> Option<Vec<Option<ballast_model::resource::Labels>>> {
         let documents = self.documents()?.into_iter();
         Some(documents.map(|it| it.map(|it| it.draft.labels().clone())).collect())
     }
 
-    /// Checks its hash and its documents.
+    /// Verifies the record's hash and documents.
     pub(super) fn verify(&self) -> Result<(), &'static str> {
         if self.hash() != self.sha256 {
             return Err("it was modified after it was written");
@@ -301,8 +301,8 @@ impl Record {
 }
 
 impl Document {
-    /// What stands in `config`. Passwords and tokens are left out, with what else is no part of a declaration and
-    /// never comes back.
+    /// Builds the document of a resource in `config`. Kinds that cannot be declared are never rolled back, so their
+    /// secrets, such as passwords and tokens, are redacted.
     pub(super) fn of(config: &Config, resource: &ResourceRef) -> Option<Self> {
         let found = config.resource(resource.kind, &resource.name)?;
         let uid = found.uid().to_owned();
@@ -319,14 +319,14 @@ impl Document {
         Some(Self { uid, draft })
     }
 
-    /// Writes down what [`Document::of`] makes, for which hardly anything has to be copied; whether there is anything.
+    /// Serializes the same document as [`Document::of`], usually without cloning. Returns whether one was written.
     fn write(config: &Config, resource: &ResourceRef, line: &mut Vec<u8>) -> bool {
         let Some(found) = config.resource(resource.kind, &resource.name) else { return false };
         let is_as_stored = match &found {
             AnyResource::Certificate(it) => matches!(it.spec.public_chain_pem(), Cow::Borrowed(_)),
             _ => resource.kind.is_declarable(),
         };
-        // JSON has no line breaks in it.
+        // Compact JSON contains no line breaks, so each document is one line.
         let written = match is_as_stored {
             true => {
                 serde_json::to_writer(line, &StoredDocument { uid: found.uid(), draft: &found })
@@ -337,7 +337,7 @@ impl Document {
     }
 }
 
-/// A [`Document`] of a resource as it is stored.
+/// A borrowed [`Document`], for a resource that can be serialized as it is stored.
 #[derive(Serialize)]
 struct StoredDocument<'a> {
     uid: &'a str,

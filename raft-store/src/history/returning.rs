@@ -1,4 +1,4 @@
-//! The way back: what resources were after an entry, and the edits that make them so again.
+//! Rollback and diffs: reconstructs resources as of an earlier entry, and builds the edits that restore them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,13 @@ use ballast_model::{Edit, Message, Precondition, ResourceRef, Snapshot, message}
 use super::record::Document;
 use super::{Changed, History};
 
-/// It is not known any more, or not yet, what the configuration was then.
+/// The history does not contain the configuration at the requested index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.to_message())]
 pub struct NotKept {
-    /// The index that was asked for.
+    /// The requested index.
     pub index: u64,
-    /// The oldest that there is a way back to; `u64::MAX` where there is none at all.
+    /// The oldest index that can be rolled back to, or `u64::MAX` if there is none.
     pub oldest: u64,
 }
 
@@ -40,16 +40,16 @@ impl NotKept {
     }
 }
 
-/// What resources were, by name; none stands for those that were not there.
+/// Earlier documents by resource. `None` means that the resource did not exist.
 type Documents = BTreeMap<ResourceRef, Option<Document>>;
 
 impl History {
-    /// The edits that bring what is declared (declarable kinds only) back to what it was after entry `index`; with
-    /// `only`, these resources alone. They are refused where something has changed since `now`, which must have been
-    /// taken before this history. Members keep the state that operators gave them, unless their pool was deleted.
+    /// Returns the edits that roll declarable resources back to their state after entry `index`. If `only` is given,
+    /// other resources are skipped. The edits are rejected if a resource has changed since `now`, which must have been
+    /// taken before this history. Members keep their administrative states, unless their pool was deleted.
     ///
     /// # Errors
-    /// Where that is not kept.
+    /// Fails if the history does not cover `index`.
     pub fn edits_back_to(
         &self,
         now: &Snapshot,
@@ -80,7 +80,7 @@ impl History {
                             continue;
                         }
                     } else if draft.sealed().is_some_and(|sealed| now.state.is_seal_lost(sealed)) {
-                        // The cluster gets another certificate by itself.
+                        // The old secret cannot be decrypted, so drop it. The cluster obtains a new certificate.
                         draft.forget_undeclared();
                     }
                     Edit::put(draft, uid)
@@ -91,10 +91,10 @@ impl History {
         Ok(edits)
     }
 
-    /// What became of each resource between the entries `from` and `to`; without `to`, until `now`.
+    /// Returns how each resource changed between entries `from` and `to`. Without `to`, compares with `now`.
     ///
     /// # Errors
-    /// Where what was then is not kept.
+    /// Fails if the history does not cover `from` or `to`.
     pub fn difference(
         &self,
         now: &Snapshot,
@@ -121,8 +121,8 @@ impl History {
         Ok(items)
     }
 
-    /// What every resource that was changed after entry `index` was until then: the document that the first such
-    /// change found.
+    /// Returns the document, as of entry `index`, of each resource that has changed since. That is the previous
+    /// document in the first later record that changed the resource.
     fn documents_after(
         &self,
         index: u64,

@@ -1,6 +1,6 @@
-//! Writes documents down, one record after another.
+//! Hashes and compresses the documents of history records, one record at a time.
 //!
-//! Invariant: a record's documents are compressed by themselves, so that each can be read without the others.
+//! Invariant: each record's documents are compressed separately, so a record can be read without the others.
 
 use std::io::Write;
 
@@ -9,20 +9,20 @@ use flate2::write::DeflateEncoder;
 
 use super::digest::Digest;
 
-/// Bytes that are compressed at once: beginning costs as much for one as for all of them.
+/// Bytes to buffer before calling the compressor. Each call has a high fixed cost.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// Up to that size lines are kept as they are: to begin costs more than it saves.
+/// Documents up to this total size are stored uncompressed, because starting the compressor costs more than it saves.
 const PLAIN_MAX_BYTES: u16 = 2 * 1024;
 
-/// See the module. What it works with takes some hundred kilobytes, and is used again.
+/// Builds the documents of a record. Its buffers take a few hundred kilobytes and are reused between records.
 #[derive(Debug)]
 pub(crate) struct Scribe {
     line: Vec<u8>,
     /// Lines to be compressed.
     lines: Vec<u8>,
     encoder: DeflateEncoder<Vec<u8>>,
-    /// Whether some of the record's lines are compressed already.
+    /// Whether some of the current record's lines have already been compressed.
     has_begun: bool,
 }
 
@@ -34,7 +34,7 @@ impl Default for Scribe {
 }
 
 impl Scribe {
-    /// The hash of what `write` writes; none where it says that there is nothing.
+    /// Returns the hash of what `write` writes, or `None` if `write` returns false.
     pub(super) fn hash(&mut self, write: impl FnOnce(&mut Vec<u8>) -> bool) -> Option<Digest> {
         self.line.clear();
         if write(&mut self.line) {
@@ -44,7 +44,7 @@ impl Scribe {
         None
     }
 
-    /// Keeps what was hashed last, be it nothing, as a line of the record.
+    /// Appends the last hashed document to the record as a line. If there was no document, the line is empty.
     pub(super) fn keep(&mut self) {
         self.lines.extend_from_slice(&self.line);
         self.lines.push(b'\n');
@@ -53,7 +53,7 @@ impl Scribe {
         }
     }
 
-    /// The lines of the record, compressed; the next ones are another's.
+    /// Returns the record's compressed lines and resets the writer for the next record.
     pub(super) fn finish(&mut self) -> Option<Vec<u8>> {
         let length = u16::try_from(self.lines.len()).ok();
         if let Some(length) = length.filter(|length| !self.has_begun && *length <= PLAIN_MAX_BYTES)
@@ -70,14 +70,14 @@ impl Scribe {
     }
 
     fn compress(&mut self) {
-        // Memory refuses nothing.
+        // Writing to a `Vec` cannot fail.
         let _ = self.encoder.write_all(&self.lines);
         self.lines.clear();
         self.has_begun = true;
     }
 }
 
-/// The last block of a compressed text, with bytes as they are (RFC 1951 §3.2.4).
+/// Builds a final, uncompressed DEFLATE block (RFC 1951 §3.2.4).
 fn plain_block(length: u16, bytes: &[u8]) -> Vec<u8> {
     const LAST_AND_PLAIN: u8 = 1;
     let (low, high) = (length.to_le_bytes(), (!length).to_le_bytes());

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::storage::snapshot_file::{decode_state, encode_state};
 
-/// A state and its history, as the entries of a log make them.
+/// A state and its history, built by applying log entries.
 #[derive(Default)]
 struct Log {
     state: State,
@@ -24,7 +24,7 @@ struct Log {
 }
 
 impl Log {
-    /// That of a cluster whose only node keeps the history.
+    /// A single-node cluster in which the history has started.
     fn begun() -> Self {
         let mut log = Self::bootstrapped();
         log.apply(CommandBody::AnnounceFormat { node_id: 1, format: FORMAT });
@@ -86,7 +86,7 @@ impl Log {
         Snapshot { index: self.index, state: self.state.clone() }
     }
 
-    /// Brings all back to what it was after `index`.
+    /// Rolls everything back to the state after `index`.
     fn roll_back(&mut self, index: u64) {
         let edits = self.history.edits_back_to(&self.now(), index, None).unwrap();
         self.edit(edits);

@@ -1,12 +1,12 @@
-//! The keys and certificates of a node whose cluster has changed its keys, or is about to.
+//! A node's keys and certificates during and after a rotation of the cluster's keys.
 //!
 //! ```text
-//! <state>/identity/keys.json          replaces what node.json, node.pem, node-key.pem, ca.pem and cluster.key say of keys
-//! <state>/identity/envelope.key       opens the new keys, from the first step of a change on
+//! <state>/identity/keys.json          overrides the keys in node.json, node.pem, node-key.pem, ca.pem and cluster.key
+//! <state>/identity/envelope.key       decrypts the new keys; created in the first step of a rotation
 //! ```
 //!
-//! Invariant: one file says all of it, so that a node that dies while it writes has the old keys or the new ones, and
-//! never half of both.
+//! Invariant: all keys are in one file, so a node that crashes while writing it has either the old keys or the new
+//! ones, never a mix.
 
 use ballast_model::Sealed;
 use ballast_model::key_change::{KeyStep, NewKeys};
@@ -17,32 +17,32 @@ use super::{Identity, IdentityError};
 use crate::envelope::EnvelopeKey;
 use crate::keys::ClusterKey;
 
-/// A key for one purpose, with the number of the cluster's key that it comes from.
+/// A key derived for one purpose, with the ID of the cluster key that it was derived from.
 type NumberedKey = (u32, [u8; 32]);
 
 /// All keys of a node.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Keychain {
-    /// Keys that the cluster had before: they open what was sealed with them.
+    /// Previous cluster keys, kept to decrypt data that was encrypted with them.
     #[serde(default)]
     pub(crate) former: Vec<FormerKey>,
     pub(crate) now: KeySet,
-    /// What replaces them.
+    /// The keys that will replace `now`, during a rotation.
     #[serde(default)]
     pub(super) next: Option<KeySet>,
-    /// Whether the next ones are in use already.
+    /// Whether `next` is already in use.
     #[serde(default)]
     pub(super) uses_next: bool,
 }
 
-/// A key of the cluster that is no longer used.
+/// A retired cluster key.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct FormerKey {
     pub(crate) key_id: u32,
     pub(crate) cluster_key: String,
 }
 
-/// What belongs to one key of the cluster.
+/// A cluster key with its CA and this node's certificate.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct KeySet {
     pub(crate) key_id: u32,
@@ -54,18 +54,18 @@ pub(crate) struct KeySet {
 }
 
 impl Keychain {
-    /// What is used now.
+    /// The key set in use.
     pub(super) fn used(&self) -> &KeySet {
         self.next.as_ref().filter(|_| self.uses_next).unwrap_or(&self.now)
     }
 
-    /// The authorities whose certificates are accepted.
+    /// The trusted CA certificates.
     pub(super) fn authorities(&self) -> Vec<String> {
         let sets = [Some(&self.now), self.next.as_ref()];
         sets.into_iter().flatten().map(|set| set.ca_pem.clone()).collect()
     }
 
-    /// The cluster's key that is used, beside all others; none where one of them is no key.
+    /// The active cluster key, with all others attached for decryption. Returns `None` if any key is invalid.
     pub(super) fn cluster_key(&self) -> Option<ClusterKey> {
         let used = self.used();
         let mut key = ClusterKey::numbered(used.key_id, &used.cluster_key)?;
@@ -80,7 +80,7 @@ impl Keychain {
         Some(key)
     }
 
-    /// The last step of a change of keys that this node has taken, and the number of its new key.
+    /// The newest key's ID and the last rotation step that this node has completed.
     fn reached(&self) -> (u32, KeyStep) {
         match &self.next {
             Some(next) if self.uses_next => (next.key_id, KeyStep::Use),
@@ -89,7 +89,7 @@ impl Keychain {
         }
     }
 
-    /// The same one step further.
+    /// Returns the keychain after taking `step`.
     fn after(
         &self,
         step: KeyStep,
@@ -106,7 +106,7 @@ impl Keychain {
                 after.former.push(FormerKey { key_id, cluster_key });
                 after.uses_next = false;
             }
-            // The first step, or one that was missed.
+            // This is the first step, or the node missed an earlier one.
             _ => {
                 after.next = Some(next()?);
                 after.uses_next = false;
@@ -117,7 +117,7 @@ impl Keychain {
 }
 
 impl Identity {
-    /// The last step of a change of keys that this process works by, and the number of its new key.
+    /// The newest key's ID and the last rotation step that is in effect in this process.
     pub(crate) fn key_step(&self) -> (u32, KeyStep) {
         self.0.keychain.reached()
     }
@@ -126,13 +126,13 @@ impl Identity {
         &self.0.keychain
     }
 
-    /// The authorities whose certificates other nodes may show, in PEM.
+    /// The CA certificates that other nodes' certificates may chain to, in PEM.
     pub(crate) fn authorities(&self) -> Vec<String> {
         self.0.keychain.authorities()
     }
 
-    /// The key to sign with for one purpose, and those that other nodes may sign with meanwhile: each with the number of
-    /// the cluster's key that it comes from.
+    /// Returns the signing key for `context`, and the keys that other nodes may sign with during a rotation. Each comes
+    /// with the ID of the cluster key that it was derived from.
     pub fn signing_keys(&self, context: &str) -> (NumberedKey, Vec<NumberedKey>) {
         let chain = &self.0.keychain;
         let used = chain.used().key_id;
@@ -143,7 +143,7 @@ impl Identity {
         ((used, self.keys().derive(context)), others)
     }
 
-    /// What new keys are to be sealed for: made once, and kept for when they come.
+    /// The public key that new cluster keys are encrypted to. The key pair is generated on first use and stored.
     pub(crate) fn envelope_public_key(&self) -> Result<String, IdentityError> {
         let broken =
             || IdentityError::Certificate("cannot generate a key for the key exchange".to_owned());
@@ -155,18 +155,18 @@ impl Identity {
         key.public_key().ok_or_else(broken)
     }
 
-    /// Has the next start of this node take a step with the new keys.
+    /// Writes the keychain for a rotation step. It takes effect when the node next starts.
     pub(crate) fn take_key_step(&self, keys: &NewKeys, step: KeyStep) -> Result<(), IdentityError> {
         let after = self.0.keychain.after(step, || self.next_set(keys))?;
         self.0.files.write_keychain(&after)?;
         match after.next {
-            // The next change has an envelope key of its own: this one may have been copied meanwhile.
+            // Each rotation uses a new envelope key, because this one could be copied before the next.
             None => self.0.files.remove_envelope_key(),
             Some(_) => Ok(()),
         }
     }
 
-    /// The new keys out of this node's envelope, and a certificate of the new authority.
+    /// Decrypts the new keys from this node's envelope, and issues the node a certificate from the new CA.
     fn next_set(&self, keys: &NewKeys) -> Result<KeySet, IdentityError> {
         let broken = |why: &str| {
             IdentityError::Certificate(format!("cannot install the new cluster keys: {why}"))

@@ -1,10 +1,10 @@
-//! How root of a node's machine has the node leave its cluster, and hears what becomes of that.
+//! The file through which the machine's root user asks a node to leave its cluster and follows the progress.
 //!
 //! ```text
 //! <state>/identity/leaving.json      asked ─► underway ─► left, or refused with the reason
 //! ```
 //!
-//! Invariant: the request outlasts the process that it was made to: a node that starts again goes on leaving.
+//! Invariant: the request survives a restart, after which the node continues to leave.
 
 use std::path::Path;
 
@@ -14,64 +14,64 @@ use serde::{Deserialize, Serialize};
 use super::files::IdentityFiles;
 use super::{Identity, IdentityError};
 
-/// How far a node is on its way out.
+/// The progress of a request to leave the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum Leaving {
-    /// Nobody has looked at the request yet.
+    /// The node has not picked up the request yet.
     Asked,
-    /// The node is at it.
+    /// The node is leaving.
     Underway {
-        /// What it does now, in a few words.
+        /// A short description of the current step.
         step: String,
-        /// What it gets back where it can't leave.
+        /// The availability to restore if the node cannot leave.
         availability: Availability,
     },
-    /// It stays, and has given everything back.
+    /// The node stays in the cluster and has reverted its changes.
     Refused {
-        /// Why, in a sentence.
+        /// The reason, as a sentence.
         why: String,
     },
-    /// It is out.
+    /// The node has left.
     Left,
 }
 
-/// Asks the node that keeps its state there to leave its cluster.
+/// Asks the node whose state is in `state_dir` to leave its cluster.
 ///
 /// # Errors
-/// Where there is no node, or the directory can't be written.
+/// Fails if the directory holds no node or cannot be written.
 pub fn ask_to_leave(state_dir: &Path) -> Result<(), IdentityError> {
     let files = IdentityFiles::existing(state_dir)?;
     files.read_node()?;
     files.write_leaving(&Leaving::Asked)
 }
 
-/// What became of the request; none where there is none.
+/// Returns the progress of the request, or `None` if there is no request.
 ///
 /// # Errors
-/// Where there is no node.
+/// Fails if the directory holds no node.
 pub fn leaving(state_dir: &Path) -> Result<Option<Leaving>, IdentityError> {
     Ok(IdentityFiles::existing(state_dir)?.read_leaving())
 }
 
-/// Takes the request back, or what was answered to it.
+/// Removes the request or its result.
 ///
 /// # Errors
-/// Where there is no node or no request, or the directory can't be written.
+/// Fails if there is no node or no request, or the directory cannot be written.
 pub fn forget_leaving(state_dir: &Path) -> Result<(), IdentityError> {
     IdentityFiles::existing(state_dir)?.remove_leaving()
 }
 
 impl Identity {
-    /// How far this node is on its way out; none where nobody has asked it to leave.
+    /// Returns this node's progress in leaving, or `None` if it was not asked to leave.
     pub fn leaving(&self) -> Option<Leaving> {
         self.0.files.read_leaving()
     }
 
-    /// Tells who asked how far it is.
+    /// Records the progress for the requester.
     ///
     /// # Errors
-    /// Where the directory can't be written.
+    /// Fails if the directory cannot be written.
     pub fn note_leaving(&self, now: &Leaving) -> Result<(), IdentityError> {
         self.0.files.write_leaving(now)
     }

@@ -1,7 +1,7 @@
-//! Rejoining after the store was damaged or the node was dropped: the former identity asks for the node's own place.
+//! Rejoining after store corruption or after being dropped: the node uses its former identity to request a join token.
 //!
-//! Invariant: the number whose vote and entries may be lost is never used again. What comes back is a new node in the
-//! place of the old one, let in as any other that replaces a dead one.
+//! Invariant: a node ID whose vote and entries may have been lost is never reused. The node returns with a new ID, and
+//! is admitted like any other replacement for a failed node.
 
 use std::path::Path;
 
@@ -17,18 +17,18 @@ use super::{Identity, IdentityError, JoinOptions, JoinReport};
 use crate::storage::{STORE_DIR, quarantine, sled_backend};
 use crate::transport::{REJOIN, tls};
 
-/// The request of a node whose store is intact: it gives that store up only if it was dropped.
+/// The request body of a node whose store is intact. It gives up that store only if it was dropped.
 pub(crate) const DROPPED_ONLY: &[u8] = b"dropped";
 
-/// What is answered to a node that wants to come back.
+/// The response to a rejoin request.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub(crate) enum RejoinAnswer {
-    /// With this join token. Secret.
+    /// The node may rejoin with this join token, which is secret.
     Token { token: String },
-    /// It can't, and asking again won't help.
+    /// The node cannot rejoin, and retrying will not help.
     Refused { why: String },
-    /// It may be later.
+    /// The node should retry later.
     NotNow { why: String },
 }
 
@@ -61,7 +61,7 @@ pub(super) async fn rejoin(
     joining::join(state_dir, &token, peer, options).await
 }
 
-/// Asks until the cluster decides.
+/// Requests a join token, and retries until the cluster decides or the deadline passes.
 async fn ask(peer: &str, former: &Identity, body: &'static [u8]) -> Result<String, IdentityError> {
     let tls = TlsConnector::from(tls::rejoining_config(former)?);
     let refused = |why: String| IdentityError::Refused { peer: peer.to_owned(), why };
@@ -82,7 +82,7 @@ async fn ask(peer: &str, former: &Identity, body: &'static [u8]) -> Result<Strin
             }
             Ok(Ok((status, said))) => {
                 let said = String::from_utf8_lossy(&said).into_owned();
-                // For some seconds, the others wait for the process that was this node.
+                // Retry on 503: for a few seconds, the other nodes still wait for this node's previous process.
                 if status != StatusCode::SERVICE_UNAVAILABLE {
                     return Err(refused(said));
                 }

@@ -1,14 +1,14 @@
-//! Which entries of the log are not on this node's disk yet.
+//! Tracks which log entries have not been flushed to this node's disk yet.
 //!
-//! A leader writes an entry and sends it to the others at the same time. openraft counts the leader's own copy at once;
-//! what follows from that waits here for the disk:
+//! A leader writes an entry and replicates it in parallel. openraft counts the leader's own copy immediately, so the
+//! steps that depend on that copy wait here for the flush:
 //!
 //! ```text
-//! append ─┬─► disk ─────────────► flushed ─┬─► apply ─► answer
-//!         └─► others ─► their disks ───────┴─► others are told that it is committed
+//! append ─┬─► disk ─────────────► flushed ─┬─► apply ─► respond
+//!         └─► others ─► their disks ───────┴─► others learn that it is committed
 //! ```
 //!
-//! Invariant: what is not on this node's disk is not applied here, and this node tells no other that it is committed.
+//! Invariant: until an entry is on this node's disk, this node neither applies it nor reports it as committed.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,17 +16,17 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// Appends that wait for their flush. Clones share them.
+/// The appends that are waiting to be flushed. Clones share the same queue.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Flushes(Arc<watch::Sender<Awaited>>);
 
 #[derive(Debug, Default)]
 struct Awaited {
-    /// In the order in which they are flushed.
+    /// In flush order.
     appends: VecDeque<Append>,
-    /// What they hold together, in bytes.
+    /// Total size of `appends`, in bytes.
     bytes: usize,
-    /// Nothing is flushed any more.
+    /// A flush has failed, so nothing more will be flushed.
     has_failed: bool,
 }
 
@@ -37,17 +37,17 @@ struct Append {
 }
 
 impl Flushes {
-    /// Entries from `first_index` on are about to be written.
+    /// Registers an append that starts at `first_index` and is about to be written.
     pub(super) fn begin(&self, first_index: u64, bytes: usize) {
         self.0.send_if_modified(|awaited| {
             awaited.appends.push_back(Append { first_index, bytes });
             awaited.bytes += bytes;
-            // Nobody waits for that.
+            // No waiter needs to be woken for a new append.
             false
         });
     }
 
-    /// The oldest append is on the disk, or has failed.
+    /// Completes the oldest append, which was either flushed or failed.
     pub(super) fn end(&self, is_flushed: bool) {
         self.0.send_modify(|awaited| {
             awaited.has_failed |= !is_flushed;
@@ -56,12 +56,12 @@ impl Flushes {
         });
     }
 
-    /// What waits for the disk, in bytes.
+    /// The number of bytes that are waiting to be flushed.
     pub(super) fn bytes(&self) -> usize {
         self.0.borrow().bytes
     }
 
-    /// Waits until every entry up to `index` that was appended before is on the disk.
+    /// Waits until all previously appended entries up to `index` are on disk.
     ///
     /// # Errors
     /// The disk has failed.
@@ -70,7 +70,7 @@ impl Flushes {
             awaited.has_failed || awaited.appends.iter().all(|append| append.first_index > index)
         };
         let mut awaited = self.0.subscribe();
-        // The sender is here, so the channel is open.
+        // `self` holds the sender, so the channel cannot be closed.
         match awaited.wait_for(is_there).await {
             Ok(awaited) if !awaited.has_failed => Ok(()),
             _ => Err(io::Error::other("the store is no longer writable")),
@@ -86,7 +86,7 @@ mod tests {
 
     use super::*;
 
-    /// Whether entry `index` is on the disk; none where that is still open.
+    /// Whether entry `index` was flushed, or `None` if the flush is still pending.
     async fn reached(flushes: &Flushes, index: u64) -> Option<bool> {
         let mut reached = pin!(flushes.reached(index));
         poll_fn(|context| match reached.as_mut().poll(context) {

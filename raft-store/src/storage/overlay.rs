@@ -9,7 +9,7 @@ use ballast_model::Snapshot;
 use ballast_model::state::{DownMembers, PendingChange};
 use tokio::sync::watch;
 
-/// See the module. Clones share it.
+/// Holds the committed state and the pending changes, and publishes them combined. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct Overlay {
     layers: Arc<Mutex<Layers>>,

@@ -1,7 +1,7 @@
-//! Three members over this crate's storage, on a virtual network, clock and disk. Machines lose their power and are cut
-//! off; all of that comes from one seed.
+//! Simulates three Raft members on this crate's storage, with a virtual network, clock and disk. Power failures and
+//! network partitions are all generated from one seed.
 //!
-//! Invariant: whatever happens, a member never forgets its vote, and every member has what was acknowledged, in one order.
+//! Invariant: a member never forgets its vote, and all members have every acknowledged entry in the same order.
 
 #![expect(clippy::result_large_err, reason = "openraft decides what its errors hold")]
 
@@ -33,23 +33,23 @@ use super::writer::{Sequence, Writer};
 use crate::raft::{EncodedCommand, Raft, TypeConfig};
 
 const MEMBERS: [u64; 3] = [1, 2, 3];
-/// Faults in a run.
+/// Number of faults in each run.
 const FAULT_COUNT: u64 = 10;
-/// How long a flush takes at most, in ms.
+/// Maximum flush latency, in ms.
 const FLUSH_MAX_MS: u64 = 30;
-/// Runs that the storage as it is must pass, and in which each planted bug must be found.
+/// Number of runs that the real storage must pass, and number of runs within which each injected bug must be found.
 const SEED_COUNT: u64 = 20;
 const BUG_SEED_COUNT: u64 = 60;
-/// How long members may take to agree once nothing fails any more; virtual time.
+/// Time limit for the members to converge after the last fault, in virtual time.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 
-/// What is wrong with a disk, or with who writes it.
+/// A bug that is injected into the disk or the code that writes to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bug {
     AcknowledgesBeforeFlush,
     ForgetsVote,
     KeepsOverwrittenEntries,
-    /// A leader tells others that entries are committed which are not on its own disk yet.
+    /// A leader reports entries as committed before they are on its own disk.
     TellsBeforeFlush,
 }
 
@@ -67,19 +67,19 @@ impl Random {
 
 type Trees = [BTreeMap<Vec<u8>, Vec<u8>>; 3];
 
-/// What a machine's disk holds.
+/// The contents of a machine's disk.
 #[derive(Default)]
 struct Platter {
-    /// As reads see it.
+    /// What reads return, including unflushed writes.
     seen: Trees,
-    /// As it is after a loss of power.
+    /// What survives a power failure.
     durable: Trees,
     unflushed: Vec<Batch>,
-    /// Losses of power so far.
+    /// Number of power failures so far.
     outages: u64,
 }
 
-/// A disk as a process has it open that was started after so many losses of power.
+/// A process's handle to a disk. `outages` is the number of power failures before that process started.
 #[derive(Clone)]
 struct Disk {
     platter: Arc<Mutex<Platter>>,
@@ -102,7 +102,7 @@ impl Disk {
         self.platter.lock().unwrap()
     }
 
-    /// The same, for a process that works.
+    /// Locks the disk for writing. Fails if the power was lost after this handle's process started.
     fn platter_with_power(&self) -> Result<MutexGuard<'_, Platter>, StorageError> {
         let platter = self.platter();
         if platter.outages == self.outages {
@@ -111,7 +111,7 @@ impl Disk {
         Err(StorageError::io("write", io::Error::other("the power is off")))
     }
 
-    /// Of what was not flushed, the first part may have got there.
+    /// Simulates a power failure. A random prefix of the unflushed writes survives.
     fn lose_power(&mut self, random: &mut Random) {
         let mut platter = self.platter.lock().unwrap();
         let unflushed = std::mem::take(&mut platter.unflushed);
@@ -151,7 +151,7 @@ impl Backend for Disk {
 
     fn write(&self, mut batch: Batch) -> Result<(), StorageError> {
         let mut platter = self.platter_with_power()?;
-        // Nothing is purged here: what is removed is overwritten by another leader.
+        // The simulation never purges, so every removal is a truncation by a new leader.
         if self.bug == Some(Bug::KeepsOverwrittenEntries) && batch.tree == Tree::Log {
             batch.changes.retain(|change| matches!(change, Change::Insert(..)));
         }
@@ -174,11 +174,11 @@ impl Backend for Disk {
     }
 }
 
-/// What connects the members.
+/// The state that all members share.
 struct World {
     random: Mutex<Random>,
     members: Mutex<BTreeMap<u64, Raft>>,
-    /// The member that reaches nobody; 0 where all reach each other.
+    /// The partitioned member, or 0 if there is no partition.
     cut_off: AtomicU64,
 }
 
@@ -196,7 +196,7 @@ impl World {
         sleep(Duration::from_millis(pause_ms)).await;
     }
 
-    /// Members that take themselves for the leader.
+    /// The members that believe they are the leader.
     fn leaders(&self) -> Vec<u64> {
         let members = self.members.lock().unwrap();
         let leads = |id: u64, raft: &Raft| raft.metrics().borrow().current_leader == Some(id);
@@ -221,7 +221,7 @@ struct Way {
 type Error<E = openraft::error::Infallible> = RPCError<u64, BasicNode, RaftError<u64, E>>;
 
 impl Way {
-    /// Takes its time; one message in fifty is lost.
+    /// Returns the target member after a random delay. One message in 50 is lost.
     async fn reach(&self) -> Result<Raft, Unreachable> {
         self.world.pause(10).await;
         let cut_off = self.world.cut_off.load(Ordering::Relaxed);
@@ -256,7 +256,7 @@ impl RaftNetwork<TypeConfig> for Way {
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, Error> {
-        // As the product does.
+        // Wait for the local flush, as the real transport does.
         if let Some(committed) = rpc.leader_commit {
             let flushed = self.flushes.reached(committed.index).await;
             flushed.map_err(|e| Unreachable::new(&e))?;
@@ -289,7 +289,7 @@ struct Machine {
     id: u64,
     disk: Disk,
     folder: TempDir,
-    /// The term of the last vote that it had stored when its power was lost.
+    /// The term of the last stored vote at the time of the power failure.
     voted_term: u64,
     running: Option<(LogStore, Published)>,
 }
@@ -327,7 +327,7 @@ impl Machine {
             return Err(format!("member {id} forgot that it voted in term {}", self.voted_term));
         }
         log.lay_down_lead(id).await.map_err(|e| format!("member {id} keeps its lead: {e}"))?;
-        // Each has a time of its own instead of a random one, so that a seed tells all.
+        // Use a fixed timeout per member instead of a random one, so that the seed determines the whole run.
         let election_timeout_min = 200 + 60 * id;
         let config = Config {
             heartbeat_interval: 50,
@@ -358,12 +358,12 @@ impl Machine {
         self.voted_term = stored.map_or(0, |vote| vote.leader_id.term);
         self.disk.lose_power(&mut world.random.lock().unwrap());
         self.running = None;
-        // It may have stopped by itself: its disk is gone.
+        // Ignore the error: the member may have stopped already because its disk failed.
         drop(member.shutdown().await);
     }
 }
 
-/// An entry that was acknowledged, and what it holds.
+/// The index and content of an acknowledged entry.
 type Acknowledged = (u64, String);
 
 fn command(number: u64) -> EncodedCommand {
@@ -375,7 +375,7 @@ fn command(number: u64) -> EncodedCommand {
     serde_json::from_value(command).unwrap()
 }
 
-/// Writes at once through everybody who takes itself for the leader; returns what was acknowledged.
+/// Writes concurrently through every member that believes it is the leader. Returns the acknowledged entries.
 async fn write_some(world: Arc<World>, first: u64) -> Vec<Acknowledged> {
     let mut writes = JoinSet::new();
     for (leader, offset) in world.leaders().into_iter().zip((0..).step_by(100)) {
@@ -396,10 +396,10 @@ async fn write_some(world: Arc<World>, first: u64) -> Vec<Acknowledged> {
     acknowledged
 }
 
-/// One run.
+/// Runs one simulation.
 ///
 /// # Errors
-/// What went wrong.
+/// Describes the violation that was found.
 async fn simulate(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     let world = Arc::new(World {
         random: Mutex::new(Random(seed)),
@@ -476,7 +476,7 @@ async fn agree(world: &Arc<World>) -> u64 {
     last
 }
 
-/// Looks for what was acknowledged, and for differences.
+/// Checks that every member has all acknowledged entries, and the same log and state.
 async fn compare(
     machines: &[Machine],
     last: u64,

@@ -1,4 +1,4 @@
-//! Damage to any file of a store, at places all over it: it is noticed, or nothing is lost by it.
+//! Corrupts every file of a store at many offsets, and checks that the damage is either detected or harmless.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,11 +12,11 @@ use super::snapshot_file::encode_state;
 use super::{Opened, SEQUENCE_FILE, STORE_DIR, StorageError, open};
 use crate::raft::{EncodedCommand, Entry, LogId, Vote};
 
-/// Places in a file where a bit is flipped, and where it is cut.
+/// Number of offsets per file at which a bit is flipped, and at which the file is truncated.
 const FLIP_COUNT: usize = 12;
 const CUT_COUNT: usize = 6;
 
-/// All that a store holds.
+/// The complete contents of a store.
 #[derive(Debug, PartialEq)]
 struct Content {
     log: String,
@@ -40,7 +40,7 @@ fn entry(index: u64) -> Entry {
     Entry { log_id: log_id(index), payload }
 }
 
-/// Makes a store with a log that starts late, a vote and a snapshot.
+/// Creates a store with a partly purged log, a vote and a snapshot.
 async fn fill(state_dir: &Path) {
     let Opened { mut log, mut machine, writer_thread } = open(state_dir).unwrap();
     let entries: Vec<Entry> = (0..12).map(entry).collect();
@@ -73,7 +73,7 @@ fn copy_of(state_dir: &Path) -> TempDir {
     copy
 }
 
-/// The files of a store, from its state directory on.
+/// Lists the files of a store, relative to its state directory.
 fn files(state_dir: &Path) -> Vec<PathBuf> {
     let mut folders = vec![PathBuf::from(STORE_DIR)];
     let mut files = vec![PathBuf::from(SEQUENCE_FILE)];
@@ -100,7 +100,7 @@ async fn damage_to_any_file_is_noticed_or_loses_nothing() {
     let mut noticed_count = 0;
     for file in &files {
         let bytes = fs::read(original.path().join(file)).unwrap();
-        // Zeros are room that is not used yet.
+        // Zero bytes are unused space.
         let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
         let flips =
             (0..FLIP_COUNT).filter_map(|n| used.get(n * used.len() / FLIP_COUNT)).map(|at| {

@@ -1,4 +1,4 @@
-//! The audit trail on all nodes: each goes over its own, and says what hashes it has.
+//! Audit trail verification: each node verifies its own copy and reports its hashes for comparison.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,34 +10,34 @@ use tokio::sync::Semaphore;
 use super::{PeerError, Store};
 use crate::transport::AUDIT;
 
-/// How long a node may take to go over its trail.
+/// Timeout for a node to verify its audit trail.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long it may take to have all that the others have.
+/// How long a node waits to catch up to the requested index.
 const APPLIED_WAIT: Duration = Duration::from_secs(2);
-/// How long changes wait for others before the history is made of them, unless somebody asks for it. A large one is being
-/// carried out for some seconds, which needs the CPU.
+/// Delay before queued changes are added to the history, unless it is read earlier. Applying a large change takes a few
+/// seconds and needs the CPU.
 const HISTORY_DELAY: Duration = Duration::from_secs(5);
 
-/// Trails that are gone over at once: it takes memory and a core.
+/// Limits concurrent verifications, because each one takes memory and a CPU core.
 static TURNS: Semaphore = Semaphore::const_new(1);
 
-/// What a node found in its audit trail.
+/// The result of verifying one node's audit trail.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct AuditFinding {
-    /// The node's own judgement.
+    /// The node's own verdict.
     pub node: AuditNode,
-    /// The hash of each entry that it keeps, in hexadecimal.
+    /// The hash of each retained entry, in hexadecimal.
     pub hashes: BTreeMap<u64, String>,
 }
 
 impl Store {
-    /// Makes the history of what is applied, until the store stops.
+    /// Adds applied entries to the history in the background, until the store stops.
     pub(super) async fn keep_history(self) {
         let mut snapshots = self.watch();
         let following = async {
             while snapshots.changed().await.is_ok() {
                 tokio::time::sleep(HISTORY_DELAY).await;
-                // It may have come a moment ago.
+                // A large change may have arrived at the end of the delay, so give it time to be applied.
                 if self.0.published.history.awaits_large_change() {
                     tokio::time::sleep(HISTORY_DELAY).await;
                 }
@@ -48,10 +48,10 @@ impl Store {
         self.0.stop.run_until_cancelled(following).await;
     }
 
-    /// What a node, this one or another, finds in its audit trail up to entry `until`.
+    /// Verifies the audit trail of a node, which may be this one, up to entry `until`.
     ///
     /// # Errors
-    /// Where the node does not answer, or its version keeps no trail.
+    /// Fails if the node does not respond or its version has no audit trail.
     pub async fn audit(&self, node_id: u64, until: u64) -> Result<AuditFinding, PeerError> {
         if node_id == self.node_id() {
             return Ok(self.audit_here(until).await);

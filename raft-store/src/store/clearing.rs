@@ -1,11 +1,11 @@
-//! Keeps the log small where changes are large: openraft makes snapshots and purges by the number of entries alone, and
-//! sled keeps nearly all that is stored in memory.
+//! Compacts the log by size. openraft triggers snapshots and purges only by entry count, which is not enough for large
+//! changes, because sled keeps nearly all stored data in memory.
 //!
-//! Earlier versions stored some private keys for everybody to read. Once one is taken out, all that was stored before
-//! goes at once, for whoever copies the disk could still read it there.
+//! Earlier versions stored some private keys unencrypted. When such a key is removed, all earlier entries are purged
+//! immediately, because anyone who copies the disk could still read the key from them.
 //!
-//! Invariant: only what a snapshot holds is purged; a node that lacks it gets that snapshot, which is no larger than
-//! what it would have had to read.
+//! Invariant: only entries that a snapshot covers are purged. A node that lacks them receives the snapshot, which is no
+//! larger than the entries that it would otherwise have read.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -16,15 +16,15 @@ use super::{METRICS_PAUSE, Store};
 use crate::raft::LogId;
 use crate::storage::log::SharedSizes;
 
-/// Bytes of entries after which there is a new snapshot.
+/// Total size of new entries that triggers a snapshot, in bytes.
 const SNAPSHOT_EVERY_BYTES: u64 = 16 * 1024 * 1024;
-/// How long that snapshot waits: after a large change every node is busy carrying it out.
+/// Delay before that snapshot, because every node is busy applying a large change right after it.
 const SNAPSHOT_DELAY: Duration = Duration::from_secs(3);
-/// Bytes of entries kept behind a snapshot, so that a node that was away shortly needs none.
+/// Bytes of entries kept before a snapshot, so that a node can catch up from the log after a short outage.
 const KEEP_BYTES: u64 = 8 * 1024 * 1024;
 
 impl Store {
-    /// Asks for snapshots and purges as the log grows, until the store stops.
+    /// Triggers snapshots and purges as the log grows, until the store stops.
     pub(super) async fn clear_log(self, sizes: SharedSizes) {
         let mut metrics = self.0.raft.metrics();
         let (mut asked, mut told) = (0, 0);
@@ -52,7 +52,7 @@ impl Store {
                      copies and freed disk blocks may still contain it"
                 );
             }
-            // Nothing happens where one is being made. An error means that the replication has stopped.
+            // The trigger is ignored while a snapshot is being built. An error means that Raft has stopped.
             if is_late || exposed_until > covered {
                 snapshot_at = None;
                 if self.0.raft.trigger().snapshot().await.is_err() {
@@ -60,7 +60,7 @@ impl Store {
                 }
             }
             if let Some(last) = surplus.filter(|last| *last > purged.max(asked)) {
-                // It may take a while: others may be reading these entries.
+                // Request each purge only once. It can be delayed while other nodes are reading these entries.
                 asked = last;
                 if self.0.raft.trigger().purge_log(last).await.is_err() {
                     return;

@@ -1,7 +1,7 @@
-//! The time that the cluster goes by, where one node sets a deadline and another keeps it.
+//! Cluster time, for deadlines that one node sets and another enforces.
 //!
-//! Invariant: nodes that reach each other come to the same time, whosever clock is wrong; of three it is the right one
-//! as long as two are right.
+//! Invariant: nodes that can reach each other agree on the time, no matter whose clock is wrong. With three nodes, that
+//! time is correct as long as two clocks are.
 
 use std::time::Duration;
 
@@ -12,18 +12,18 @@ use tokio::time::Instant;
 use super::Store;
 use crate::transport::CLOCK;
 
-/// How long another node may take to tell the time.
+/// Timeout for reading another node's clock.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Store {
-    /// The time by the clock in the middle of those of all nodes that answer, in ms since the Unix epoch.
+    /// Returns the median clock of all nodes that respond, in ms since the Unix epoch.
     pub(super) async fn cluster_time_ms(&self) -> u64 {
         let mut others = self.0.peers.ids();
         others.retain(|other| *other != self.node_id());
         let asked = others.into_iter().map(|other| async move {
             let (asked, asked_ms) = (Instant::now(), now_ms());
             let told = self.0.peers.call_path(other, CLOCK, &(), ANSWER_TIMEOUT).await;
-            // Versions that don't know the question are left out.
+            // Skip nodes that fail, including older versions without this endpoint.
             let clock_ms: u64 = told.ok()?;
             let way_ms = u64::try_from(asked.elapsed().as_millis()).ok()?;
             ahead_ms(clock_ms, asked_ms.saturating_add(way_ms / 2))
@@ -38,7 +38,7 @@ fn ahead_ms(clock_ms: u64, own_ms: u64) -> Option<i64> {
     i64::try_from(clock_ms).ok()?.checked_sub(i64::try_from(own_ms).ok()?)
 }
 
-/// How far the clock in the middle is ahead of this node's, as `others` are; of two it is the slower one.
+/// Returns the median clock's offset from this node's, given the offsets of `others`. On a tie, the slower clock wins.
 fn middle_ms(mut others: Vec<i64>) -> i64 {
     others.push(0);
     others.sort_unstable();

@@ -1,12 +1,12 @@
-//! Sends commands to the leader. Small edits that come at about the same time share one request.
+//! Forwards commands to the leader. Small edits that arrive at about the same time are batched into one request.
 //!
 //! ```text
-//! edit ─┐            no request is under way: at once
-//! edit ─┼─► queue ─► else: when the last one is answered, or after 2 ms ─► leader ─► an answer for each
+//! edit ─┐            no request in flight: immediately
+//! edit ─┼─► queue ─► otherwise: when the last one completes, or after 2 ms ─► leader ─► one result per edit
 //! edit ─┘
 //! ```
 //!
-//! Invariant: a command is sent again only where the leader has certainly not taken it.
+//! Invariant: a command is retried only if the leader definitely did not accept it.
 
 use std::time::Duration;
 
@@ -24,29 +24,29 @@ use super::{PeerError, Store};
 use crate::raft::EncodedCommand;
 use crate::transport::{PROPOSE, PROPOSE_MANY};
 
-/// The longest wait for the leader's answer. Callers give up earlier when that node leads no more.
+/// Timeout for the leader's response. Callers give up earlier if that node loses leadership.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(180);
-/// How long an edit waits for others while a request is under way.
+/// How long an edit waits for others to batch with while a request is in flight.
 const GATHER_TIME: Duration = Duration::from_millis(2);
-/// Edits in one request.
+/// Maximum number of edits in one request.
 pub(super) const GROUP_MAX_COUNT: usize = 128;
-/// Larger edits have a request of their own, because all answers of a group wait for the slowest.
+/// Larger edits are sent separately, because every result in a batch waits for the slowest edit.
 const GROUPED_MAX_BYTES: usize = 16 * 1024;
 
-/// An edit that waits for its request.
+/// An edit that is waiting to be sent.
 pub(super) struct Queued {
     leader: u64,
     command: EncodedCommand,
     answer: oneshot::Sender<Answer>,
 }
 
-/// The queue between those who propose and [`Store::forward_queued`].
+/// Creates the queue between proposers and [`Store::forward_queued`].
 pub(super) fn queue() -> (mpsc::Sender<Queued>, mpsc::Receiver<Queued>) {
     mpsc::channel(GROUP_MAX_COUNT)
 }
 
 impl Store {
-    /// What the leader answers to a command. Cancel-safe: the command may take effect all the same.
+    /// Forwards a command and returns the leader's response. Cancel-safe, but the command may still take effect.
     pub(super) async fn ask_leader(
         &self,
         leader: u64,
@@ -64,7 +64,7 @@ impl Store {
         answered.await.unwrap_or(Answer::Unknown)
     }
 
-    /// Sends what is queued, until the store stops.
+    /// Sends queued edits until the store stops.
     pub(super) async fn forward_queued(self, queue: mpsc::Receiver<Queued>) {
         let forwarding = in_groups(queue, |group| self.forward_group(group));
         self.0.stop.run_until_cancelled(forwarding).await;
@@ -79,18 +79,18 @@ impl Store {
                 caller.closed().await;
             }
         };
-        // Cancel-safe: nobody waits for a request that is cancelled.
+        // Cancel-safe: the request is canceled only when no caller is waiting for it.
         let answers = tokio::select! {
             answers = self.send_all(leader, &commands) => answers,
             () = given_up => return,
         };
         for (caller, answer) in callers.into_iter().zip(answers) {
-            // This caller may have given up alone.
+            // This caller may have given up, even if the others have not.
             let _ = caller.send(answer);
         }
     }
 
-    /// An answer for each command, in their order.
+    /// Sends the commands and returns one response for each, in the same order.
     async fn send_all(&self, leader: u64, commands: &[EncodedCommand]) -> Vec<Answer> {
         if commands.len() == 1 || !self.0.peers.takes_bulk(leader) {
             return join_all(commands.iter().map(|command| self.send_one(leader, command))).await;
@@ -118,11 +118,11 @@ impl Store {
     }
 }
 
-/// What a failed request means for a command in it.
+/// Maps a failed request to the result for each command in it.
 fn answer_of(error: &PeerError) -> Answer {
     match error {
         _ if error.is_certainly_not_sent() => Answer::NotLeader,
-        // The leader is older and can't read it, so it is not in the log.
+        // The leader runs an older version and cannot parse the command, so it is not in the log.
         PeerError::Refused { status: 400, .. } => {
             Answer::Done { outcome: Outcome::Rejected { rejection: unusable(error) } }
         }
@@ -134,21 +134,21 @@ fn answer_of(error: &PeerError) -> Answer {
     }
 }
 
-/// Calls `send` with groups of what is queued, each for one leader. Ends with the queue.
+/// Calls `send` with batches of queued edits, each for a single leader. Returns when the queue is closed.
 async fn in_groups<F: Future<Output = ()>>(
     mut queue: mpsc::Receiver<Queued>,
     send: impl Fn(Vec<Queued>) -> F,
 ) {
     let mut under_way = FuturesUnordered::new();
     loop {
-        // Cancel-safe: requests go on in `under_way`, and the queue keeps what is not returned.
+        // Cancel-safe: requests continue in `under_way`, and `recv` loses no message.
         let first = tokio::select! {
             Some(()) = under_way.next() => continue,
             first = queue.recv() => first,
         };
         let Some(first) = first else { return };
         let answered = async { while under_way.next().await.is_some() {} };
-        // A slow request holds nobody up for longer.
+        // A slow request delays the next batch by at most `GATHER_TIME`.
         let _late = timeout(GATHER_TIME, answered).await;
         let mut group = vec![first];
         while group.len() < GROUP_MAX_COUNT

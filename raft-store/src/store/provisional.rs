@@ -1,7 +1,7 @@
-//! Changes that nobody confirms in time: the leader undoes them.
+//! Automatic rollback: the leader reverts changes that are not confirmed in time.
 //!
-//! Invariant: the clocks of other nodes don't matter while this node runs. It counts from when it saw the change
-//! applied; only for what was in its log when it started does it ask for the time of day.
+//! Invariant: other nodes' clocks do not matter while this node runs. It counts from when it saw the change applied,
+//! and uses the wall clock only for changes that were already in its log at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,10 +15,10 @@ use tokio::time::{Instant, sleep_until};
 use super::Store;
 use super::status::leads_with_quorum;
 
-/// How soon to look again where a change is due, and this node does not lead or could not undo it.
+/// Retry interval for an overdue change, if this node is not the leader or the rollback failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// When changes are to be undone, by their indexes.
+/// The rollback deadline of each unconfirmed change, by index.
 #[derive(Default)]
 pub(super) struct Deadlines(Mutex<BTreeMap<u64, Instant>>);
 
@@ -27,7 +27,7 @@ impl Deadlines {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes in which changes wait; those up to `stored_index` were in the log when this node started.
+    /// Updates the deadlines to match `waiting`. Changes up to `stored_index` were already in the log at startup.
     fn follow(&self, waiting: &[Arc<ProvisionalChange>], stored_index: u64) {
         let mut deadlines = self.lock();
         deadlines.retain(|index, _| waiting.iter().any(|change| change.index == *index));
@@ -53,19 +53,19 @@ impl Deadlines {
     }
 }
 
-/// What is left of `within_ms` from `at_ms` on; never more than all of it, whatever the clocks say.
+/// Returns how much of `within_ms` is left since `at_ms`. The result never exceeds `within_ms`, even with clock skew.
 fn left_by_clock_ms(at_ms: u64, within_ms: u64, now_ms: u64) -> u64 {
     at_ms.saturating_add(within_ms).saturating_sub(now_ms).min(within_ms)
 }
 
 impl Store {
-    /// How long a change still waits to be confirmed, as this node counts; none where it does not wait.
+    /// Returns the time left to confirm a change by this node's timer, or `None` if it is not awaiting confirmation.
     pub fn confirmable_for(&self, change: u64) -> Option<Duration> {
         let at = self.0.deadlines.lock().get(&change).copied()?;
         Some(at.saturating_duration_since(Instant::now()))
     }
 
-    /// Undoes, while this node leads, what nobody has confirmed in time.
+    /// Rolls back changes that are not confirmed in time, whenever this node is the leader.
     pub(super) async fn undo_unconfirmed(self, stored_index: u64) {
         let mut snapshots = self.watch();
         let mut told = BTreeSet::new();
@@ -90,7 +90,7 @@ impl Store {
         }
     }
 
-    /// Undoes a change; `told` are those of which the log says already why they can't be undone.
+    /// Rolls back a change. `told` holds the changes whose failure was already logged, so that each is logged once.
     async fn undo(&self, change: u64, told: &mut BTreeSet<u64>) {
         let origin = Origin { actor: format!("node/{}", self.node_name()), ..Origin::default() };
         let body = CommandBody::Undo { change };
@@ -104,7 +104,7 @@ impl Store {
                     "rolled back a change that was not confirmed in time"
                 );
             }
-            // Somebody was quicker.
+            // The change was confirmed or rolled back concurrently.
             Ok(
                 Outcome::Replayed { .. }
                 | Outcome::Rejected { rejection: Rejection::NotWaiting { .. } },
@@ -120,7 +120,7 @@ impl Store {
     }
 }
 
-/// Resolves at that time; never where there is none.
+/// Completes at `at`, or never if it is `None`.
 async fn reached(at: Option<Instant>) {
     match at {
         Some(at) => sleep_until(at).await,

@@ -1,6 +1,6 @@
-//! A node's part in a change of the cluster's keys, and the leader's (see `ballast_model::key_change`).
+//! Rotation of the cluster's keys: the work of each node and of the leader (see `ballast_model::key_change`).
 //!
-//! Invariant: a step is told only by a process that works by it, so that nobody goes further than what all accept.
+//! Invariant: a node reports a step only once that step is in effect, so no node uses keys that another would reject.
 
 use std::time::Duration;
 
@@ -17,16 +17,16 @@ use crate::identity::IdentityError;
 use crate::identity::authority::Authority;
 use crate::keys::{ClusterKey, KEY_BYTES, random_bytes, random_id};
 
-/// How often the leader looks whether something is to be done.
+/// Interval at which the leader checks whether it must advance a rotation.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// Until something that has failed is tried again.
+/// Delay before retrying after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Resources whose secrets are sealed anew in one entry.
+/// Maximum number of resources whose secrets are re-encrypted in one entry.
 const RESEAL_MAX_COUNT: usize = 100;
 
 impl Store {
-    /// Begins to replace the cluster's key and its authority; where that is under way already, it goes on. Every node
-    /// takes its steps by itself and starts again for each.
+    /// Starts rotating the cluster's key and CA, or continues a rotation in progress. Each node takes its steps
+    /// automatically, and restarts for each one.
     ///
     /// # Errors
     /// See [`ProposeError`].
@@ -34,7 +34,7 @@ impl Store {
         self.propose(Command::new(origin, now_ms(), CommandBody::BeginKeyChange)).await
     }
 
-    /// Resolves when the next start of this node would take a step that is due.
+    /// Completes when a due rotation step has been written to disk, so that a restart would put it into effect.
     pub(super) async fn wait_for_new_keys(&self) {
         let mut snapshots = self.watch();
         loop {
@@ -55,12 +55,12 @@ impl Store {
 
     fn due_step(&self, snapshot: &Snapshot) -> Option<(NewKeys, KeyStep)> {
         let (keys, step) = snapshot.state.key_step_of(self.node_id())?;
-        // After a start, what is applied may be older than what this node has done.
+        // After a restart, the applied state may lag behind the steps that this node has taken.
         let is_due = self.identity().key_step() < (keys.key_id, step);
         is_due.then(|| (keys.clone(), step))
     }
 
-    /// Tells the cluster each step that this process works by.
+    /// Reports each rotation step to the cluster once it is in effect in this process.
     pub(super) async fn tell_key_steps(self) {
         let mut snapshots = self.watch();
         loop {
@@ -113,7 +113,7 @@ impl Store {
         }
     }
 
-    /// Does what one node has to do for all, while this one leads.
+    /// Performs the cluster-wide parts of a rotation, whenever this node is the leader.
     pub(super) async fn lead_key_change(self) {
         let mut looks = interval(LOOK_INTERVAL);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -157,7 +157,7 @@ impl Store {
 fn new_keys(state: &State, change: &KeyChange, key_id: u32) -> Result<NewKeys, IdentityError> {
     let bytes = random_bytes::<KEY_BYTES>();
     let authority = Authority::generate(&state.cluster.name)?;
-    // One that was removed since it announced its key must not get the new ones.
+    // A node that was removed after announcing its public key must not receive the new keys.
     let is_member = |node_id: u64| {
         let mut nodes = state.config.nodes.iter();
         nodes.any(|node| node.spec.node_id == node_id)
@@ -178,12 +178,12 @@ fn new_keys(state: &State, change: &KeyChange, key_id: u32) -> Result<NewKeys, I
     })
 }
 
-/// Seals anew what is still sealed with another key: secrets of resources, then the key of session tickets.
+/// Builds the next command to retire the old key: re-encrypts resource secrets, then rotates the session ticket key.
 fn reseal(state: &State, keys: &ClusterKey) -> CommandBody {
     let mut resources = Vec::new();
     state.config.visit_sealed(|kind, name, revision, old| {
         if old.key_id != keys.id() && resources.len() < RESEAL_MAX_COUNT {
-            // What no node can open is of no use to any; it must not hold the others up.
+            // A secret that cannot be decrypted is useless. Store an empty one so that the rotation can finish.
             let sealed = keys.seal(&keys.open(old).unwrap_or_default());
             resources.push(Resealed { kind, name: name.to_owned(), revision, sealed });
         }

@@ -1,6 +1,6 @@
-//! Leave to join in the place of a node that is gone.
+//! Join tokens for replacing a failed node.
 //!
-//! Invariant: a node that any other reaches is not gone, and nobody takes its place.
+//! Invariant: a node that any other node can reach has not failed, and cannot be replaced.
 
 use std::time::Duration;
 
@@ -13,15 +13,15 @@ use crate::identity::rejoining::RejoinAnswer;
 use crate::identity::token::Token;
 use crate::transport::REACHES;
 
-/// How long another node has to say whether it reaches one: it may have to wait for a connection.
+/// Timeout for asking a peer whether it can reach a node. The peer may have to wait for a connection attempt.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Store {
-    /// Makes a token that lets one node join within 15 minutes in the place of `node_name`, whose number and
-    /// certificate are barred at that moment. `note` says why.
+    /// Creates a token that lets one node join within 15 minutes as the replacement for `node_name`. The old node's ID
+    /// and certificate are revoked when the replacement joins. `note` gives the reason.
     ///
     /// # Errors
-    /// See [`TokenError`]; `Alive` where that node answers any other.
+    /// See [`TokenError`]. Returns `Alive` if any node can still reach the old one.
     pub async fn create_replacement_token(
         &self,
         node_name: &str,
@@ -51,7 +51,7 @@ impl Store {
         }
     }
 
-    /// Lets the node that asks take its own place anew. Whoever has its certificate has the cluster's keys already.
+    /// Handles a rejoin request. This grants no new access: whoever has the node's certificate has the cluster's keys.
     pub(super) async fn let_back(&self, node_id: u64, is_store_intact: bool) -> RejoinAnswer {
         let snapshot = self.snapshot();
         let dropped = snapshot.state.dropped_node(node_id);
@@ -82,14 +82,14 @@ impl Store {
         }
     }
 
-    /// Refuses to take a node's place that answers any other: it may be cut off from this one alone, and serve.
+    /// Fails if any node can reach `node_id`. It may be partitioned only from this node and still be serving traffic.
     pub(super) async fn check_gone(&self, node_id: u64) -> Result<(), TokenError> {
         let mut others = self.0.peers.ids();
         others.retain(|other| *other != self.node_id() && *other != node_id);
         let asked = others.into_iter().map(|other| async move {
             let asked = self.0.peers.call_path(other, REACHES, &node_id, ANSWER_TIMEOUT);
             let reaches: Result<bool, PeerError> = asked.await;
-            // Versions that don't know the question are left out, and so are those that are gone, too.
+            // Ignore peers that are down, and older versions without this endpoint.
             reaches.is_ok_and(|reaches| reaches).then_some(other)
         });
         let (is_there, told) = tokio::join!(self.is_there(node_id), join_all(asked));
@@ -107,12 +107,12 @@ impl Store {
     }
 
     async fn is_there(&self, node_id: u64) -> bool {
-        // One that joined since, and of which nothing is known here yet, may well be there.
+        // An unknown node may have joined too recently for this node to know it, so assume that it is up.
         node_id == self.node_id()
             || matches!(self.0.peers.connect(node_id).await, Ok(_) | Err(PeerError::UnknownNode(_)))
     }
 
-    /// Whether a node can be connected to from here, however long that takes.
+    /// Whether this node can connect to `node_id`, however long the attempt takes.
     pub(super) async fn hears_of(&self, node_id: u64) -> bool {
         self.0.peers.connect(node_id).await.is_ok()
     }

@@ -1,4 +1,4 @@
-//! Stores that are damaged, gone or in use: none of them is ever guessed at.
+//! Stores that are corrupt, missing or in use. A node never starts from such a store by guessing its contents.
 
 use std::path::PathBuf;
 
@@ -25,7 +25,7 @@ async fn quarantined(damage: impl FnOnce(&Path)) {
     let OpenError::Quarantined { quarantine, .. } = &error else { panic!("{error:?}") };
     assert!(error.to_string().contains("recover --sole-survivor"), "{error}");
     assert!(quarantine.join("identity/node.json").exists(), "nothing is deleted");
-    // It does not come back under its number, and says why.
+    // The node refuses to start under its old ID, and reports why.
     let again = open(&state_dir, node.address).await.err().unwrap();
     assert!(matches!(again, OpenError::Identity(IdentityError::Quarantined { .. })), "{again:?}");
 }
@@ -70,7 +70,7 @@ async fn damaged_snapshot_is_quarantined() {
 #[tokio::test(flavor = "multi_thread")]
 async fn damaged_database_is_quarantined() {
     quarantined(|state_dir| {
-        // Every copy of an entry's text in the file: whichever is in use is damaged.
+        // Corrupt every copy of the entry in the file, so that the live one is certain to be hit.
         overwrite(&state_dir.join("store/db"), |bytes| {
             let needle = b"uid-m59";
             let found: Vec<_> =
@@ -94,7 +94,7 @@ async fn store_in_use_is_left_alone() {
     stop_all(vec![node]).await;
 }
 
-/// It took an administrator with a token, though the node could show who it was.
+/// Regression test: rejoining used to need a token from an administrator, although the node could prove its identity.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_a_damaged_store_takes_its_place_anew() {
     let mut nodes = cluster().await;

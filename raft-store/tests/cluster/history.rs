@@ -1,4 +1,4 @@
-//! The history on all nodes, however each came by it.
+//! The history is identical on all nodes, whether they got it from the log or from a snapshot.
 
 use ballast_model::EditAction;
 
@@ -11,7 +11,7 @@ async fn every_node_has_the_same_history_after_a_change_of_leader_and_a_snapshot
     let old = wait_for_leader(&nodes).await;
     nodes[old].stop().await;
     let new = wait_for_leader(&nodes).await;
-    // More than is kept of the log.
+    // Write more entries than the log retains.
     for number in 0..60 {
         applied(nodes[new].store(), &format!("m{number}")).await;
     }

@@ -1,4 +1,4 @@
-//! Tokens with which nodes join.
+//! Join tokens.
 
 use ballast_raft_store::IdentityError;
 
@@ -11,14 +11,14 @@ async fn join_token_works_once_and_only_for_its_cluster() {
     let directory = TempDir::new().unwrap();
     let (_listener, address) = listen();
     let options = join_options("b", address);
-    // Another cluster is not asked at all.
+    // The token is never sent to another cluster.
     let elsewhere = stranger.address.to_string();
     let wrong = identity::join(directory.path(), &token.text, &elsewhere, &options).await;
     assert!(matches!(wrong, Err(IdentityError::Peer { .. })), "{wrong:?}");
     let peer = a.address.to_string();
     let before = a.store().status().last_log_index;
     identity::join(directory.path(), &token.text, &peer, &options).await.unwrap();
-    // The node, and then its part in the replication.
+    // One entry adds the node, and another adds it to the Raft membership.
     let log_index = before + 2;
     wait_for("b is a learner", || a.store().status().last_log_index == log_index).await;
     let other = TempDir::new().unwrap();
@@ -34,7 +34,7 @@ async fn join_token_works_once_and_only_for_its_cluster() {
 async fn expired_join_token_is_refused() {
     let a = first_node().await;
     let token = a.store().create_join_token(NodeRole::Traffic, origin(), None).await.unwrap();
-    // The same ticket, made anew with an end that has passed.
+    // Recreate the same ticket with an expiry in the past.
     let ticket = a.store().snapshot().state.cluster.join_tickets[&token.id].clone();
     let body = CommandBody::CreateJoinTicket {
         id: token.id.clone(),

@@ -1,4 +1,4 @@
-//! Changes that wait to be confirmed.
+//! Confirmed commits: changes that are rolled back unless they are confirmed in time.
 
 use ballast_clock::now_ms;
 
@@ -29,7 +29,7 @@ async fn change_that_nobody_confirms_is_undone_though_its_leader_is_gone() {
     let other = (leader + 1) % 3;
     let store = nodes[leader].store();
     let kept = proposed(store, provisional("kept", now_ms(), 60_000)).await;
-    // The time of day of whoever asked is of no account.
+    // The proposer's wall clock does not affect the deadline.
     proposed(store, provisional("gone", 1, 3_000)).await;
     proposed(nodes[other].store(), command(CommandBody::Confirm { change: kept })).await;
     assert!(has(nodes[other].store(), "kept"));

@@ -1,10 +1,10 @@
-//! The room that a store takes on the disk.
+//! Disk usage of a store.
 
 use super::*;
 
-/// Resources in a change, each with a description of nearly the most that is allowed: about 1 MB together.
+/// Resources per change. Each has a description of almost the maximum length, for a total of about 1 MB.
 const LARGE_COUNT: usize = 256;
-/// Large changes: more bytes than the log keeps, and fewer entries than make a snapshot by their number.
+/// Number of large changes: enough bytes to trigger a snapshot by size, but too few entries to trigger one by count.
 const CHANGE_COUNT: usize = 24;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
-//! The second factor of a user when signing in: a code of an app, or a recovery code.
+//! Verifies the second factor at sign-in: a TOTP code or a recovery code.
 //!
-//! Invariant: each code opens one session at most, on whatever node. Without a quorum only the node itself can
-//! remember what was used; people get in all the same, since that is when they are needed.
+//! Invariant: each code opens at most one session in the whole cluster. Without a quorum, a used TOTP code is recorded
+//! on this node only. Sign-in still succeeds, because operators need access most during an outage.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -20,11 +20,11 @@ use crate::auth::totp;
 use crate::call::Call;
 use crate::failure::{Answer, Failure};
 
-/// How long a used code is remembered beyond its time, in ms: nodes' clocks may differ.
+/// How long a used code is remembered, in ms. This exceeds its validity to allow for clock skew between nodes.
 const REMEMBERED_MS: u64 = 5 * 60 * 1_000;
-/// Most used codes that this node remembers.
+/// Maximum number of used codes that this node remembers.
 const USED_MAX_COUNT: usize = 10_000;
-/// The length of a recovery code, in bytes: too many to guess, so that a plain hash keeps it.
+/// Length of a recovery code, in bytes. It has enough entropy to be stored as a plain hash.
 const RECOVERY_BYTES: usize = 10;
 
 /// Codes that were used on this node.
@@ -32,7 +32,7 @@ const RECOVERY_BYTES: usize = 10;
 pub(crate) struct UsedCodes(Mutex<BTreeMap<String, u64>>);
 
 impl UsedCodes {
-    /// Whether it is the first time.
+    /// Marks a code as used. Returns false if it was already used or the table is full.
     fn use_once(&self, id: &str, expires_at_ms: u64, now_ms: u64) -> bool {
         let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         used.retain(|_, expires_at_ms| *expires_at_ms > now_ms);
@@ -40,7 +40,7 @@ impl UsedCodes {
     }
 }
 
-/// A secret on its way to its first code: it goes with the client, so that any node can confirm it.
+/// A TOTP secret that awaits its first code. The client holds it in encrypted form, so any node can confirm it.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Enrolment {
     user_uid: String,
@@ -67,14 +67,14 @@ impl Enrolment {
     }
 }
 
-/// Checks the second factor of a user whose password was right. Where there is none, all is well.
+/// Checks the second factor after the password was verified. Succeeds if the user has no 2FA.
 ///
 /// # Errors
 /// `code_required` without a code, `code_invalid` for a wrong or used one.
 pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> Answer<()> {
     let Some(factor) = &user.spec.second_factor else { return Ok(()) };
     let Some(code) = code.map(cleaned).filter(|code| !code.is_empty()) else {
-        // Nothing was guessed.
+        // A missing code does not count as a failed attempt.
         call.app.throttle.take_back(&user.name, &call.source);
         let detail = message!(
             "auth.code_required",
@@ -89,10 +89,11 @@ pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> 
         if let Some(factor) = &mut draft.spec.second_factor {
             factor.recovery_hashes.retain(|known| !is_same(known));
         }
-        // Of two who come with the same code, one finds the user changed.
+        // If two requests use the same code, the revision check rejects one of them.
         return store(call, user, AnyDraft::User(draft), "used a recovery code").await;
     }
-    // Whoever gets here knows the password; recovery codes work all the while. No user can be called so.
+    // The caller knows the password, so limit TOTP attempts per user. Recovery codes still work while that limit is
+    // reached. The key is not a valid username, so it cannot collide with one.
     let counted = format!("(code) {}", user.uid);
     let attempt = call.app.throttle.attempt(&counted, &user.uid, now_ms());
     attempt.map_err(crate::sessions::too_many)?;
@@ -101,7 +102,7 @@ pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> 
     let secret = secret.map_err(Failure::internal)?;
     let step = secret.and_then(|secret| totp::step_of(&secret, &code, now_ms()));
     let Some(step) = step else {
-        // Base32 has 5 bits in a character.
+        // Base32 encodes 5 bits per character.
         let is_recovery_code = code.len() == RECOVERY_BYTES * 8 / 5;
         return Err(if is_recovery_code { wrong_recovery_code() } else { wrong_code(401) });
     };
@@ -110,7 +111,7 @@ pub(crate) async fn check_code(call: &Call, user: &User, code: Option<&str>) -> 
     Ok(())
 }
 
-/// Uses up the code of a step on all nodes.
+/// Marks the code for a time step as used on all nodes.
 pub(super) async fn use_up(call: &Call, user: &User, step: u64) -> Answer<()> {
     let now_ms = now_ms();
     let expires_at_ms = now_ms + REMEMBERED_MS;
@@ -119,7 +120,7 @@ pub(super) async fn use_up(call: &Call, user: &User, step: u64) -> Answer<()> {
         return Err(Rejection::AlreadyUsed.into());
     }
     let mut command = call.command(CommandBody::UseOnce { id, expires_at_ms })?;
-    // A repetition is what this is against.
+    // An idempotency key would allow the replay that this command prevents.
     command.idempotency = None;
     command.origin.actor.clone_from(&user.name);
     match call.app.store.propose(command).await {
@@ -134,7 +135,7 @@ pub(super) async fn use_up(call: &Call, user: &User, step: u64) -> Answer<()> {
     }
 }
 
-/// A code as it is compared: people type spaces and small letters.
+/// Normalizes a code for comparison: removes whitespace and hyphens, and converts it to uppercase.
 pub(super) fn cleaned(code: &str) -> String {
     let plain = code.chars().filter(|c| !c.is_whitespace() && *c != '-');
     plain.map(|c| c.to_ascii_uppercase()).collect()

@@ -1,11 +1,11 @@
-//! When API tokens were last used, and from where: as each node has seen it since it started, never in the log.
+//! When and from where each API token was last used. Each node tracks this in memory, never in the Raft log.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-/// Most tokens that are remembered; the one that was used longest ago goes first.
+/// Maximum number of tracked tokens. The least recently used one is evicted first.
 const TOKEN_MAX_COUNT: usize = 10_000;
 
 /// The last use of each token on one node.
@@ -15,7 +15,7 @@ pub struct TokenUses(Mutex<BTreeMap<String, TokenUse>>);
 /// The last use of a token on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenUse {
-    /// When, in ms since the Unix epoch.
+    /// Time of the use, in ms since the Unix epoch.
     pub at_ms: u64,
     /// The client's address.
     pub source: String,
@@ -33,7 +33,7 @@ impl TokenUses {
         uses.insert(token_uid.to_owned(), TokenUse { at_ms, source: source.to_owned() });
     }
 
-    /// All of them, by the tokens' `uid`.
+    /// Returns the last use of every token, keyed by the token's `uid`.
     pub(crate) fn all(&self) -> BTreeMap<String, TokenUse> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -1,24 +1,24 @@
-//! Codes of a second factor: TOTP (RFC 6238) with SHA-1, 6 digits and 30 s, which every app understands.
+//! TOTP codes (RFC 6238) with SHA-1, 6 digits and a 30 s time step, which every authenticator app supports.
 
 use aws_lc_rs::hmac;
 
 use crate::app::equal_in_constant_time;
 
-/// How long a code is shown, in s.
+/// Length of a time step, in seconds.
 pub(crate) const STEP_S: u64 = 30;
-/// How many steps the clock of a telephone may be off, each way (RFC 6238 §5.2).
+/// Allowed clock drift of the authenticator in either direction, in time steps (RFC 6238 §5.2).
 const TOLERATED_STEP_COUNT: u64 = 1;
-/// The length of a secret, in bytes: that of the hash (RFC 4226 §4).
+/// Length of a secret in bytes, equal to the hash output size (RFC 4226 §4).
 pub(crate) const SECRET_BYTES: usize = 20;
 const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
-/// The step that `code` belongs to, if it is one of `secret` that is good now.
+/// Returns the time step that `code` matches, if it is currently valid for `secret`.
 pub(crate) fn step_of(secret: &[u8], code: &str, now_ms: u64) -> Option<u64> {
     let now = now_ms / 1_000 / STEP_S;
     let steps = now.saturating_sub(TOLERATED_STEP_COUNT)..=now + TOLERATED_STEP_COUNT;
     let mut found = None;
     for step in steps {
-        // All are compared, so that the time tells nothing.
+        // Do not exit early, so that the timing does not reveal which step matched.
         if equal_in_constant_time(code_at(secret, step).as_bytes(), code.as_bytes()) {
             found = Some(step);
         }
@@ -26,7 +26,7 @@ pub(crate) fn step_of(secret: &[u8], code: &str, now_ms: u64) -> Option<u64> {
     found
 }
 
-/// The code of a step (RFC 4226 §5.3).
+/// Computes the code for a time step (RFC 4226 §5.3).
 pub(crate) fn code_at(secret: &[u8], step: u64) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret);
     let tag = hmac::sign(&key, &step.to_be_bytes());
@@ -37,7 +37,7 @@ pub(crate) fn code_at(secret: &[u8], step: u64) -> String {
     format!("{:06}", number % 1_000_000)
 }
 
-/// In base 32 (RFC 4648 §6) without padding, as people type it.
+/// Encodes `bytes` as unpadded Base32 (RFC 4648 §6), the form that users type.
 pub(crate) fn base32(bytes: &[u8]) -> String {
     let (mut text, mut held, mut bit_count) = (String::new(), 0_u32, 0);
     for byte in bytes {
@@ -55,7 +55,7 @@ pub(crate) fn base32(bytes: &[u8]) -> String {
     text
 }
 
-/// What an app reads from a QR code.
+/// Builds the `otpauth` URI that an authenticator app reads from a QR code.
 pub(crate) fn uri(cluster: &str, user: &str, secret: &str) -> String {
     let issuer = percent_encoded(&format!("Ballast {cluster}"));
     let user = percent_encoded(user);

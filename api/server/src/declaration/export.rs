@@ -1,4 +1,4 @@
-//! The configuration as a declaration to keep: all of it or what carries a label, whole or without defaults.
+//! Exports the configuration as a configuration file, optionally filtered by label or without default values.
 
 use axum::http::StatusCode;
 use ballast_model::defaults::Defaults;
@@ -10,16 +10,16 @@ use crate::call::Call;
 use crate::failure::{self, Answer, Failure};
 use crate::{controlled, scope};
 
-/// About how many bytes of JSON a resource is, by which it is judged where the work is done.
+/// Approximate JSON size of a resource, in bytes. Used to decide whether the export needs a blocking thread.
 const RESOURCE_BYTES: usize = 1_000;
 
-/// What a caller wants to have.
+/// The options of an export request.
 struct Wanted {
     /// Labels that resources must carry.
     labels: Vec<(String, String)>,
-    /// Also what operators want of members.
+    /// Include the administrative states of members.
     member_states: bool,
-    /// Also fields that have their default.
+    /// Include fields that have their default value.
     defaults: bool,
 }
 
@@ -72,8 +72,8 @@ fn document(config: &Config, wanted: &Wanted) -> Result<Value, serde_json::Error
     Ok(declaration)
 }
 
-/// Takes out of an exported declaration what operators want of members: applied later, it would end a drain or
-/// begin one again.
+/// Removes the administrative states of members from an export. Otherwise, applying the file later could cancel a
+/// drain or restart one.
 fn forget_states(declaration: &mut Value) {
     let pools = declaration.get_mut("pools").and_then(Value::as_array_mut);
     for pool in pools.into_iter().flatten() {

@@ -1,8 +1,8 @@
-//! Reads large declarations without a tree of all their values in between, which takes several times the time and the
-//! memory of what comes out.
+//! Fast path for parsing large configuration files. It skips the intermediate JSON tree, which takes several times the
+//! time and memory of the final result.
 //!
-//! Invariant: what is read here is what [`read_draft`] reads. Whatever might mean something else or be refused is left to
-//! that, and to the reading of the whole document, which knows the place of each fault.
+//! Invariant: the result is the same as that of [`read_draft`]. Ambiguous or invalid input falls back to that function,
+//! or to the parser for the whole document, which reports the location of each error.
 
 use ballast_model::limits::EDIT_MAX_COUNT;
 use ballast_model::{AnyDraft, Draft, GivenStates, Kind, PoolSpec, json};
@@ -14,7 +14,7 @@ use crate::call::read_draft;
 
 const ADMIN_STATE: &str = "\"admin_state\"";
 
-/// The lists of a declaration. None: it is not named, or `null`.
+/// One resource list of a configuration file. `None` if the list is missing or `null`.
 type List<'a> = Option<Vec<&'a RawValue>>;
 
 #[derive(Default, Deserialize)]
@@ -58,9 +58,9 @@ struct Lists<'a> {
     global_names: List<'a>,
 }
 
-/// The resources of each kind that a declaration names; none where it has to be read as a whole.
+/// Returns the resources of each kind in the file, or `None` if the file needs the slow path.
 pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
-    // serde takes a list for the fields of a structure, one after the other.
+    // serde would also accept an array, and treat its elements as the struct's fields in order.
     if !text.trim_start().starts_with('{') {
         return None;
     }
@@ -92,7 +92,7 @@ pub(super) fn read(text: &str) -> Option<Vec<(Kind, Vec<AnyDraft>)>> {
     let named = named.into_iter().filter_map(|(kind, list)| Some((kind, list?)));
     named
         .map(|(kind, list)| {
-            // Drafts are large: a list that grows would copy them again and again.
+            // Drafts are large, so preallocate to avoid copying them as the vector grows.
             let mut drafts = Vec::with_capacity(list.len());
             for document in list {
                 drafts.push(read_one(kind, document.get())?);
@@ -112,8 +112,8 @@ fn read_one(kind: Kind, document: &str) -> Option<AnyDraft> {
     quickly.or_else(|| read_draft(kind, json::parse(document).ok()?, "").ok())
 }
 
-/// Whether serde's own reading means the same: a `null` may stand for a default, and of a label that stands twice serde
-/// takes the last.
+/// Whether deserializing directly gives the same result as the slow path. It may not if there is a `null`, which can
+/// mean a default, or a duplicate label, where serde keeps the last value.
 fn is_plain(document: &str) -> bool {
     !document.contains("null") && !document.contains("\"labels\"")
 }
@@ -122,7 +122,7 @@ fn typed<T: DeserializeOwned>(document: &str) -> Option<T> {
     serde_json::from_str(document).ok()
 }
 
-/// A pool of which all members give their state, or none: that is told by how often the field stands there.
+/// Parses a pool in which either all members or none set `admin_state`, which is detected by counting that field.
 fn pool(document: &str) -> Option<Draft<PoolSpec>> {
     let mut draft: Draft<PoolSpec> = typed(document)?;
     if draft.spec.given_states.is_some() || document.contains('\\') {
@@ -146,7 +146,7 @@ mod tests {
 
     use super::*;
 
-    /// What the usual way makes of a declaration of one kind.
+    /// Parses the resources of one kind on the slow path.
     fn slowly(kind: Kind, document: &Value) -> Vec<String> {
         let list = document[kind.field()].as_array().unwrap();
         let drafts = list.iter().map(|value| read_draft(kind, value.clone(), "").unwrap());

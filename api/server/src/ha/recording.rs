@@ -1,6 +1,6 @@
-//! Moves that somebody asked for, on their way into the history.
+//! Records planned failovers in the history.
 //!
-//! Invariant: a move needs no quorum, so it never waits for its place there.
+//! Invariant: a failover needs no quorum, so it never depends on being recorded.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use tokio::time::timeout;
 use crate::app::App;
 use crate::call::Call;
 
-/// Most records that wait for a quorum.
+/// Maximum number of records that wait for a quorum.
 const WAITING_MAX_COUNT: usize = 64;
-/// How long an answer waits, so that its caller finds the move in the history.
+/// How long the response waits for the record, so that the caller normally finds the failover in the history.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
-/// How long until a record is tried again that found no quorum.
+/// Delay between retries while there is no quorum.
 const PAUSE: Duration = Duration::from_secs(5);
 
 static PLACES: Semaphore = Semaphore::const_new(WAITING_MAX_COUNT);
 
-/// Enters the moves that were made into the history, with the caller's `note`; without a quorum once there is one.
+/// Records the completed moves in the history, with the caller's `note`. Retries until there is a quorum.
 pub(super) async fn record(call: &Call, moves: &[MoveReport], note: Option<String>) {
     let is_made = |it: &&MoveReport| it.error.is_none() && it.from.as_ref() != Some(&it.to);
     let moves = moves.iter().filter(is_made).map(|it| GroupMove {
@@ -50,7 +50,7 @@ pub(super) async fn record(call: &Call, moves: &[MoveReport], note: Option<Strin
         app.writes_cut.run_until_cancelled(enter(&app, command)).await;
         drop(place);
     });
-    // Where it takes longer, it goes on by itself.
+    // After the timeout, the task continues in the background.
     let _entered = timeout(ANSWER_WAIT, entering).await;
 }
 

@@ -1,4 +1,4 @@
-//! The audit trail: changes, sign-ins, downloads and refusals in one list, and whether it is whole on every node.
+//! The audit trail: lists changes, sign-ins, downloads and refused requests, and verifies its integrity on every node.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +61,7 @@ pub(crate) async fn verify(call: &Call) -> Answer {
     failure::json(StatusCode::OK, &judge(join_all(asked).await))
 }
 
-/// Compares what the nodes have found.
+/// Compares the verification results of the nodes.
 fn judge(findings: Vec<AuditFinding>) -> AuditReport {
     let mut faults = Vec::new();
     for AuditFinding { node, .. } in &findings {

@@ -1,4 +1,4 @@
-//! The routes of the history and of the audit trail.
+//! Routes for the history and the audit trail.
 
 use axum::http::Method;
 use ballast_model::Role;
@@ -8,12 +8,12 @@ use crate::route::{Access, ParameterText, Route};
 
 const VIEWER: Access = Access::AtLeast(Role::Viewer);
 const EDITOR: Access = Access::AtLeast(Role::Editor);
-/// Largest body, in bytes.
+/// Maximum size of a request body, in bytes.
 const BODY_MAX_BYTES: usize = 1024 * 1024;
-/// Query parameters of the lists.
+/// Query parameters of the list endpoints.
 const FILTER: &[&str] = &["actor", "cursor", "limit", "resource", "since_ms", "until_ms"];
 
-/// Every one of them. Those that unpack documents of the past take turns, for these may be large.
+/// Returns the routes. Those that decompress old documents have a concurrency limit, because documents can be large.
 pub(crate) fn routes() -> Vec<Route> {
     let routes = vec![
         Route::new(Method::GET, "/api/v1/history", VIEWER, async |call| super::list(&call).await)
@@ -75,7 +75,7 @@ pub(crate) fn routes() -> Vec<Route> {
     routes.into_iter().map(Route::for_limited).chain([verify.unless_limited()]).collect()
 }
 
-/// The query parameters that mean something else elsewhere, or are nowhere else.
+/// Describes the query parameters that are specific to these routes or have a different meaning elsewhere.
 fn parameter(name: &str) -> Option<ParameterText> {
     let string = || serde_json::json!({ "type": "string" });
     let number = || serde_json::json!({ "type": "integer", "minimum": 0 });

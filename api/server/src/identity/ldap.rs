@@ -1,7 +1,7 @@
-//! Signing in with name and password of an LDAP directory.
+//! Sign-in with a username and password against an LDAP directory.
 //!
-//! Invariant: a password leaves this node over TLS only, unless the provider says `plain`, and an empty one never:
-//! servers take it for nobody's and say yes (RFC 4513 §5.1.2).
+//! Invariant: passwords are sent only over TLS, unless the provider sets `plain`. An empty password is never sent,
+//! because servers treat it as an unauthenticated bind and report success (RFC 4513 §5.1.2).
 
 use std::io;
 use std::sync::Arc;
@@ -24,28 +24,28 @@ use tokio_rustls::TlsConnector;
 use super::steps::Steps;
 use super::{Person, Refusal};
 
-/// Longest message of a server, in bytes.
+/// Maximum size of a message from the server, in bytes.
 const MESSAGE_MAX_BYTES: usize = 4 * 1024 * 1024;
-/// Most groups that are asked for.
+/// Maximum number of groups that one search requests.
 const GROUP_MAX_COUNT: u32 = 1_000;
-/// Lists all groups that somebody is in, also by other groups (`LDAP_MATCHING_RULE_IN_CHAIN` of Active Directory).
+/// Matches all of a user's groups, including nested ones (Active Directory's `LDAP_MATCHING_RULE_IN_CHAIN`).
 const NESTED_GROUP_FILTER: &str = "(member:1.2.840.113556.1.4.1941:={dn})";
-/// What is read of a user's entry.
+/// The attributes to read from a user's entry.
 const USER_ATTRIBUTES: &[&str] = &["sAMAccountName", "uid", "memberOf"];
 
-/// Answers that say that name and password don't suffice: wrong, expired or locked (RFC 4511 §4.1.9).
+/// Result codes that reject the credentials as wrong, expired or locked (RFC 4511 §4.1.9).
 const REFUSED_CODES: [u32; 5] = [19, 32, 49, 50, 53];
 const SIZE_LIMIT_EXCEEDED: u32 = 4;
 const REFERRAL: u32 = 10;
 
-/// Who wants to sign in.
+/// A sign-in attempt.
 #[derive(Clone, Copy)]
 pub(super) struct Attempt<'a> {
     pub(super) settings: &'a LdapSettings,
-    /// The password of the account that searches.
+    /// The password of the service account (`bind_dn`).
     pub(super) secret: Option<&'a str>,
     pub(super) username: &'a str,
-    /// None: only looks the user up.
+    /// If `None`, the user is only looked up.
     pub(super) password: Option<&'a str>,
 }
 
@@ -53,8 +53,8 @@ trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// Finds somebody, checks the password, and lists the groups. Servers that fail are followed by the next.
-/// `admit` is asked with the entry's name before its password is tried.
+/// Finds the user, checks the password and lists the groups. If a server fails, the next one is tried.
+/// `admit` is called with the entry's DN before the password is checked, and can reject the attempt.
 pub(super) async fn sign_in(
     attempt: Attempt<'_>,
     admit: &(dyn Fn(&str) -> Result<(), Refusal> + Send + Sync),
@@ -85,7 +85,7 @@ pub(super) async fn sign_in(
     Err(Refusal::Unavailable(failure))
 }
 
-/// The entry that a template gives to whoever types `username`. None: it has to be searched for.
+/// Builds the user's DN from the `user_dn` template. Returns `None` without a template, when a search is needed.
 pub(super) fn known_dn(settings: &LdapSettings, username: &str) -> Option<String> {
     let name_in_dn = escaped_for_dn(username);
     let template = settings.user_dn.as_deref()?;
@@ -109,7 +109,7 @@ async fn at_server(
     };
     let dn = known_dn.or_else(|| found.as_ref().map(|entry| entry.dn.clone())).unwrap_or_default();
     if dn.is_empty() {
-        // To bind without a name is to bind as nobody, which succeeds.
+        // A bind with an empty DN is anonymous and would succeed.
         return Err(Refusal::Credentials);
     }
     if let Some(password) = password {
@@ -124,12 +124,12 @@ async fn at_server(
         None => connection.read(&dn).await?,
     };
     let groups = connection.groups(settings, member_name(&entry, username), &entry, steps).await?;
-    // All is known by now, whether or not the server hears it.
+    // The result is complete, so a failed unbind does not matter.
     let _told = connection.send(&wire::unbind()).await;
     Ok(Person { name: name_of(&entry, username), subject: dn, groups })
 }
 
-/// What the directory calls its user, whatever spelling was typed.
+/// Returns the username as the directory spells it, regardless of how it was typed.
 fn name_of(entry: &Entry, typed: &str) -> String {
     let names = || entry.values("sAMAccountName").chain(entry.values("uid"));
     let same = names().find(|name| name.eq_ignore_ascii_case(typed));
@@ -175,7 +175,7 @@ impl Connection {
         Ok(Self { stream: Box::new(tls), last_id: 0 })
     }
 
-    /// Acts as the account that searches, if there is one.
+    /// Binds as the service account, if one is configured.
     async fn bind_account(
         &mut self,
         attempt: Attempt<'_>,
@@ -215,7 +215,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The one entry of that user.
+    /// Searches for the user's entry, which must be unique.
     async fn find(
         &mut self,
         settings: &LdapSettings,
@@ -234,7 +234,7 @@ impl Connection {
                 steps.failed("found", format!("no entry under {base} matches {filter}"));
                 Err(Refusal::Unknown)
             }
-            // Whoever of them it was, it might be the wrong one.
+            // The match is ambiguous, and picking an entry could sign in the wrong user.
             (Some(_), _) => {
                 Err(unavailable(format!("multiple entries under {base} match {filter}")))
             }
@@ -297,7 +297,7 @@ impl Connection {
         }
     }
 
-    /// What became of a request that has one answer.
+    /// Sends a request that has a single response, and returns the result code and diagnostic message.
     async fn call(&mut self, request: &[u8]) -> Result<(u32, String), Refusal> {
         let id = self.send(request).await?;
         match self.receive(id).await? {
@@ -319,8 +319,8 @@ impl Connection {
     }
 }
 
-/// Asks a server for TLS. It is read no further than the answer, so that nothing that came in the clear is taken
-/// for what comes later.
+/// Sends the `StartTLS` request. Reads nothing beyond the response, so that injected plaintext cannot be mistaken for
+/// data from the TLS session.
 async fn start_tls(mut tcp: TcpStream) -> Result<TcpStream, Refusal> {
     let id = 1;
     tcp.write_all(&wire::message(id, &wire::start_tls())).await.map_err(|error| broken(&error))?;
@@ -345,7 +345,7 @@ async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer
         return Err(unavailable(format!("the response exceeds {MESSAGE_MAX_BYTES} bytes")));
     }
     let mut content = Vec::new();
-    // Memory is taken as it arrives.
+    // Grow the buffer as data arrives instead of trusting the declared length.
     let read = stream
         .take(length as u64)
         .read_to_end(&mut content)
@@ -356,7 +356,7 @@ async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer
     }
     match wire::read(&content) {
         Some((answered, answer)) if answered == id => Ok(answer),
-        // A notice that it closes the connection (RFC 4511 §4.4.1).
+        // Notice of Disconnection (RFC 4511 §4.4.1).
         Some((0, Answer::Done { code, text })) => {
             Err(unavailable(format!("the server closed the connection: {}", said(code, &text))))
         }
@@ -364,14 +364,14 @@ async fn receive<S: AsyncRead + Unpin>(stream: &mut S, id: u32) -> Result<Answer
     }
 }
 
-/// Whether it is for TLS at once, its host and its port.
+/// Parses a server URL. Returns whether it uses implicit TLS (`ldaps`), the host and the port.
 fn address(server: &str) -> (bool, String, u16) {
     let (is_tls, authority) = match server.strip_prefix("ldaps://") {
         Some(authority) => (true, authority),
         None => (false, server.strip_prefix("ldap://").unwrap_or(server)),
     };
     let (host, port) = match authority.rsplit_once(':') {
-        // An address of IPv6 has colons of its own, in brackets.
+        // An IPv6 address has its own colons, inside brackets.
         Some((host, port)) if !port.ends_with(']') => (host, port.parse().ok()),
         _ => (authority, None),
     };
@@ -379,7 +379,7 @@ fn address(server: &str) -> (bool, String, u16) {
     (is_tls, host, port.unwrap_or(if is_tls { 636 } else { 389 }))
 }
 
-/// The system's authorities are read from files.
+/// Builds the TLS connector on a blocking thread, because the system's CA certificates are read from disk.
 async fn connector(ca_pem: Option<String>) -> Result<TlsConnector, String> {
     let made = tokio::task::spawn_blocking(move || -> Result<TlsConnector, String> {
         let trusted = Trusted::load(ca_pem.as_deref(), &mut SystemRoots::default());

@@ -1,10 +1,10 @@
-//! Signing in with OpenID Connect: authorization code with PKCE (OpenID Connect Core 1.0 §3.1, RFC 7636, RFC 9700).
+//! OIDC sign-in: the authorization code flow with PKCE (OpenID Connect Core 1.0 §3.1, RFC 7636, RFC 9700).
 //!
-//! What is under way stands sealed in a cookie, so that the browser may come back to any node. A command line that has
-//! a browser sign in gets a ticket on its loopback address (RFC 8252 §7.3), which is worth nothing without the secret
-//! that it kept.
+//! The flow's state is kept in an encrypted cookie, so the browser can return to any node. A CLI that signs in through
+//! a browser receives a ticket on its loopback address (RFC 8252 §7.3). The ticket can only be redeemed with a secret
+//! that the CLI generated.
 //!
-//! Invariant: nothing that a token says counts before its signature, issuer, audience, time and nonce have been checked.
+//! Invariant: no claim is trusted until the token's signature, issuer, audience, lifetime and nonce are verified.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use axum::http::{HeaderValue, StatusCode, header};
@@ -38,21 +38,21 @@ pub(super) use discovery::Cache;
 use discovery::{Discovered, discover, discover_again};
 pub(super) use trial::test;
 
-/// What a provider may send back, as far as it counts (RFC 6749 §4.1.2, RFC 9207).
+/// The callback parameters that are read. Others are ignored (RFC 6749 §4.1.2, RFC 9207).
 pub(super) const CALLBACK_PARAMETERS: &[&str] =
     &["code", "error", "error_description", "iss", "state"];
-/// The cookie of a sign-in that is under way.
+/// The cookie that holds a sign-in in progress.
 const COOKIE: &str = "__Host-ballast-sign-in";
-/// How long somebody may take at the provider, in ms (10 min).
+/// Time limit for signing in at the provider, in ms (10 min).
 const FLOW_LIFETIME_MS: u64 = 10 * 60 * 1_000;
-/// How long a command line may take to redeem a ticket, in ms.
+/// Time limit for a CLI to redeem its ticket, in ms.
 const TICKET_LIFETIME_MS: u64 = 60 * 1_000;
-/// Characters of a command line's challenge: SHA-256 in hexadecimal.
+/// Length of a CLI's challenge, which is a hex-encoded SHA-256 hash.
 const CHALLENGE_CHARS: usize = 64;
-/// How far the provider's clock may be from ours, in seconds.
+/// Allowed clock skew between the provider and this node, in seconds.
 const CLOCK_SKEW_S: u64 = 60;
 
-/// A sign-in that is under way.
+/// A sign-in in progress.
 #[derive(Serialize, Deserialize)]
 struct Flow {
     id: String,
@@ -61,18 +61,18 @@ struct Flow {
     nonce: String,
     verifier: String,
     expires_at_ms: u64,
-    /// The command line that waits for it.
+    /// The CLI that is waiting for the result, if any.
     waiting: Option<Waiting>,
 }
 
-/// A command line on the machine of the browser.
+/// A CLI that listens on the same machine as the browser.
 #[derive(Clone, Serialize, Deserialize)]
 struct Waiting {
     port: u16,
     challenge: String,
 }
 
-/// Leave to open a session once.
+/// A single-use ticket that can be exchanged for a session.
 #[derive(Serialize, Deserialize)]
 struct Ticket {
     ticket_id: String,
@@ -89,7 +89,7 @@ impl Carried for Ticket {
     const PURPOSE: &'static str = "sign-in ticket";
 }
 
-/// What a provider gives for a code.
+/// The provider's token response.
 #[derive(Deserialize)]
 struct Tokens {
     id_token: String,
@@ -97,7 +97,7 @@ struct Tokens {
     access_token: Option<String>,
 }
 
-/// Where a browser begins.
+/// The URL at which a browser starts the sign-in.
 pub(super) fn start_url(settings: &OidcSettings, name: &str) -> String {
     format!("{}/api/v1/sign-in/{name}", settings.public_url)
 }
@@ -163,7 +163,7 @@ async fn send_to_provider(call: &Call) -> Answer {
     Ok(response)
 }
 
-/// The command line that the browser signs in for, if there is one.
+/// Returns the CLI that started this sign-in, if any.
 fn waiting(call: &Call) -> Answer<Option<Waiting>> {
     if call.parameter("port").is_none() && call.parameter("challenge").is_none() {
         return Ok(None);
@@ -253,7 +253,7 @@ async fn finish(call: &Call, flow: &Flow) -> Answer {
     };
     let _turn = call.app.identities.turn(&call.source)?;
     let signed_in = person(call, provider, settings, flow, code).await?;
-    // Only now: whoever can't sign in must not use up the room for what is remembered.
+    // Consume the flow only after authentication, so that unauthenticated clients cannot fill the table of used values.
     if !call.app.identities.use_once(&flow.id, flow.expires_at_ms, now_ms()) {
         return Err(not_begun());
     }
@@ -275,7 +275,7 @@ async fn finish(call: &Call, flow: &Flow) -> Answer {
     redirect(&format!("http://127.0.0.1:{}/?{query}", waiting.port))
 }
 
-/// Whom a ticket is for. None: it is not good, or not from who asks.
+/// Redeems a ticket and returns its user. Returns `None` if the ticket is invalid or the verifier does not match.
 pub(super) fn redeemed(call: &Call, request: &TicketRequest) -> Option<Vouched> {
     let ticket = Ticket::open(call.app.store.keys(), &request.ticket)?;
     let challenge = sha256_hex(request.verifier.as_bytes());
@@ -285,7 +285,7 @@ pub(super) fn redeemed(call: &Call, request: &TicketRequest) -> Option<Vouched> 
     is_good.then_some(ticket.vouched)
 }
 
-/// Who has signed in with the provider.
+/// Exchanges the code for tokens, verifies them and returns the authenticated user.
 async fn person(
     call: &Call,
     provider: &Resource<IdentityProviderSpec>,
@@ -331,7 +331,7 @@ async fn exchange(
     match &secret {
         // The client is named in the header or in the form. Okta rejects a request that has both.
         Some(secret) if found.metadata.takes_basic() => {
-            // Both are encoded first (RFC 6749 §2.3.1).
+            // Both values are form-encoded first (RFC 6749 §2.3.1).
             let pair = format!("{}:{}", encoded(&settings.client_id), encoded(secret));
             authorization = Some(format!("Basic {}", STANDARD.encode(pair)));
         }
@@ -385,7 +385,7 @@ async fn verified(
         Verifier::new(wanted, found.keys.clone()).verify(token.as_bytes(), now_ms() / 1_000)
     };
     let claims = match verify(found) {
-        // The provider may have new keys.
+        // The provider may have rotated its keys.
         Err(JwtError::UnknownKey | JwtError::BadSignature) if found.may_be_outdated() => {
             let newer = discover_again(call, provider, settings).await;
             verify(&*newer.map_err(|why| unavailable(provider, &why).problem.to_message())?)
@@ -395,7 +395,7 @@ async fn verified(
     claims.map_err(|error| message!("sso.invalid_id_token", "invalid ID token: {error}", error))
 }
 
-/// Checks what makes a token this sign-in's (OpenID Connect Core 1.0 §3.1.3.7).
+/// Checks that the ID token belongs to this sign-in and this client (OpenID Connect Core 1.0 §3.1.3.7).
 fn check(claims: &Claims, settings: &OidcSettings, flow: &Flow) -> Result<(), Message> {
     let nonce = claims.claim("nonce").and_then(Value::as_str).unwrap_or_default();
     if !equal_in_constant_time(nonce.as_bytes(), flow.nonce.as_bytes()) {
@@ -451,7 +451,7 @@ fn not_begun() -> Failure {
     ))
 }
 
-/// A failure as a page for people, who have come by a link, or as a problem for programs.
+/// Renders a failure as an HTML page for browsers, or as a problem document for other clients.
 fn shown(call: &Call, failure: Failure) -> Response {
     let is_browser = call.header(header::ACCEPT).is_some_and(|types| types.contains("text/html"));
     if is_browser { page(&failure) } else { failure.into_response() }
@@ -480,13 +480,13 @@ fn redirect(url: &str) -> Answer {
     let location = HeaderValue::from_str(url).map_err(Failure::internal)?;
     let headers = [
         (header::LOCATION, location),
-        // The address of this page holds a code.
+        // This page's URL contains the authorization code.
         (header::REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
     ];
     Ok((StatusCode::SEE_OTHER, headers).into_response())
 }
 
-/// The provider's page is another site: the cookie has to come along from there.
+/// Builds the flow cookie. It uses `SameSite=Lax` because the redirect from the provider is cross-site.
 fn flow_cookie(call: &Call, value: &str, max_age_s: u64) -> Answer<HeaderValue> {
     let name = marked(COOKIE, call.app.sessions.mark());
     let text =
@@ -502,13 +502,13 @@ fn challenge_of(verifier: &str) -> String {
     URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes()))
 }
 
-/// Fields as `application/x-www-form-urlencoded`.
+/// Encodes fields as `application/x-www-form-urlencoded`.
 fn form(fields: &[(&str, &str)]) -> String {
     let pairs = fields.iter().map(|(name, value)| format!("{name}={}", encoded(value)));
     pairs.collect::<Vec<_>>().join("&")
 }
 
-/// A text as it may stand in a query (RFC 3986 §2).
+/// Percent-encodes a string for use in a query (RFC 3986 §2).
 fn encoded(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {

@@ -1,23 +1,23 @@
-//! What an attempt to sign in came to, step by step, for administrators who try a provider out.
+//! The step-by-step results of a sign-in attempt, shown to administrators who test a provider.
 
 use ballast_model::sign_in::ProviderTestStep;
 
-/// Steps in their order.
+/// The steps, in the order in which they ran.
 #[derive(Debug, Default)]
 pub(super) struct Steps(pub(super) Vec<ProviderTestStep>);
 
 impl Steps {
-    /// Notes what worked.
+    /// Records a successful step.
     pub(super) fn done(&mut self, step: &str, detail: impl Into<String>) {
         self.note(step, true, false, detail.into());
     }
 
-    /// Notes what did not.
+    /// Records a failed step.
     pub(super) fn failed(&mut self, step: &str, detail: impl Into<String>) {
         self.note(step, false, false, detail.into());
     }
 
-    /// Notes what could not be checked.
+    /// Records a step that could not be checked.
     pub(super) fn skipped(&mut self, step: &str, detail: impl Into<String>) {
         self.note(step, true, true, detail.into());
     }

@@ -1,4 +1,4 @@
-//! What may explain a chart: changes of what it depends on, members that went down, addresses that moved.
+//! Chart annotations: related configuration changes, member health changes and failovers.
 
 use std::collections::BTreeSet;
 
@@ -9,19 +9,19 @@ use ballast_timeline::{Grid, Subject};
 
 use crate::scope::{self, history::View};
 
-/// Most resources that are named of a change.
+/// Maximum number of resources listed for one change.
 const NAMED_MAX_COUNT: usize = 20;
 
-/// What a chart depends on.
+/// The resources that a chart depends on.
 pub(super) struct Related {
-    /// None where that is everything.
+    /// `None` means all resources.
     resources: Option<BTreeSet<ResourceRef>>,
-    /// The only member that counts, if there is one.
+    /// The member, if the chart is for a single one.
     member: Option<String>,
 }
 
 impl Related {
-    /// What `resource` names, and what that names, as it is now.
+    /// Collects `resource` and everything that it references, directly or indirectly, in the current configuration.
     pub(super) fn to(config: &Config, resource: Option<&ResourceRef>, of: &Subject) -> Self {
         let member = match of {
             Subject::Member { member, .. } => Some(member.clone()),
@@ -44,13 +44,13 @@ impl Related {
         Self { resources: Some(found), member }
     }
 
-    /// The pools among it.
+    /// Returns the names of the related pools.
     pub(super) fn pools(&self) -> Vec<String> {
         let resources = self.resources.iter().flatten();
         resources.filter(|it| it.kind == Kind::Pool).map(|it| it.name.clone()).collect()
     }
 
-    /// Marks for a chart of these steps, the oldest first. `seen`: what nodes saw.
+    /// Returns the marks within `grid`, oldest first. `seen` holds the marks that the nodes reported.
     pub(super) fn marks(
         &self,
         scope: &Scope,
@@ -74,12 +74,12 @@ impl Related {
         let changes = view.records().filter(|it| grid.place(it.at_ms / 1_000).is_some());
         let mut changes: Vec<_> = changes.filter_map(|it| of_change(it, is_shown)).collect();
         if !scope.is_unlimited() {
-            // It may speak of what is others'.
+            // A note may mention other teams' resources.
             changes.iter_mut().for_each(Mark::forget_note);
         }
         seen.extend(changes);
         seen.sort_by_key(|mark| mark.at_ms);
-        // A node may have written one down while it answered.
+        // A node can report a mark twice if it wrote the mark to disk during the query.
         seen.dedup();
         seen.split_off(seen.len().saturating_sub(MARK_MAX_COUNT))
     }
@@ -90,7 +90,7 @@ impl Related {
     }
 }
 
-/// The traffic groups that have an address of a virtual server.
+/// Returns the traffic groups that contain an address of the virtual server.
 fn groups_of(config: &Config, name: &str) -> Vec<ResourceRef> {
     let Some(server) = config.virtual_servers.get(name) else { return Vec::new() };
     let addresses = &server.spec.addresses;
@@ -101,7 +101,7 @@ fn groups_of(config: &Config, name: &str) -> Vec<ResourceRef> {
     groups.map(|group| reference(&group.name)).collect()
 }
 
-/// The mark of a change; none where it changed nothing that is shown.
+/// Returns the mark for a change, or `None` if it affects no resource that is shown.
 fn of_change(record: &Record, is_shown: impl Fn(Kind, &str) -> bool) -> Option<Mark> {
     let changed = record.changed.iter().map(|changed| &changed.resource);
     let changed = changed.filter(|it| is_shown(it.kind, &it.name)).take(NAMED_MAX_COUNT);

@@ -1,4 +1,4 @@
-//! What nodes have measured, as points.
+//! Aggregates the nodes' metrics into data points.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use ballast_model::measurements::{MeasuredPoint, MeasuredTimes, MembersHealth};
 use ballast_timeline::names::{self, KNOWN_S};
 use ballast_timeline::{Columns, Grid, Histogram};
 
-/// What nodes have measured, added up.
+/// The sum of the nodes' metrics.
 pub(super) struct Sum {
     columns: Columns,
-    /// Of each step the longest time for which one of them has measured.
+    /// For each step, the longest time that any one node measured.
     known_s: Vec<u64>,
-    /// How many of them have.
+    /// For each step, the number of nodes that have data.
     node_counts: Vec<u64>,
 }
 
@@ -33,12 +33,12 @@ impl Sum {
         self.columns.add(&own);
     }
 
-    /// Whether nobody has measured anything.
+    /// Whether no node has any data.
     pub(super) fn is_empty(&self) -> bool {
         self.known_s.iter().all(|known_s| *known_s == 0)
     }
 
-    /// A point for each step of which something is known.
+    /// Returns a point for each step that has data.
     pub(super) fn points(&self, is_member: bool) -> Vec<MeasuredPoint> {
         let counts = Counts {
             sum: self,
@@ -55,7 +55,7 @@ impl Sum {
         known.map(|(place, at_s)| counts.point(place, at_s)).collect()
     }
 
-    /// All steps together as a single point; none where nobody has measured.
+    /// Merges all steps into one point. Returns `None` if there is no data.
     pub(super) fn total(&self, is_member: bool) -> Option<MeasuredPoint> {
         let Grid { start_s, step_s, count } = self.columns.grid;
         let mut all = Self::new(Grid { start_s, step_s: step_s.saturating_mul(count), count: 1 });
@@ -70,7 +70,7 @@ impl Sum {
     }
 }
 
-/// The columns of a sum by what they mean.
+/// The columns of a [`Sum`], grouped by metric.
 struct Counts<'a> {
     sum: &'a Sum,
     is_member: bool,
@@ -87,12 +87,12 @@ impl Counts<'_> {
         let value = |name| self.sum.value(name, place);
         let known_s = self.sum.known_s[place];
         let (responses, failures) = (at(&self.responses, place), at(&self.failures, place));
-        // Members are asked again, and may not count by class.
+        // Members have their own totals, because requests to them are retried and may not be counted by status class.
         let (requests, failed) = match self.is_member {
             true => (value(names::REQUESTS), value(names::FAILED)),
             false => (responses.values().sum(), failures.values().sum()),
         };
-        // Nodes see the same members: they count once.
+        // All nodes see the same members, so average over the nodes instead of summing.
         let known_by_all_s = value(KNOWN_S);
         let members_s = if self.is_member { known_by_all_s } else { value(names::MEMBERS) };
         let has_members = self.is_member || self.sum.columns.get(names::MEMBERS).is_some();
@@ -123,7 +123,7 @@ impl Counts<'_> {
     }
 }
 
-/// What was counted at a step, by the rest of its name.
+/// Returns the nonzero counts at one step, keyed by the column name without its prefix.
 fn at(columns: &[(&str, &[u64])], place: usize) -> BTreeMap<String, u64> {
     let counts = columns.iter().map(|(name, values)| (name, values[place]));
     counts
@@ -132,7 +132,7 @@ fn at(columns: &[(&str, &[u64])], place: usize) -> BTreeMap<String, u64> {
         .collect()
 }
 
-/// To two digits, which is more than it is good for.
+/// Returns the mean, rounded to two decimal places, which already exceeds the accuracy of the data.
 fn mean(sum: u64, known_s: u64) -> f64 {
     (sum as f64 * 100.0 / known_s.max(1) as f64).round() / 100.0
 }
@@ -195,7 +195,7 @@ mod tests {
         let mut sum = Sum::new(GRID);
         assert!(sum.is_empty());
         sum.add(&node);
-        // The other one has just started.
+        // The second node has just started.
         sum.add(&columns(&[(KNOWN_S, [0, 0, 4]), (names::MEMBERS, [0, 0, 12])]));
         let points = sum.points(false);
         let times: Vec<_> =

@@ -1,4 +1,4 @@
-//! The document as it is sent: also compressed, since the console reads it to know what forms are made of.
+//! Serves the OpenAPI document. It is also kept gzipped, because the console loads it to build its forms.
 
 use std::io::Write as _;
 
@@ -10,10 +10,10 @@ use flate2::write::GzEncoder;
 
 use crate::console::accepts;
 
-/// The document's text, and the same compressed.
+/// The serialized document, both plain and gzipped.
 pub(crate) struct DocumentText {
     plain: Bytes,
-    /// Empty where it could not be made.
+    /// Empty if compression failed.
     gzip: Bytes,
 }
 

@@ -37,7 +37,7 @@ fn config() -> Config {
     Config::default().edited(&edits, 1, 1).unwrap()
 }
 
-/// What a node reports that reaches the member on port 80 alone.
+/// The report of a node on which only the member on port 80 is up.
 fn node() -> NodeReport {
     let member = |pool: &str, port: u16, health: &str| {
         let address = format!("10.0.0.1:{port}");

@@ -1,24 +1,24 @@
-//! Copies of packets as a file that Wireshark and tcpdump read.
+//! Writes captured packets as a pcap file for Wireshark and tcpdump.
 //!
-//! Invariant: without leave to show content, nothing behind the headers of a packet gets into the file.
+//! Invariant: unless payloads are allowed, the file contains nothing beyond each packet's headers.
 
 use ballast_model::packets::PacketSample;
 
-/// Bytes of a packet that are kept at most.
+/// The snapshot length: the maximum number of bytes captured per packet.
 const SNAPSHOT_MAX_BYTES: u32 = 256;
-/// Times in µs, in the order of bytes in which all numbers stand here.
+/// The magic number for microsecond timestamps. It also indicates the file's byte order.
 const MAGIC: u32 = 0xa1b2_c3d4;
 /// Frames begin with an Ethernet header.
 const LINK_ETHERNET: u32 = 1;
 
-/// The file.
+/// Builds the pcap file. Payloads are included only if `has_content` is set.
 pub(super) fn file(samples: &[PacketSample], has_content: bool) -> Vec<u8> {
     let mut file = Vec::new();
     file.extend(MAGIC.to_le_bytes());
     // Version 2.4.
     file.extend(2_u16.to_le_bytes());
     file.extend(4_u16.to_le_bytes());
-    // Times are UTC, and as precise as they look.
+    // Time zone offset (UTC) and timestamp accuracy, both zero.
     file.extend([0_u8; 8]);
     file.extend(SNAPSHOT_MAX_BYTES.to_le_bytes());
     file.extend(LINK_ETHERNET.to_le_bytes());
@@ -35,7 +35,7 @@ pub(super) fn file(samples: &[PacketSample], has_content: bool) -> Vec<u8> {
     file
 }
 
-/// How many bytes of a frame are headers. What is not understood counts as content.
+/// Returns the total length of a frame's headers. Anything unrecognized counts as payload.
 fn header_bytes(frame: &[u8]) -> usize {
     let number = |at: usize| Some(u16::from_be_bytes(frame.get(at..at + 2)?.try_into().ok()?));
     let mut kind_at = 12;
@@ -48,7 +48,7 @@ fn header_bytes(frame: &[u8]) -> usize {
         Some(0x0800) => {
             let Some(first) = frame.get(ip_at) else { return ip_at };
             let next_at = ip_at + usize::from(first & 0x0f) * 4;
-            // Only the first fragment has the transport's header.
+            // Only the first fragment has the transport header.
             let is_first = number(ip_at + 6).is_some_and(|it| it & 0x1fff == 0);
             match frame.get(ip_at + 9).filter(|_| is_first) {
                 Some(protocol) => transport_end(frame, *protocol, next_at),
@@ -60,7 +60,7 @@ fn header_bytes(frame: &[u8]) -> usize {
     }
 }
 
-/// Where the headers of an IPv6 packet end (RFC 8200 §4).
+/// Returns the offset at which the headers of an IPv6 packet end (RFC 8200 §4).
 fn ipv6_end(frame: &[u8], ip_at: usize) -> usize {
     let (mut next, mut next_at) = (frame.get(ip_at + 6).copied(), ip_at + 40);
     while let Some(kind @ (0 | 43 | 44 | 60)) = next {
@@ -68,7 +68,7 @@ fn ipv6_end(frame: &[u8], ip_at: usize) -> usize {
         next = Some(header[0]);
         let is_fragment = kind == 44;
         next_at += if is_fragment { 8 } else { (usize::from(header[1]) + 1) * 8 };
-        // Only the first fragment has the transport's header.
+        // Only the first fragment has the transport header.
         if is_fragment && (header[2] != 0 || header[3] & 0xf8 != 0) {
             return next_at;
         }
@@ -76,7 +76,7 @@ fn ipv6_end(frame: &[u8], ip_at: usize) -> usize {
     next.map_or(next_at, |protocol| transport_end(frame, protocol, next_at))
 }
 
-/// Where the header of TCP, UDP or ICMP ends that begins at `at`.
+/// Returns the end offset of the TCP, UDP or ICMP header that starts at `at`.
 fn transport_end(frame: &[u8], protocol: u8, at: usize) -> usize {
     at + match protocol {
         6 => frame.get(at + 12).map_or(20, |offset| usize::from(offset >> 4) * 4),

@@ -1,4 +1,4 @@
-//! Makes the secrets of ACME accounts: a private key for each, sealed with the key of the external account.
+//! Generates each ACME account's private key, and encrypts it together with the external account binding (EAB) key.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::{authorities, is_acceptable};
 use crate::failure::{Answer, Failure};
 
-/// Gives a new account its key. One that is there already keeps its own for as long as it is the same account.
+/// Generates a key for a new account. An existing account keeps its key as long as its identity is unchanged.
 pub(super) fn account(
     keys: &ClusterKey,
     previous: Option<&AcmeAccountSpec>,
@@ -29,14 +29,14 @@ pub(super) fn account(
     let given = spec.external_account.as_ref().and_then(|external| external.hmac_key.clone());
     let is_same = |present: &AccountSecrets| given.is_none() || present.hmac_key == given;
     if present.as_ref().is_some_and(is_same) {
-        // The same key again is no change: a new nonce would make it one.
+        // Reuse the ciphertext, because a new nonce would make an unchanged key look like a change.
         spec.secrets_sealed = sealed.cloned();
     } else if (spec.external_account.is_none() || given.is_some()) && is_acceptable(spec) {
         let secrets = AccountSecrets { account_key: new_key()?, hmac_key: given };
         let secrets = serde_json::to_vec(&secrets).map_err(Failure::internal)?;
         spec.secrets_sealed = Some(keys.seal(&secrets));
     } else {
-        // For the rehearsal to refuse.
+        // Leave the spec as it is, so that validation rejects it.
         return Ok(());
     }
     if let Some(external) = &mut spec.external_account {
@@ -45,7 +45,7 @@ pub(super) fn account(
     Ok(())
 }
 
-/// ECDSA on P-256, which every authority has to take (RFC 8555 §6.2).
+/// Generates an ECDSA P-256 key, which every ACME server must support (RFC 8555 §6.2).
 fn new_key() -> Answer<String> {
     let made = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &SystemRandom::new());
     let key = made.map_err(|_| Failure::internal("cannot generate a key for the ACME account"))?;

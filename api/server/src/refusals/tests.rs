@@ -9,7 +9,7 @@ fn note(refusals: &Refusals, actor: &str, source: &str) {
 fn the_same_tries_are_one_and_a_flood_stays_small() {
     let refusals = Refusals::default();
     for host in 1..=9 {
-        // Whoever has the network chooses the host.
+        // A client that controls a network can use any address in it.
         note(&refusals, "ann", &format!("2001:db8::{host}"));
     }
     for number in 0..10_000 {

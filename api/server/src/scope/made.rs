@@ -1,4 +1,4 @@
-//! What a token can make: no account that may do more than the token, from more networks or for longer.
+//! Prevents privilege escalation: a token cannot grant more permissions, more networks or a later expiry than it has.
 
 use ballast_model::{
     CommandBody, Config, FieldErrors, IdentityProviderSpec, Kind, Role, TokenSpec, UserSpec,
@@ -8,11 +8,11 @@ use ballast_model::{
 use crate::auth::password;
 use crate::failure::{Answer, Failure};
 
-/// Refuses accounts that may do more than the token that makes or changes them. `after` is the configuration that the
-/// edits lead to, where they can be made.
+/// Refuses accounts that would have more access than the token that creates or changes them. `after` is the resulting
+/// configuration, or `None` if the edits cannot be applied.
 ///
 /// # Errors
-/// Each such account.
+/// Returns a field error for each such account.
 pub(crate) fn check_made_by(
     maker: &TokenSpec,
     before: &Config,
@@ -40,7 +40,7 @@ pub(crate) fn check_made_by(
     if errors.is_empty() { Ok(()) } else { Err(Failure::invalid(errors)) }
 }
 
-/// What an account may do from now on, as a token would say it; none where that is no more than before.
+/// Returns an account's new access, expressed as a token spec, or `None` if the edit does not widen it.
 fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<TokenSpec> {
     match kind {
         Kind::Token => {
@@ -51,7 +51,7 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
         Kind::User => {
             let (was, is) = (before.users.get(name), after.users.get(name)?);
             let is_wider = was.is_none_or(|was| is_wider_user(&was.spec, &is.spec));
-            // People sign in from everywhere, and their accounts don't end.
+            // Users can sign in from any network, and their accounts do not expire.
             let (role, scope) = (is.spec.role, is.spec.scope.clone());
             is_wider.then(|| TokenSpec { role, scope, ..TokenSpec::default() })
         }
@@ -59,7 +59,7 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
             let (was, is) =
                 (before.identity_providers.get(name), after.identity_providers.get(name)?);
             let is_wider = was.is_none_or(|was| admits_more(&was.spec, &is.spec));
-            // Whoever runs it says who is in which group.
+            // The provider's operator controls group membership, so treat this as granting admin access.
             is_wider.then(|| TokenSpec { role: Role::Admin, ..TokenSpec::default() })
         }
         Kind::AcmeAccount
@@ -84,7 +84,7 @@ fn widened(before: &Config, after: &Config, kind: Kind, name: &str) -> Option<To
     }
 }
 
-/// Whether somebody could do more as this user than before, or somebody else could sign in as it.
+/// Whether the user gains access, or someone else could now sign in as the user.
 fn is_wider_user(was: &UserSpec, is: &UserSpec) -> bool {
     let (known, set) = (was.password_hash.as_deref(), is.password_hash.as_deref());
     is.role > was.role
@@ -95,7 +95,7 @@ fn is_wider_user(was: &UserSpec, is: &UserSpec) -> bool {
         || (was.second_factor.is_some() && was.second_factor != is.second_factor)
 }
 
-/// Whether a provider could let in more people than before, or let them do more, or for longer.
+/// Whether the provider could now admit more users, or grant more permissions or longer sessions.
 fn admits_more(was: &IdentityProviderSpec, is: &IdentityProviderSpec) -> bool {
     (was.disabled && !is.disabled)
         || (&was.oidc, &was.ldap) != (&is.oidc, &is.ldap)

@@ -1,4 +1,4 @@
-//! What nodes observe, without what is about resources of others.
+//! Filters status, metrics and events for scoped accounts, removing data about other teams' resources.
 
 use std::sync::Arc;
 
@@ -43,13 +43,13 @@ const PLAIN: &str = "active actor address admin_state advertising agent answer a
     path pattern plane program protocol reason received receiver response role root row serving_status slow_node \
     state states status sysctl text tls_version undone_by workload workloads writable_nodes";
 
-/// Whether an account sees a resource.
+/// Whether a resource is visible to an account.
 pub(crate) fn sees(scope: &Scope, config: &Config, kind: Kind, name: &str) -> bool {
     scope.is_unlimited()
         || config.resource(kind, name).is_some_and(|resource| scope.sees(resource.labels()))
 }
 
-/// Leaves of a cluster's status what an account may see.
+/// Reduces the cluster status to what an account may see.
 pub(crate) fn limit_status(scope: &Scope, config: &Config, status: &mut ClusterStatus) {
     if scope.is_unlimited() {
         return;
@@ -61,7 +61,7 @@ pub(crate) fn limit_status(scope: &Scope, config: &Config, status: &mut ClusterS
     status.problems = sentences(&status.diagnostics);
 }
 
-/// Leaves of a node's status what an account may see.
+/// Reduces a node's status to what an account may see.
 pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus) {
     if scope.is_unlimited() {
         return;
@@ -116,7 +116,7 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     copies.clear();
     pending_members.retain(|it| sees(Kind::Pool, &it.pool));
     for PlaneStatus { plane: _, applied_index: _, error } in planes {
-        // It may be about anybody's resources.
+        // The error may mention any team's resources.
         *error = None;
     }
     status.listeners.retain(|it| sees(Kind::VirtualServer, &it.virtual_server));
@@ -192,7 +192,7 @@ pub(crate) fn limit_node(scope: &Scope, config: &Config, status: &mut NodeStatus
     }
 }
 
-/// Leaves those problems that are about what an account sees, and those of the cluster as a whole.
+/// Keeps only the problems of visible resources and the cluster-wide quorum problems.
 pub(crate) fn limit_diagnostics(scope: &Scope, config: &Config, all: &mut Vec<Diagnostic>) {
     if scope.is_unlimited() {
         return;
@@ -258,7 +258,8 @@ fn per_server(scope: &Scope, config: &Config, diagnostic: Diagnostic) -> Vec<Dia
     names.into_iter().map(about).collect()
 }
 
-/// A problem of a visible resource. If it also names a hidden one, its code and severity stay and its details go.
+/// Redacts a problem of a visible resource. If it also names a hidden one, the details are removed, but not the code or
+/// severity.
 fn without_hidden(
     scope: &Scope,
     config: &Config,
@@ -302,7 +303,7 @@ fn without_hidden(
     Diagnostic { resource, parameters: Map::new(), message, message_key, ..diagnostic }
 }
 
-/// Leaves those samples that name a virtual server or pool, and only such as an account sees.
+/// Keeps only the samples that name at least one resource, and name only resources that the account can see.
 pub(crate) fn limit_metrics(scope: &Scope, config: &Config, text: String) -> String {
     if scope.is_unlimited() {
         return text;
@@ -327,15 +328,15 @@ pub(crate) fn limit_metrics(scope: &Scope, config: &Config, text: String) -> Str
     text.split_inclusive('\n').filter(is_wanted).collect()
 }
 
-/// The value of a label whose values need no escapes. Quotes within other values are escaped, so that none can
-/// look like it.
+/// Returns the value of a label whose values never need escaping. Quotes inside other values are escaped, so those
+/// cannot be mistaken for this label.
 fn value_of<'a>(sample: &'a str, label: &str) -> Option<&'a str> {
     let find = |before: char| sample.split_once(&format!("{before}{label}=\""));
     let (_, rest) = find('{').or_else(|| find(','))?;
     rest.split_once('"').map(|(value, _)| value)
 }
 
-/// An event as an account may read it. `configs`: the configurations before and after it.
+/// Filters an event for an account. `configs` holds the configurations before and after the event.
 pub(crate) fn limit_event(
     scope: &Scope,
     configs: [&Config; 2],

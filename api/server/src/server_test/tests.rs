@@ -2,7 +2,7 @@ use super::*;
 
 const ADDRESS: &str = "192.0.2.10:8080";
 
-/// What is sent, or the pointers to what is wrong.
+/// Returns the built request, or the pointers of its validation errors.
 fn built(wanted: &ServerTestRequest) -> Result<(String, Request<()>), Vec<String>> {
     request(wanted, ADDRESS.parse().unwrap()).map_err(|failure| {
         failure.problem.errors.iter().map(|error| error.pointer.clone()).collect()

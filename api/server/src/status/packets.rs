@@ -1,4 +1,4 @@
-//! What keeps the kernel of nodes from forwarding packets as it should.
+//! Status problems of packet forwarding in the kernel.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,16 +10,16 @@ use ballast_model::{AdminState, Config, Diagnostic, MessageKey, SynCookies};
 
 use super::members::observers;
 
-/// How full the memory for flows may be before that is a problem, in percent.
+/// Flow table usage at which a problem is reported, in percent.
 const FLOWS_MAX_PERCENT: u64 = 90;
 
-/// Virtual servers with the same fault on the same nodes, by what is wrong, with the key of that error.
+/// Virtual servers grouped by error and affected nodes, with the message key of that error.
 type Unforwarded<'a> =
     BTreeMap<(ServedByWorkers, String, Vec<&'a str>), (Option<&'a MessageKey>, Vec<String>)>;
-/// Whether workers serve instead of the kernel; otherwise nobody does.
+/// Whether workers serve the traffic instead of the kernel. If not, it is not served at all.
 type ServedByWorkers = bool;
 
-/// What turns clients away, and what does not.
+/// Returns two lists: the problems that make clients fail, and all others.
 pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic>; 2] {
     let observers = observers(nodes);
     let kernels =
@@ -79,7 +79,7 @@ pub(super) fn problems(config: &Config, nodes: &[NodeReport]) -> [Vec<Diagnostic
     for (name, nodes) in servers(&kernels, |server| server.cookies) {
         let declared = config.virtual_servers.get(name);
         if declared.is_some_and(|it| it.spec.packet_settings().syn_cookies == SynCookies::Always) {
-            // No client has switched them on.
+            // SYN cookies are always on here, so they do not indicate a flood.
             continue;
         }
         let (virtual_server, nodes) = (name.to_owned(), where_seen(&nodes));
@@ -174,7 +174,7 @@ fn unforwarded<'a>(kernels: &[(&'a str, &'a KernelStatus)]) -> Unforwarded<'a> {
     alike
 }
 
-/// Virtual servers of which that is so, with the nodes where it is.
+/// Returns the virtual servers for which `is_so` holds, each with the nodes where it does.
 fn servers<'a>(
     kernels: &[(&'a str, &'a KernelStatus)],
     is_so: fn(&KernelVirtualServer) -> bool,
@@ -188,7 +188,7 @@ fn servers<'a>(
     found
 }
 
-/// Members that are behind a router, with the nodes from which they are.
+/// Returns the members that are behind a router, each with the nodes that report it.
 fn off_link<'a>(
     kernels: &[(&'a str, &'a KernelStatus)],
 ) -> BTreeMap<(&'a str, &'a str), Vec<&'a str>> {
@@ -197,7 +197,7 @@ fn off_link<'a>(
         let members = kernel.virtual_servers.iter().flat_map(|server| &server.members);
         for member in members.filter(|member| member.off_link) {
             let seen_by = found.entry((member.pool.as_str(), member.member.as_str())).or_default();
-            // Several virtual servers may have the pool.
+            // Several virtual servers may share the pool.
             if seen_by.last() != Some(node) {
                 seen_by.push(*node);
             }
@@ -219,7 +219,7 @@ fn own_members(node: &str, kernel: &KernelStatus) -> Vec<PacketProblem> {
     own.into_iter().map(problem).collect()
 }
 
-/// What is wrong with the flows that a node remembers. Of nodes that don't answer others tell.
+/// Returns the problems of a node's flow table and flow sync. Unreachable peers are reported elsewhere.
 fn of_flows(node: &str, kernel: &KernelStatus) -> Vec<PacketProblem> {
     let mut problems = Vec::new();
     let (flow_count, flow_max_count) = (kernel.flow_count, kernel.flow_max_count);

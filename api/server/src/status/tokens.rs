@@ -11,10 +11,10 @@ use crate::app::App;
 use crate::auth::token_uses::{TokenUse, TokenUses};
 use crate::peer;
 
-/// How long another node may take to answer.
+/// Timeout for a request to another node.
 const PEER_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// What each node has seen of tokens, by its name; none where it does not answer, or is of an older version.
+/// Token usage by node name. `None` if the node does not respond or runs an older version.
 pub(super) struct Seen(Vec<(String, Option<BTreeMap<String, TokenUse>>)>);
 
 impl Seen {

@@ -1,4 +1,4 @@
-//! What a node knows of its machine: what somebody would ask for first who is to help.
+//! Collects a node's host details, metrics and recent log for the support bundle.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::NodeView;
 
-/// Most that is read of each file of the system, in bytes.
+/// Maximum number of bytes read from each system file.
 const FILE_MAX_BYTES: u64 = 256 * 1024;
-/// Most that is told of metrics, in bytes.
+/// Maximum size of the metrics, in bytes.
 const METRICS_MAX_BYTES: usize = 8 * 1024 * 1024;
 /// The file with the node's metrics.
 const METRICS: &str = "metrics.txt";
 /// The file with the latest lines of the node's log.
 pub(super) const LOG: &str = "log.txt";
-/// What is read, and what it is called. None of it holds what was told to the node.
+/// The system files to include, as bundle name and source path. None contains the node's configuration or secrets.
 const FILES: &[(&str, &str)] = &[
     ("kernel.txt", "/proc/version"),
     ("limits.txt", "/proc/self/limits"),
@@ -33,15 +33,15 @@ const FILES: &[(&str, &str)] = &[
     ("uptime.txt", "/proc/uptime"),
 ];
 
-/// What a node says of itself and its machine, by file.
+/// One node's part of the bundle: contents by file name.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct NodeFacts {
     pub(super) files: BTreeMap<String, String>,
 }
 
-/// What `node`, which runs here, knows.
+/// Collects the files of the local node.
 pub(crate) async fn facts(node: Arc<dyn NodeView>) -> NodeFacts {
-    // Without them the rest of the bundle is worth as much.
+    // If this fails, the rest of the bundle is still useful.
     tokio::task::spawn_blocking(move || gather(&*node)).await.unwrap_or_default()
 }
 

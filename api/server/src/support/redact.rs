@@ -1,7 +1,7 @@
-//! What may leave the cluster with a support bundle.
+//! Redacts secrets from a support bundle.
 //!
-//! Invariant: a text of the configuration is hidden unless it is known to be harmless, so that a field that comes later is
-//! hidden by itself. Whatever is hidden is looked for in all else that goes into the bundle.
+//! Invariant: every string in the configuration is hidden unless it is known to be harmless, so new fields are hidden
+//! by default. The hidden strings are also scrubbed from everything else in the bundle.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt::Write;
@@ -13,9 +13,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use serde_json::{Map, Value};
 
-/// What stands for a secret.
+/// The placeholder for a secret.
 const HIDDEN: &str = "(hidden)";
-/// Fields whose texts are names or words of the API.
+/// Fields that are safe to show, because their values are names or API keywords.
 const SHOWN: &[&str] = &[
     "admin_state",
     "algorithm",
@@ -51,27 +51,27 @@ const SHOWN: &[&str] = &[
     "tunnel",
     "type",
 ];
-/// Fields whose texts are public and long: they are left out, and not looked for elsewhere.
+/// Fields with long public values. They are omitted, but not scrubbed from other files.
 const PUBLIC: &[&str] = &["ca_pem", "chain_pem", "crl_pem", "ocsp_response"];
-/// Fields below which users choose the names of fields.
+/// Fields that contain user-defined keys.
 const FREE: &[&str] = &["add", "claims", "jwks", "labels", "parameters", "set"];
-/// Shortest text that is looked for elsewhere, in bytes.
+/// Minimum length of a string that is scrubbed from other files, in bytes.
 const TEXT_MIN_BYTES: usize = 6;
-/// Shortest part of a text that is looked for by itself, in bytes.
+/// Minimum length of a substring that is scrubbed separately, in bytes.
 const PART_MIN_BYTES: usize = 8;
-/// Longest text that is looked for as a whole, in bytes; of others their parts are.
+/// Maximum length of a string that is matched as a whole, in bytes. Longer strings are matched only by their parts.
 const TEXT_MAX_BYTES: usize = 1_024;
-/// Most that all texts may come to that are looked for, in bytes.
+/// Maximum total size of the search patterns, in bytes.
 const TOTAL_MAX_BYTES: usize = 8 * 1024 * 1024;
 
-/// Takes out of other texts what was hidden in the configuration.
+/// Removes the strings that were hidden in the configuration from other text.
 pub(super) struct Scrubber {
     all: AhoCorasick,
-    /// Those that are no words, which names of metrics may be made of.
+    /// Only the patterns that contain a digit. The others could match words in metric names.
     marked: AhoCorasick,
 }
 
-/// The configuration as strangers may read it, and every text that was hidden in it.
+/// Returns the redacted configuration and the hidden strings to scrub from other files.
 pub(super) fn configuration(config: &Config) -> (Value, BTreeSet<String>) {
     let resources = Kind::ALL.iter().map(|kind| (*kind, config.resources(*kind)));
     let resources: Vec<_> = resources.collect();
@@ -133,14 +133,14 @@ fn is_address(text: &str) -> bool {
         || text.parse::<Cidr>().is_ok()
 }
 
-/// Whether it is a plain word, as the API and sentences are made of: without it they could not be read.
+/// Whether `text` is a plain word. Scrubbing such words would make API keywords and messages unreadable.
 fn is_word(text: &str) -> bool {
     text.len() <= 16 && text.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
 }
 
 impl Scrubber {
-    /// Looks for these texts, for their parts, and for both in the forms that programs write them in; none where they
-    /// are too many.
+    /// Builds a scrubber that matches these strings and their parts, in all common encodings. Returns `None` if there
+    /// are too many patterns.
     pub(super) fn new(hidden: &BTreeSet<String>) -> Option<Self> {
         let mut forms = BTreeSet::new();
         let mut total_bytes = 0;
@@ -164,7 +164,7 @@ impl Scrubber {
         Some(Self { marked: finder(marked)?, all: finder(&forms)? })
     }
 
-    /// A document without them; the names of its fields stay.
+    /// Scrubs the string values of a JSON document. Field names are unchanged.
     pub(super) fn document(&self, value: &mut Value) {
         match value {
             Value::String(text) => *text = replaced(&self.all, text),
@@ -174,12 +174,12 @@ impl Scrubber {
         }
     }
 
-    /// Metrics and the like without them.
+    /// Scrubs metrics and system files, using only the patterns that contain a digit.
     pub(super) fn text(&self, text: &str) -> String {
         replaced(&self.marked, text)
     }
 
-    /// Lines of a log without them.
+    /// Scrubs log lines, using all patterns.
     pub(super) fn log(&self, text: &str) -> String {
         replaced(&self.all, text)
     }
@@ -198,7 +198,7 @@ fn replaced(finder: &AhoCorasick, text: &str) -> String {
     clean
 }
 
-/// A text as it is, and as JSON, URLs, Base64 and hexadecimal have it.
+/// Returns `text` verbatim, JSON-escaped, percent-encoded, in both Base64 alphabets and in hexadecimal.
 fn forms_of(text: &str) -> [String; 6] {
     let quoted = Value::from(text).to_string();
     let inside = quoted.strip_prefix('"').and_then(|quoted| quoted.strip_suffix('"'));

@@ -1,4 +1,4 @@
-//! What people do with their own accounts: password, second factor, sessions.
+//! Self-service account management: password, 2FA and sessions.
 
 use axum::http::Method;
 use ballast_clock::now_ms;
@@ -23,7 +23,7 @@ pub(super) async fn sign_in(
     node.post(&As::Nobody, SESSIONS, body).await
 }
 
-/// What an app makes of the text that it was given.
+/// Decodes a Base32 secret, as an authenticator app does.
 fn secret_of(text: &str) -> Vec<u8> {
     let value = |c: u8| if c.is_ascii_digit() { c - b'2' + 26 } else { c - b'A' };
     let bits: String = text.bytes().map(|c| format!("{:05b}", value(c))).collect();
@@ -31,7 +31,7 @@ fn secret_of(text: &str) -> Vec<u8> {
     bytes.map(|byte| u8::from_str_radix(std::str::from_utf8(byte).unwrap(), 2).unwrap()).collect()
 }
 
-/// Adds a second factor to `admin`: its secret, the step of the code that was used, and the recovery codes.
+/// Enables 2FA for `admin`. Returns the secret, the time step of the code that was used, and the recovery codes.
 pub(super) async fn enrol(node: &Node, admin: &As) -> (Vec<u8>, u64, Vec<String>) {
     let offer = node.post(admin, TOTP, json!({ "password": PASSWORD })).await.expect(200).json();
     let secret = secret_of(offer["secret"].as_str().unwrap());
@@ -56,7 +56,7 @@ async fn each_code_signs_in_once_and_nothing_shows_the_secret() {
     sign_in(&node, "not that one", None).await.expect_problem(401, "credentials_invalid");
     let used = totp::code_at(&secret, step);
     sign_in(&node, PASSWORD, Some(&used)).await.expect_problem(401, "code_invalid");
-    // The clock of a telephone may be ahead.
+    // The authenticator's clock may be ahead.
     let next = totp::code_at(&secret, step + 1);
     sign_in(&node, PASSWORD, Some(&next)).await.expect(201);
     sign_in(&node, PASSWORD, Some(&next)).await.expect_problem(401, "code_invalid");
@@ -67,7 +67,7 @@ async fn each_code_signs_in_once_and_nothing_shows_the_secret() {
     let shown = node.get(&admin, "/api/v1/users/admin").await.expect(200).json();
     let factor = shown["spec"]["second_factor"].as_object().unwrap();
     assert_eq!(factor.keys().collect::<Vec<_>>(), ["enrolled_at_ms"]);
-    // What was read can be sent back, and changes nothing.
+    // Writing back the redacted resource changes nothing.
     node.put(&admin, "/api/v1/users/admin", shown).await.expect(200);
     sign_in(&node, PASSWORD, None).await.expect_problem(401, "code_required");
 }
@@ -88,7 +88,7 @@ async fn an_account_says_how_it_is_guarded_and_what_is_asked_of_it() {
         (&ann["scope"], &ann["second_factor_required"]),
         (&json!(["team=web"]), &json!(false))
     );
-    // Who has to add a factor can do nothing else, and must be told.
+    // A user who must set up 2FA can do nothing else, so this endpoint must still report the requirement.
     let before = of(&admin).await;
     assert_eq!(before["second_factor_required"], true);
     assert_eq!(before.get("second_factor_since_ms"), None);
@@ -152,7 +152,7 @@ async fn a_second_factor_can_be_asked_of_a_role_and_those_above_it() {
 async fn a_new_password_needs_the_old_one_and_ends_all_other_sessions() {
     let node = Node::start().await;
     let admin = node.admin().await;
-    // Limits to labels don't keep people from their own account.
+    // Scoped users can still manage their own account.
     let spec = json!({ "role": "viewer", "password": PASSWORD, "scope": ["team=web"] });
     node.put(&admin, "/api/v1/users/ann", json!({ "spec": spec })).await.expect(201);
     let (one, other) = (node.sign_in("ann", PASSWORD).await, node.sign_in("ann", PASSWORD).await);

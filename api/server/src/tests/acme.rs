@@ -1,4 +1,4 @@
-//! Certificates that the cluster gets by itself, as far as the API goes.
+//! The API for ACME accounts and certificates.
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use axum::http::Method;
@@ -23,7 +23,7 @@ async fn renew(node: &Node, who: &As, name: &str) -> Reply {
     node.send(who, Method::POST, &path, &[], None).await
 }
 
-/// An account, and a certificate of the team `web` that it orders.
+/// Creates an ACME account and a certificate of team `web` that uses it.
 async fn declare(node: &Node, admin: &As) {
     let account = json!({ "spec": { "directory_url": DIRECTORY } });
     node.put(admin, ACCOUNT, account).await.expect(201);

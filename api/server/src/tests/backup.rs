@@ -1,4 +1,4 @@
-//! Backups of one cluster, restored onto another: each node of the harness is a cluster of its own.
+//! Backup and restore, including across clusters. Each harness node is a separate cluster.
 
 use axum::http::Method;
 use ballast_backup::Key;
@@ -10,12 +10,12 @@ use super::account::{enrol, sign_in};
 use super::harness::{As, Node, PASSWORD, certificate, pool};
 use crate::routes::DECLARATION_MAX_BYTES;
 
-/// A pair of keys of age.
+/// An age key pair.
 const IDENTITY: &str = "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33";
 const RECIPIENT: &str = "age1t7rxyev2z3rw82stdlrrepyc39nvn86l5078zqkf5uasdy86jp6svpy7pa";
 const PASSPHRASE: &str = "a staple for the horse";
 
-/// What a backup of `node` holds.
+/// Backs up `node` and returns the decrypted contents.
 pub(super) async fn back_up(node: &Node, admin: &As) -> Value {
     let file = node.post(admin, "/api/v1/backup", json!({ "recipients": [RECIPIENT] })).await;
     file.expect(200);
@@ -54,7 +54,7 @@ async fn a_new_cluster_gets_all_of_another_after_a_preview() {
     assert!(config.pools.get("web").is_some());
     assert_eq!(config.users.get("eva").unwrap().spec.role, Role::Editor);
     new.sign_in("eva", "evas long password").await;
-    // Whoever restores can still sign in with the password that they have here.
+    // The caller's own password is not overwritten by the restore.
     new.admin().await;
 
     let again = new.post(&operator, "/api/v1/restore", backup).await.expect(200).json();

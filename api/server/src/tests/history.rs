@@ -1,4 +1,4 @@
-//! Past changes, the way back, and the audit trail.
+//! The configuration history, rollback and the audit trail.
 
 use axum::http::Method;
 use serde_json::{Value, json};
@@ -104,11 +104,11 @@ async fn refused_tries_are_in_the_audit_trail_without_what_may_be_a_password() {
     assert_eq!(report["is_intact"], true, "{report}");
 }
 
-/// The audit trail, the oldest entry first, with all that was pending.
+/// Flushes pending entries and returns the audit trail, oldest first.
 pub(super) async fn trail(node: &Node, who: &As) -> Vec<Value> {
     refusals::enter(&node.api.app).await;
     crate::history::accesses::commit(&node.api.app).await;
-    // A commit that is under way has taken its entries with it, and comes before this in the log.
+    // A commit in progress has already taken its entries. The barrier comes after it in the log, so wait for that.
     node.store.read_barrier().await.unwrap();
     let page = node.get(who, "/api/v1/audit?limit=500").await.expect(200).json();
     page["items"].as_array().unwrap().iter().rev().cloned().collect()

@@ -1,4 +1,4 @@
-//! Signing in with OpenID Connect, with a provider that signs its tokens, and with directories.
+//! Single sign-on against a mock OIDC provider that signs its tokens, and against mock LDAP directories.
 
 use std::sync::{Arc, Mutex};
 
@@ -16,10 +16,10 @@ use crate::{WebAnswer, WebRequest};
 
 const ISSUER: &str = "https://login.test/main";
 const CURRENT: &str = "/api/v1/sessions/current";
-/// The client and its secret (RFC 7617 §2).
+/// The client ID and secret as Basic credentials (RFC 7617 §2).
 const CLIENT: &str = "Basic YmFsbGFzdDpodXNo";
 
-/// Has a provider answer this node; its next token says what is put into the value.
+/// Installs a mock provider for this node. The returned value holds the claims of its next token.
 fn provide(node: &Node) -> Arc<Mutex<Value>> {
     let key = Ed25519KeyPair::generate().unwrap();
     let claims = Arc::new(Mutex::new(Value::Null));
@@ -72,7 +72,7 @@ fn refusal(status: u16, error: &str) -> WebAnswer {
     WebAnswer { status, body: json!({ "error": error }).to_string().into() }
 }
 
-/// A sign-in that a browser has begun.
+/// A sign-in that a browser has started.
 struct Begun {
     state: String,
     nonce: String,
@@ -92,7 +92,7 @@ impl Begun {
         Self { state: of("state"), nonce: of("nonce"), cookie }
     }
 
-    /// The browser comes back, with what some providers add.
+    /// Requests the callback URL, with an extra parameter that some providers add.
     async fn comes_back(&self, node: &Node) -> Reply {
         let path =
             format!("/api/v1/sign-in/main/callback?code=abc&state={}&session_state=x", self.state);
@@ -106,7 +106,7 @@ impl Begun {
         .await
     }
 
-    /// What the provider says of Ann.
+    /// Ann's claims.
     fn claims(&self) -> Value {
         json!({
             "iss": ISSUER, "aud": "ballast", "sub": "7", "nonce": self.nonce, "exp": 4_000_000_000_u64,
@@ -299,7 +299,7 @@ async fn a_stored_secret_is_not_a_ticket() {
         .expect_problem(401, "ticket_invalid");
 }
 
-/// It took a change of the provider, which ended everybody's sessions.
+/// Regression test: ending a session used to require changing the provider, which ended all users' sessions.
 #[tokio::test]
 async fn sessions_of_one_person_end_one_by_one_or_all_at_once() {
     let (node, claims) = node_with_provider().await;
@@ -330,7 +330,7 @@ async fn sessions_of_one_person_end_one_by_one_or_all_at_once() {
     node.get(&sign_in().await, CURRENT).await.expect(200);
 }
 
-/// Where a directory is that lets in whoever says `password`. None: nobody answers there.
+/// Starts a directory that accepts any user with `password`, and returns its URL. With `None`, nothing listens there.
 async fn directory(password: Option<&'static str>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("ldap://{}", listener.local_addr().unwrap());
@@ -344,7 +344,7 @@ async fn directory(password: Option<&'static str>) -> String {
                 else {
                     break;
                 };
-                // RFC 4511: to bind, and to search.
+                // RFC 4511: 0x60 is a bind request and 0x63 is a search request.
                 let (done, code) = match asked {
                     0x60 if request.ends_with(password.as_bytes()) => (0x61, 0),
                     0x60 => (0x61, 49),
@@ -363,7 +363,7 @@ async fn directory(password: Option<&'static str>) -> String {
     url
 }
 
-/// Only people of the first directory could sign in, and while one was down, trying again was taken for guessing.
+/// Regression test: only the first directory's users could sign in, and retries during an outage counted as guesses.
 #[tokio::test]
 async fn each_directory_is_asked_and_only_passwords_that_were_tried_count() {
     let node = Node::start().await;

@@ -1,4 +1,4 @@
-//! What the console goes by: the index of all resources, and the description of their fields.
+//! Endpoints that the console relies on: the resource index and the OpenAPI document.
 
 use std::io::Read as _;
 
@@ -133,7 +133,7 @@ fn fields_that_may_be_left_out_say_what_they_are_then() {
     assert_eq!(of_spec("VirtualServer", "pool").get("default"), None, "it must be given");
 }
 
-/// Names have dots, and not only those of pools: such pages were answered as files that are missing.
+/// Regression test: any resource name can contain dots, and such pages were treated as missing static files.
 #[tokio::test]
 async fn the_page_of_a_resource_with_a_dot_in_its_name_is_the_console() {
     let node = Node::start().await;

@@ -1,4 +1,4 @@
-//! What was measured over time, through the API of one node.
+//! The metrics history API of a single node.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ async fn node() -> (Node, As) {
     (node, admin)
 }
 
-/// Has the node say that it served `requests` in the minute that begins then.
+/// Makes the node report `requests` requests for the minute that starts at `at_s`.
 fn measure(node: &Node, at_s: u64, requests: u64) {
     let grid = Grid { start_s: at_s, step_s: 60, count: 1 };
     let values = BTreeMap::from([

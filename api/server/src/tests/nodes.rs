@@ -1,4 +1,4 @@
-//! Nodes that are replaced, or do something else from now on.
+//! Node replacement and role changes.
 
 use serde_json::json;
 

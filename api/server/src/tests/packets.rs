@@ -1,4 +1,4 @@
-//! Packets that the kernel forwards, and the regions that they are judged by.
+//! The API for packets that the kernel forwards, and the regions that filter them.
 
 use ballast_clock::now_ms;
 use ballast_model::backup::{Backup, BackupOrigin};

@@ -1,4 +1,4 @@
-//! Accounts that are limited to labels.
+//! Accounts that are scoped by label.
 
 use std::net::SocketAddr;
 
@@ -33,7 +33,7 @@ fn server(pool: &str, port: u16) -> Value {
     json!({ "labels": { "team": "web" }, "spec": spec })
 }
 
-/// A cluster of two teams and what they share, its administrator, and an editor of the team `web`.
+/// Starts a cluster with two teams' pools and a shared pool. Returns it, its administrator and an editor of team `web`.
 async fn teams() -> (Node, As, As) {
     let node = Node::start().await;
     let admin = node.admin().await;
@@ -125,7 +125,7 @@ async fn a_team_refers_to_its_own_and_what_is_shared() {
         "it tells of what is hidden"
     );
     put(&web, "common", 8_001).await.expect(201);
-    // What an administrator had it name stays.
+    // A reference that an administrator added may remain.
     put(&admin, "db", 8_001).await.expect(200);
     put(&web, "db", 8_002).await.expect(200);
 }
@@ -205,7 +205,7 @@ async fn a_token_rule_that_never_runs_is_warned_of_in_plans_and_writes() {
 #[tokio::test]
 async fn what_is_the_clusters_is_refused_with_the_reason() {
     let (node, admin, _web) = teams().await;
-    // A parameter that no route knows: whoever may call gets no further than its refusal.
+    // The probe uses an unknown parameter, so even an authorized request is rejected before it has any effect.
     let spec = json!({ "role": "editor", "scope": ["team=none"] });
     let made = node.post(&admin, "/api/v1/tokens", json!({ "name": "none", "spec": spec })).await;
     let none = As::Bearer(made.expect(201).json()["secret"].as_str().unwrap().to_owned());
@@ -258,7 +258,7 @@ async fn a_token_works_from_its_networks_and_makes_none_that_may_do_more() {
     assert_eq!(send("192.0.2.7", child(&["192.0.2.128/25"])).await, 201);
 }
 
-/// Such a token could make a user who may sign in from everywhere, for good.
+/// Regression test: such a token could create a user who could sign in from anywhere, with no expiry.
 #[tokio::test]
 async fn a_token_that_ends_makes_no_account_that_stays() {
     let node = Node::start().await;
@@ -289,7 +289,7 @@ async fn a_token_that_ends_makes_no_account_that_stays() {
         let refused = patch(path, wider).await.expect_problem(422, "invalid");
         assert_eq!(refused["errors"][0]["code"], "not_allowed", "{refused}");
     }
-    // Less is no more than before, but what was before is.
+    // Narrowing access is allowed, but restoring it afterwards counts as widening.
     for (path, narrower) in [
         (ann, json!({ "role": "viewer" })),
         (ann, json!({ "disabled": true })),

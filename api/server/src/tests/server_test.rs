@@ -1,4 +1,4 @@
-//! Trying virtual servers out.
+//! Test requests to virtual servers.
 
 use serde_json::{Value, json};
 

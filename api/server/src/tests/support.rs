@@ -1,4 +1,4 @@
-//! The support bundle: what is in it, and above all what is not.
+//! The support bundle: its contents, and above all the absence of secrets.
 
 use std::io::Read as _;
 use std::time::Duration;
@@ -16,17 +16,17 @@ use serde_json::{Value, json};
 use super::harness::{As, Node, certificate, pool};
 use super::members::add_older_node;
 
-/// A secret that is found wherever it goes; it reads otherwise in JSON and in URLs.
+/// A distinctive secret with characters that JSON and URLs escape.
 fn secret(number: usize) -> String {
     format!("s3cret/{number:02}\"mark+{number:02}")
 }
 
-/// A secret where neither quotes nor slashes may stand.
+/// A secret for fields that allow neither quotes nor slashes.
 fn plain(number: usize) -> String {
     format!("s3cret-{number:02}-mark")
 }
 
-/// The names and texts of the files in the bundle.
+/// Downloads the bundle and returns the name and contents of each file.
 async fn bundle(node: &Node, admin: &As) -> Vec<(String, String)> {
     let path = "/api/v1/support-bundle";
     let answer = node.response(admin, Method::GET, path, &[], String::new()).await;
@@ -43,7 +43,7 @@ async fn bundle(node: &Node, admin: &As) -> Vec<(String, String)> {
     files.collect()
 }
 
-/// Every form in which a program may have written `text`.
+/// Every encoding in which `text` could appear.
 fn forms(text: &str) -> Vec<String> {
     let quoted = Value::from(text).to_string();
     let encode = |byte: u8| match byte {
@@ -60,7 +60,7 @@ fn forms(text: &str) -> Vec<String> {
     ]
 }
 
-/// Puts a secret into every place that can hold one; returns them.
+/// Puts a secret in every field that can hold one, and returns the secrets.
 async fn plant(node: &Node, admin: &As) -> Vec<String> {
     let (chain, key) = certificate("site.example");
     let put = async |path: &str, spec: Value| {
@@ -127,7 +127,7 @@ async fn no_secret_is_in_the_bundle_in_any_form() {
     let node = Node::start().await;
     let admin = node.admin().await;
     let planted = plant(&node, &admin).await;
-    // What a sentence quotes of the configuration, as any program may write it.
+    // An event whose message quotes secrets from the configuration, in every encoding.
     let quoted: Vec<_> = [plain(7), plain(12), secret(8)].iter().flat_map(|it| forms(it)).collect();
     node.view.happens(EventBody::Health {
         pool: "web".to_owned(),
@@ -170,7 +170,7 @@ async fn no_secret_is_in_the_bundle_in_any_form() {
 async fn a_dead_node_is_named_and_the_others_tell_all_they_know() {
     let node = Node::start().await;
     let admin = node.admin().await;
-    // With its listener goes whoever could answer.
+    // Dropping the listener makes the node unreachable.
     drop(add_older_node(&node).await);
     let files = bundle(&node, &admin).await;
     let (_, about) = files.iter().find(|(name, _)| name.ends_with("about.json")).unwrap();

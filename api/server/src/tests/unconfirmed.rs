@@ -1,4 +1,4 @@
-//! Changes that wait to be confirmed.
+//! Confirmed commits: changes that are rolled back unless they are confirmed in time.
 
 use axum::http::Method;
 use serde_json::json;

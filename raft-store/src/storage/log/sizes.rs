@@ -1,31 +1,31 @@
-//! How many bytes the entries of the log hold: a few large changes fill a disk as many small ones do.
+//! Tracks the size of each log entry, because a few large changes can fill a disk just as many small ones can.
 //!
-//! Invariant: they are those of the log, in its order.
+//! Invariant: the tracked entries are exactly those in the log, in the same order.
 
 use std::collections::VecDeque;
 
-/// The bytes of every entry that is stored.
+/// The sizes of all stored entries.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sizes {
-    /// Each entry's index, with the bytes of all entries up to it since the first that was noted.
+    /// Each entry's index, with the cumulative size of all entries up to and including it since tracking began.
     ends: VecDeque<(u64, u64)>,
-    /// What that was for the last entry that was purged.
+    /// The cumulative size at the last purged entry.
     purged: u64,
 }
 
 impl Sizes {
-    /// An entry was added at the end.
+    /// Records an appended entry.
     pub(super) fn append(&mut self, index: u64, bytes: usize) {
         let before = self.ends.back().map_or(self.purged, |(_, end)| *end);
         self.ends.push_back((index, before.saturating_add(bytes as u64)));
     }
 
-    /// The entries from `index` on were removed.
+    /// Removes the entries from `index` onward.
     pub(super) fn truncate(&mut self, index: u64) {
         self.ends.truncate(self.ends.partition_point(|(at, _)| *at < index));
     }
 
-    /// The entries up to `index` were removed.
+    /// Removes the entries up to and including `index`.
     pub(super) fn purge(&mut self, index: u64) {
         while let Some((at, end)) = self.ends.front().copied()
             && at <= index
@@ -35,13 +35,13 @@ impl Sizes {
         }
     }
 
-    /// The bytes of the entries after `from`, up to `to`.
+    /// The total size of the entries after `from`, up to and including `to`, in bytes.
     pub(crate) fn between(&self, from: u64, to: u64) -> u64 {
         self.up_to(to).saturating_sub(self.up_to(from))
     }
 
-    /// The last entry that may go if `covered` is the last that a snapshot holds, and about `keep_bytes` of those that it
-    /// holds are to stay.
+    /// Returns the last entry that can be purged while keeping about `keep_bytes` of the entries that a snapshot
+    /// covers. `covered` is the snapshot's last index.
     pub(crate) fn last_surplus(&self, covered: u64, keep_bytes: u64) -> Option<u64> {
         let limit = self.up_to(covered).checked_sub(keep_bytes)?;
         let count = self.ends.partition_point(|(at, end)| *at <= covered && *end <= limit);

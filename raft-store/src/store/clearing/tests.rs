@@ -37,7 +37,7 @@ fn put(chain_pem: String, sealed: &Sealed) -> Command {
     Command::new(Origin::default(), 1, CommandBody::Edit { edits })
 }
 
-/// Adds an entry that this version would refuse, as earlier ones wrote it.
+/// Appends an entry directly to the log, as earlier versions wrote it. This version would reject it.
 async fn append(state_dir: &Path, command: &Command) {
     let Opened { mut log, writer_thread, .. } = storage::open(state_dir).unwrap();
     let last = log.get_log_state().await.unwrap().last_log_id.unwrap();
@@ -48,7 +48,7 @@ async fn append(state_dir: &Path, command: &Command) {
     writer_thread.join().unwrap();
 }
 
-/// All that can be read of the log and of the newest snapshot.
+/// Returns the contents of the log and the newest snapshot as text.
 async fn stored(state_dir: &Path) -> String {
     let Opened { mut log, machine, writer_thread } = storage::open(state_dir).unwrap();
     let entries = log.try_get_log_entries(0..).await.unwrap();
@@ -60,7 +60,7 @@ async fn stored(state_dir: &Path) -> String {
     entries + &state
 }
 
-/// A thousand further changes had to come first.
+/// Regression test: the entries used to remain until another thousand changes had been made.
 #[tokio::test(flavor = "multi_thread")]
 async fn entries_that_show_a_private_key_go_as_soon_as_it_is_taken_out() {
     let directory = TempDir::new().unwrap();

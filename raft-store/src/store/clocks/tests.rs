@@ -1,6 +1,6 @@
 use super::*;
 
-/// The time that each node comes to, where all know of all.
+/// Returns the cluster time that each node computes when all nodes respond.
 fn times(clocks_ms: &[u64]) -> Vec<u64> {
     let time = |(own, own_ms): (usize, &u64)| {
         let others = clocks_ms.iter().enumerate().filter(|(other, _)| *other != own);
@@ -10,7 +10,7 @@ fn times(clocks_ms: &[u64]) -> Vec<u64> {
     clocks_ms.iter().enumerate().map(time).collect()
 }
 
-/// A join token that one node made was refused by another, whose clock was 20 minutes ahead.
+/// Regression test: a node whose clock was 20 minutes ahead rejected a join token that another node had created.
 #[test]
 fn nodes_come_to_the_same_time_whosever_clock_is_wrong() {
     assert_eq!(times(&[5_000_000]), [5_000_000]);

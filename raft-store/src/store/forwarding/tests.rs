@@ -5,7 +5,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::*;
 
-/// When which groups are sent, as (ms, leader, edits), if edits come as (ms, leader) and each request takes `answer_ms`.
+/// Returns the sent batches as (ms, leader, edit count). Edits arrive as (ms, leader); a request takes `answer_ms`.
 async fn groups(arrivals: &[(u64, u64)], answer_ms: u64) -> Vec<(u128, u64, usize)> {
     let command = Command::new(Origin::default(), 1, CommandBody::Edit { edits: Vec::new() });
     let command = EncodedCommand::encode(&command).unwrap();
@@ -23,7 +23,7 @@ async fn groups(arrivals: &[(u64, u64)], answer_ms: u64) -> Vec<(u128, u64, usiz
     let sending = in_groups(receiver, |group| {
         assert!(group.iter().all(|queued| queued.leader == group[0].leader));
         sent.borrow_mut().push((started.elapsed().as_millis(), group[0].leader, group.len()));
-        // tidy: the leader's answer, on the paused clock.
+        // tidy: simulates the leader's response time on the paused clock.
         sleep(Duration::from_millis(answer_ms))
     });
     tokio::join!(arriving, sending);

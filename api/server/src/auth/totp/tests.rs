@@ -1,6 +1,6 @@
 use super::*;
 
-/// RFC 6238, appendix B, of whose 8 digits these are the last 6.
+/// The last 6 digits of the 8-digit test vectors in RFC 6238, appendix B.
 #[test]
 fn codes_are_those_of_the_standard() {
     let secret = b"12345678901234567890";

@@ -14,7 +14,7 @@ use crate::call::Call;
 use crate::failure::Failure;
 use crate::identity::Person;
 
-/// Most claims that a refusal names.
+/// Maximum number of claim names in an error message.
 const NAMED_MAX_COUNT: usize = 40;
 
 /// A user whom the provider has authenticated.
@@ -25,7 +25,7 @@ pub(super) struct SignedIn {
 }
 
 impl SignedIn {
-    /// Says so if the user has no role because the groups claim is missing.
+    /// Adds an explanation to `refusal` if the user has no role because the groups claim is missing.
     pub(super) fn explain(
         &self,
         provider: &Resource<IdentityProviderSpec>,
@@ -52,7 +52,7 @@ impl SignedIn {
     }
 }
 
-/// Who the verified `claims` are about.
+/// Identifies the user from the verified `claims`, and from userinfo if the name or groups are missing.
 pub(super) async fn person(
     call: &Call,
     provider: &Resource<IdentityProviderSpec>,
@@ -94,7 +94,7 @@ pub(super) async fn person(
         groups = groups.or_else(|| at_path(&settings.groups_claim, claim));
         name = name.or_else(|| name_in(settings, claim));
     }
-    // Entra ID names a place to ask instead where there are more than 200.
+    // For a user in more than 200 groups, Entra ID sends a reference to an endpoint instead of the list.
     let is_elsewhere = claims.claim("_claim_names").and_then(|it| it.get(&settings.groups_claim));
     if groups.is_none() && is_elsewhere.is_some() {
         return Err(message!(
@@ -125,7 +125,7 @@ fn claim_names(id_token: &str, info: &Value) -> BTreeSet<String> {
     objects.flat_map(|claims| claims.keys().cloned()).collect()
 }
 
-/// What `claim` has at a name or a path such as `realm_access.roles`.
+/// Looks up a claim by name or by a path such as `realm_access.roles`.
 fn at_path(path: &str, claim: impl Fn(&str) -> Option<Value>) -> Option<Value> {
     claim(path).or_else(|| {
         let escaped = path.replace('~', "~0").replace('/', "~1");
@@ -140,7 +140,7 @@ fn name_in(settings: &OidcSettings, claim: impl Fn(&str) -> Option<Value>) -> Op
     name.as_str().filter(|name| !name.is_empty()).map(str::to_owned)
 }
 
-/// What the provider tells of somebody besides (OpenID Connect Core 1.0 §5.3).
+/// Fetches additional claims from the userinfo endpoint (OpenID Connect Core 1.0 §5.3).
 async fn userinfo(
     call: &Call,
     settings: &OidcSettings,

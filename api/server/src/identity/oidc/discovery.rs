@@ -1,4 +1,4 @@
-//! What a provider of OpenID Connect says of itself (OpenID Connect Discovery 1.0), and its keys.
+//! Fetches and caches an OIDC provider's metadata (OpenID Connect Discovery 1.0) and signing keys.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,25 +12,25 @@ use serde::Deserialize;
 use crate::WebRequest;
 use crate::call::Call;
 
-/// How long it is used before the provider is asked again.
+/// How long a discovery result is cached.
 const KEPT: Duration = Duration::from_secs(10 * 60);
-/// Shortest time between two questions for new keys, however many tokens name keys that are not known.
+/// Minimum interval between key refreshes, no matter how many tokens refer to unknown keys.
 const EARLY_MIN: Duration = Duration::from_secs(10);
 
-/// What was found, by provider.
+/// Discovery results by provider name.
 #[derive(Default)]
 pub(in crate::identity) struct Cache(Mutex<BTreeMap<String, Arc<Discovered>>>);
 
-/// What one provider said.
+/// The metadata and keys of one provider.
 pub(super) struct Discovered {
-    /// Of the declaration that it was asked for.
+    /// The revision of the provider resource that this was fetched for.
     revision: u64,
     at: Instant,
     pub(super) metadata: Metadata,
     pub(super) keys: KeySet,
 }
 
-/// Its endpoints (OpenID Connect Discovery 1.0 §3).
+/// Provider metadata (OpenID Connect Discovery 1.0 §3).
 #[derive(Deserialize)]
 pub(super) struct Metadata {
     issuer: String,
@@ -46,7 +46,7 @@ pub(super) struct Metadata {
 }
 
 impl Metadata {
-    /// Whether a client may say who it is in the header. Where nothing is said, it may.
+    /// Whether the provider supports `client_secret_basic`, which is the default if it lists no methods.
     pub(super) fn takes_basic(&self) -> bool {
         let methods = self.token_endpoint_auth_methods_supported.as_ref();
         methods.is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic"))
@@ -54,13 +54,13 @@ impl Metadata {
 }
 
 impl Discovered {
-    /// Whether the provider may be asked for newer keys.
+    /// Whether the keys are old enough to be refreshed.
     pub(super) fn may_be_outdated(&self) -> bool {
         self.at.elapsed() >= EARLY_MIN
     }
 }
 
-/// What the provider says of itself, as of some minutes ago.
+/// Returns the provider's metadata and keys, from the cache if possible.
 pub(super) async fn discover(
     call: &Call,
     provider: &Resource<IdentityProviderSpec>,
@@ -74,7 +74,7 @@ pub(super) async fn discover(
     }
 }
 
-/// What the provider says of itself now.
+/// Fetches the provider's metadata and keys, and updates the cache.
 pub(super) async fn discover_again(
     call: &Call,
     provider: &Resource<IdentityProviderSpec>,

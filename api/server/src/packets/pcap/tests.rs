@@ -1,6 +1,6 @@
 use super::*;
 
-/// A frame of these headers with `secret` behind them.
+/// Builds a frame with these headers and the payload `secret`.
 fn frame(headers: &[&[u8]]) -> Vec<u8> {
     [&[7; 12][..], &headers.concat(), b"secret"].concat()
 }
@@ -44,7 +44,7 @@ fn what_is_said_stays_out_whatever_stands_before_it() {
         let frame = frame(headers);
         assert_eq!(header_bytes(&frame), frame.len() - 6, "{frame:?}");
         for length in 0..frame.len() {
-            // However a copy ends, it is cut without a panic.
+            // A packet that is truncated at any length must not cause a panic.
             let bytes = frame[..length].to_vec();
             file(&[PacketSample { bytes, ..PacketSample::default() }], false);
         }

@@ -1,4 +1,4 @@
-//! Who can sign in, and how well that is guarded: what lists and pages of users and tokens say.
+//! Sign-in security, expiry and last use, as shown in the lists and pages of users and tokens.
 
 use ballast_model::Role;
 use serde_json::Value;
@@ -7,24 +7,24 @@ use crate::format;
 use crate::i18n::{either, say, texts};
 use crate::list::{Cell, State};
 
-/// How long before its end a token is told to end, in ms.
+/// How long before its expiry a token is shown as expiring, in ms.
 const ENDING_MS: u64 = 14 * 24 * 60 * 60 * 1_000;
 
 /// How a user signs in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Guard {
-    /// Has to have a second factor and has none: the user can do nothing else before.
+    /// Two-factor authentication (2FA) is required but not set up. The user can do nothing else until it is.
     Missing,
-    /// The password alone.
+    /// Password only.
     Password,
-    /// With a second factor.
+    /// Password and 2FA.
     Factor,
-    /// Not at all.
+    /// The account is disabled.
     Disabled,
 }
 
 impl Guard {
-    /// Of a user's document, where a second factor is asked of everybody from `required_from` on.
+    /// Reads it from a user's document. 2FA is required for the role `required_from` and all higher roles.
     pub(crate) fn of(user: &Value, required_from: Option<Role>) -> Self {
         let spec = &user["spec"];
         let is_required = spec["second_factor_required"] == true
@@ -40,7 +40,7 @@ impl Guard {
         }
     }
 
-    /// In words, what needs a look first.
+    /// The list cell. States that need attention sort first.
     pub(crate) fn cell(self) -> Cell {
         let (state, text) = match self {
             Self::Missing => (State::Warning, either("2FA setup required", "需要设置双因素认证")),
@@ -52,20 +52,20 @@ impl Guard {
     }
 }
 
-/// What a user or token may do.
+/// The role of a user or token.
 pub(crate) fn role_of(document: &Value) -> Role {
     let role = document["spec"]["role"].as_str().unwrap_or_default();
     let all = [Role::Viewer, Role::Operator, Role::Editor, Role::Admin];
     all.into_iter().find(|known| known.as_str() == role).unwrap_or_default()
 }
 
-/// The labels that a user or token is limited to.
+/// The labels that a user or token is scoped to.
 pub(crate) fn scope_of(document: &Value) -> String {
     let labels = document["spec"]["scope"].as_array().into_iter().flatten();
     labels.filter_map(Value::as_str).collect::<Vec<_>>().join(", ")
 }
 
-/// How long a token is still good.
+/// The remaining validity of a token.
 pub(crate) fn life(token: &Value, now_ms: u64) -> Cell {
     let cell = |rank, state, text: String| Cell::State { rank, state, text, reason: String::new() };
     let Some(end_ms) = token["spec"]["expires_at_ms"].as_u64() else {
@@ -80,7 +80,7 @@ pub(crate) fn life(token: &Value, now_ms: u64) -> Cell {
     }
 }
 
-/// When a token was last used, and from where, as the nodes have seen it since they started.
+/// When a token was last used, and from which address. Nodes only know of uses since they started.
 pub(crate) fn last_use(token: &Value, now_ms: u64) -> Cell {
     let nodes = token["status"]["nodes"].as_array().into_iter().flatten();
     let uses = nodes.filter_map(|node| {

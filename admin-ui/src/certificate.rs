@@ -1,7 +1,7 @@
-//! What a certificate says of itself, read before anybody is asked: for whom it is, from whom, and for how long
-//! (RFC 5280 §4.1); and files of certificates put together as one text.
+//! Parses the names, issuer and validity period of a certificate in the browser (RFC 5280 §4.1), and concatenates
+//! certificate files into one PEM text.
 //!
-//! Invariant: any bytes are taken, and what is not understood says nothing.
+//! Invariant: arbitrary bytes are accepted, and anything that cannot be parsed is ignored.
 
 pub(crate) mod chain;
 mod der;
@@ -19,12 +19,12 @@ const BEGIN: &str = "-----BEGIN ";
 const CERTIFICATE_MARK: &str = " CERTIFICATE-----";
 const KEY_MARK: &str = " PRIVATE KEY-----";
 
-/// `version` of a certificate; the oldest have none.
+/// The tag of the `version` field, which version 1 certificates omit.
 const VERSION: u8 = 0xa0;
 const EXTENSIONS: u8 = 0xa3;
 const DNS_NAME: u8 = 0x82;
 const IP_ADDRESS: u8 = 0x87;
-/// Names of attributes and extensions, in DER.
+/// DER-encoded object identifiers (OIDs) of attributes and extensions.
 const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 0x11];
 const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
 const ORGANIZATION: &[u8] = &[0x55, 0x04, 0x0a];
@@ -32,20 +32,20 @@ const ORGANIZATION: &[u8] = &[0x55, 0x04, 0x0a];
 /// Days from 0000-03-01 to 1970-01-01.
 const EPOCH_DAYS: u64 = 719_468;
 
-/// What clients see of a certificate.
+/// The certificate details that matter to clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
-    /// The hosts that it is for.
+    /// The hosts that it covers.
     pub(crate) names: Vec<String>,
-    /// Who issued it.
+    /// The issuer's name.
     pub(crate) issuer: String,
-    /// From when it is good, in ms since the Unix epoch.
+    /// Start of the validity period, in ms since the Unix epoch.
     pub(crate) not_before_ms: u64,
-    /// Until when it is good, in ms since the Unix epoch.
+    /// End of the validity period, in ms since the Unix epoch.
     pub(crate) not_after_ms: u64,
 }
 
-/// Reads the leaf certificate in a text.
+/// Parses the leaf certificate in a PEM text.
 pub(crate) fn read(text: &str) -> Option<Facts> {
     facts(chain::sorted(text).first()?)
 }
@@ -70,8 +70,8 @@ pub(crate) fn uncovered(names: &[String], hosts: &[String]) -> Vec<String> {
     hosts.iter().filter(|host| !is_covered(host)).cloned().collect()
 }
 
-/// The texts of files as one, without what stands in several of them. Who issued a certificate must stand behind it.
-/// A key that comes alone goes with the certificate that is `there`, and the other way round.
+/// Concatenates PEM files without duplicate blocks. CA files go last, because an issuer must follow its certificate.
+/// If the files contain only a key, it is added to the certificate that is already `there`, and vice versa.
 pub(crate) fn joined(there: &str, mut files: Vec<(String, String)>) -> String {
     let has = |mark: &str| files.iter().any(|(_, text)| text.contains(mark));
     let (brings, lacks) = match (has(CERTIFICATE_MARK), has(KEY_MARK)) {
@@ -99,7 +99,7 @@ pub(crate) fn joined(there: &str, mut files: Vec<(String, String)>) -> String {
     blocks.join("\n") + "\n"
 }
 
-/// Whether the name of a file says that authorities stand in it.
+/// Whether a file name suggests that the file contains CA certificates.
 fn is_of_authority(name: &str) -> bool {
     let name = name.to_lowercase();
     let mut words = name.split(|c: char| !c.is_alphanumeric());
@@ -107,7 +107,7 @@ fn is_of_authority(name: &str) -> bool {
         || ["bundle", "chain", "intermediate"].iter().any(|part| name.contains(part))
 }
 
-/// The values of a sequence in DER, each with its tag (X.690 §8.1).
+/// Iterates over the elements of a DER sequence, yielding the tag and contents of each (X.690 §8.1).
 struct Values<'a>(&'a [u8]);
 
 impl<'a> Iterator for Values<'a> {
@@ -134,7 +134,7 @@ fn facts(der: &[u8]) -> Option<Facts> {
     let (_, certificate) = Values(der).next()?;
     let (_, signed) = Values(certificate).next()?;
     let mut fields = Values(signed).filter(|(tag, _)| *tag != VERSION);
-    // Behind the serial number and the algorithm.
+    // Skip the serial number and the signature algorithm.
     let (_, issuer) = fields.nth(2)?;
     let (_, validity) = fields.next()?;
     let (_, subject) = fields.next()?;
@@ -155,13 +155,13 @@ fn facts(der: &[u8]) -> Option<Facts> {
     })
 }
 
-/// The value of the extension with this name.
+/// The value of the extension with the OID `wanted`.
 fn extension<'a>(extensions: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
     let (_, extensions) = Values(extensions).next()?;
     Values(extensions).find_map(|(_, extension)| {
         let mut parts = Values(extension);
         let (_, name) = parts.next()?;
-        // Whether it is critical may stand between them.
+        // The optional `critical` flag comes between the OID and the value.
         let (_, value) = parts.last()?;
         (name == wanted).then_some(value)
     })
@@ -193,7 +193,7 @@ fn attribute(name: &[u8], wanted: &[u8]) -> Option<String> {
     values.next()
 }
 
-/// `YYMMDDhhmmssZ` or `YYYYMMDDhhmmssZ` (RFC 5280 §4.1.2.5) in ms since the Unix epoch; none before it.
+/// Parses `YYMMDDhhmmssZ` or `YYYYMMDDhhmmssZ` (RFC 5280 §4.1.2.5) to ms since the Unix epoch. `None` before 1970.
 fn at_ms(time: &[u8]) -> Option<u64> {
     let text = std::str::from_utf8(time).ok()?;
     let year_length = match text.len() {
@@ -211,7 +211,7 @@ fn at_ms(time: &[u8]) -> Option<u64> {
         let at = year_length + 2 * i;
         text.get(at..at + 2)?.parse::<u64>().ok()
     };
-    // Years that begin in March have their odd day at the end.
+    // Start the year in March, so that the leap day comes last.
     let (year, month) = match part(0)? {
         month @ 3..=12 => (year, month - 3),
         month @ 1..=2 => (year.checked_sub(1)?, month + 9),

@@ -1,18 +1,18 @@
-//! A way for the tabs of this browser to tell each other something.
+//! Messaging between the tabs of this browser.
 
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 use web_sys::{BroadcastChannel, MessageEvent};
 
-/// All tabs that have opened the same name.
+/// A broadcast channel, shared by all tabs that opened the same name.
 pub(crate) struct Channel {
     channel: BroadcastChannel,
-    /// Alive as long as the browser may call it.
+    /// Kept alive for as long as the browser may call it.
     _heard: Closure<dyn Fn(MessageEvent)>,
 }
 
 impl Channel {
-    /// Calls `heard` with what other tabs say. None where the browser has no such thing.
+    /// Calls `heard` with each message from another tab. `None` if the browser lacks `BroadcastChannel`.
     pub(crate) fn open(name: &str, heard: impl Fn(&str) + 'static) -> Option<Self> {
         let channel = BroadcastChannel::new(name).ok()?;
         let heard = Closure::new(move |message: MessageEvent| {
@@ -22,9 +22,9 @@ impl Channel {
         Some(Self { channel, _heard: heard })
     }
 
-    /// Tells all others.
+    /// Sends `text` to all other tabs.
     pub(crate) fn say(&self, text: &str) {
-        // Fails only for what can't be copied, which texts can.
+        // Fails only for values that cannot be cloned, and strings always can.
         let _ = self.channel.post_message(&text.into());
     }
 }

@@ -1,7 +1,7 @@
-//! What pages show of the configuration: of each resource no more than they draw.
+//! Partial views of the configuration, with only the fields that pages display.
 //!
-//! Whole resources are documents (`crate::document`): their types, with all that reads and checks them, would be the
-//! larger part of the console.
+//! Complete resources are handled as JSON documents (`crate::document`). Their Rust types, with the code that
+//! deserializes and validates them, would make up most of the console's size.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -12,7 +12,7 @@ use ballast_model::{
 };
 use serde::Deserialize;
 
-/// The declared resources that pages show live.
+/// The configured resources that pages keep up to date.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Declared {
     pub(crate) index: u64,
@@ -22,7 +22,7 @@ pub(crate) struct Declared {
     pub(crate) traffic_groups: Vec<Resource<TrafficGroupSpec>>,
 }
 
-/// What is shown of a pool.
+/// The displayed fields of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct PoolView {
@@ -35,7 +35,7 @@ pub(crate) struct PoolView {
     pub(crate) dns_members: Vec<DnsMember>,
 }
 
-/// What is shown of a virtual server.
+/// The displayed fields of a virtual server.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct ServerView {
     pub(crate) enabled: bool,
@@ -56,7 +56,7 @@ pub(crate) struct ServerView {
     pub(crate) http: HttpView,
 }
 
-/// What is shown of a virtual server's HTTP settings.
+/// The displayed fields of a virtual server's HTTP settings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(crate) struct HttpView {
@@ -68,7 +68,7 @@ pub(crate) struct HttpView {
 }
 
 impl ServerView {
-    /// One that listens at one address.
+    /// A virtual server that listens on a single address.
     #[cfg(test)]
     pub(crate) fn new(protocol: Protocol, listen: SocketAddr, pool: &str) -> Self {
         Self {
@@ -85,7 +85,7 @@ impl ServerView {
         }
     }
 
-    /// Where it listens while it is enabled, each range of ports in one piece.
+    /// The addresses that it listens on while it is enabled. Each port range is one entry.
     pub(crate) fn listener_spans(&self) -> Vec<ListenerSpan> {
         let listen = SocketAddr::from(([0, 0, 0, 0], 0));
         let spec = VirtualServerSpec {

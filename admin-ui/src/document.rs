@@ -1,7 +1,7 @@
-//! A resource while it is being edited: one JSON document, as it is typed.
+//! A resource that is being edited, held as a JSON document with the user's raw input.
 //!
-//! Invariant: what was typed stays as it is. A number that is none yet is a text; what another person changed meanwhile
-//! is taken over only where it is not in the way.
+//! Invariant: input is never altered. An incomplete number is kept as a string, and another user's concurrent changes
+//! are merged in only where they do not conflict.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -12,15 +12,15 @@ use crate::forms::rules::merge::{Choices, Merge};
 use crate::forms::rules::{self, RULES};
 use crate::forms::{Field, Form, Forms, Shape};
 
-/// What the server alone sets: a copy of a resource begins without it.
+/// Fields that only the server sets. They are removed from a copy of a resource.
 pub(crate) const SET_BY_SERVER: [&str; 6] =
     ["created_at_ms", "revision", "status", "uid", "updated_at_ms", "warnings"];
 
-/// The VRID that is proposed first: low ones are what other routers come with.
+/// The first VRID to suggest. Other routers use low ones by default.
 const VRID_FIRST: u64 = 51;
 
-/// The document of a new resource, in which is chosen what most people would. No traffic group has these VRIDs yet but
-/// `taken`.
+/// The initial document of a new resource, with the most common choices preselected. `taken` lists the VRIDs that
+/// traffic groups already use.
 pub(crate) fn begun(kind: Kind, taken: &[u8]) -> Value {
     let is_free = |vrid: &u64| taken.iter().all(|taken| u64::from(*taken) != *vrid);
     let vrid = (VRID_FIRST..=255).chain(1..VRID_FIRST).find(is_free).unwrap_or(VRID_FIRST);
@@ -39,7 +39,7 @@ pub(crate) fn begun(kind: Kind, taken: &[u8]) -> Value {
     json!({ "name": "", "spec": spec })
 }
 
-/// Puts `value` at the end of `pointer`; none takes away what is there. Objects on the way are made.
+/// Sets the value at `pointer`, creating any missing parent objects. `None` removes the value.
 pub(crate) fn write(document: &mut Value, pointer: &str, value: Option<Value>) {
     let Some((parent, last)) = pointer.rsplit_once('/') else { return };
     let parent = match value {
@@ -64,7 +64,7 @@ pub(crate) fn write(document: &mut Value, pointer: &str, value: Option<Value>) {
     }
 }
 
-/// Changes the list at the end of `pointer`, which is empty where there is none.
+/// Edits the list at `pointer`, creating an empty one first if there is none.
 pub(crate) fn edit_list(document: &mut Value, pointer: &str, edit: impl FnOnce(&mut Vec<Value>)) {
     if document.pointer(pointer).is_none_or(Value::is_null) {
         write(document, pointer, Some(Value::Array(Vec::new())));
@@ -74,7 +74,7 @@ pub(crate) fn edit_list(document: &mut Value, pointer: &str, edit: impl FnOnce(&
     }
 }
 
-/// What stands at the end of `pointer`, with all objects that are missing on the way there.
+/// Returns the value at `pointer`, creating any missing objects along the path.
 fn reach<'a>(document: &'a mut Value, pointer: &str) -> Option<&'a mut Value> {
     let mut here = document;
     for segment in pointer.split('/').skip(1) {
@@ -98,20 +98,20 @@ fn unescaped(segment: &str) -> String {
     segment.replace("~1", "/").replace("~0", "~")
 }
 
-/// A name as a part of a pointer.
+/// Escapes a name for use as a JSON pointer segment.
 pub(crate) fn escaped(name: &str) -> String {
     name.replace('~', "~0").replace('/', "~1")
 }
 
-/// The own changes, put over what others have made of it since both began from `base`; and where both changed the same,
-/// which stays as it was typed here.
+/// Three-way merge of the local changes (`mine`) and the remote changes (`theirs`) since `base`. Also returns the
+/// pointers of the fields that both changed, which keep the local value.
 pub(crate) fn merged(base: &Value, mine: &Value, theirs: &Value) -> (Value, Vec<String>) {
     let mut both = Vec::new();
     let merged = merge(Some(base), Some(mine), Some(theirs), &mut String::new(), &mut both);
     (merged.unwrap_or_default(), both)
 }
 
-/// The merge of a policy's rules alone. Their order matters, so [`merged`] must not be used for them.
+/// Merges only the rules of a policy. Their order matters, so [`merged`] must not be used for them.
 pub(crate) fn merged_rules(base: &Value, mine: &Value, theirs: &Value, choices: &Choices) -> Merge {
     Merge::new(rules::of(base), rules::of(mine), rules::of(theirs), choices)
 }
@@ -178,8 +178,8 @@ fn merge(
     }
 }
 
-/// Lists whose entries are known by name or address are merged entry by entry, in the order of `theirs`; none where they
-/// are not.
+/// Merges lists entry by entry, in the order of `theirs`. Returns `None` unless every entry can be identified by its
+/// name or address.
 fn merge_lists(
     base: &[Value],
     mine: &[Value],
@@ -205,7 +205,7 @@ fn merge_lists(
     Some(merged)
 }
 
-/// What an entry of a list is known by, whatever else changes of it.
+/// The key that identifies a list entry across versions.
 fn identity(entry: &Value) -> Option<(&Value, Option<&Value>)> {
     let socket = || entry.get("path").filter(|path| path.is_string());
     match (entry.get("name"), entry.get("address").or_else(|| entry.get("host")).or_else(socket)) {
@@ -215,7 +215,7 @@ fn identity(entry: &Value) -> Option<(&Value, Option<&Value>)> {
     }
 }
 
-/// The document of a new resource that begins as a copy of this one.
+/// The initial document of a new resource that is a copy of this one.
 pub(crate) fn copied(document: &Value) -> Value {
     let mut copy = document.clone();
     if let Some(fields) = copy.as_object_mut() {
@@ -232,7 +232,7 @@ pub(crate) fn copied(document: &Value) -> Value {
     copy
 }
 
-/// What a member of a pool is called: its address, where it has no name.
+/// The name of a pool member, which defaults to its address.
 pub(crate) fn member_name(member: &Value) -> Option<String> {
     if let Some(name) = member.get("name").and_then(Value::as_str) {
         return Some(name.to_owned());
@@ -245,7 +245,7 @@ pub(crate) fn member_name(member: &Value) -> Option<String> {
     Some(SocketAddr::new(address, port).to_string())
 }
 
-/// What is sent: without fields that others make useless, and without what operators alone say of members.
+/// The document to send to the API, without inapplicable fields and without the administrative state of members.
 pub(crate) fn outgoing(forms: &Forms, kind: Kind, document: &Value) -> Value {
     let mut sent = document.clone();
     let Some(spec) = sent.get_mut("spec") else { return sent };
@@ -256,7 +256,7 @@ pub(crate) fn outgoing(forms: &Forms, kind: Kind, document: &Value) -> Value {
     sent
 }
 
-/// Leaves out what operators alone say of the members of a pool, so that it stays as it is.
+/// Removes the administrative state of a pool's members, so that saving the pool does not change it.
 pub(crate) fn forget_states(document: &mut Value) {
     for list in ["/spec/members", "/spec/dns_members"] {
         let members = document.pointer_mut(list).and_then(Value::as_array_mut);
@@ -266,7 +266,7 @@ pub(crate) fn forget_states(document: &mut Value) {
     }
 }
 
-/// Takes out what is of no use beside the rest, all the way down.
+/// Recursively removes the fields that do not apply, given the values of their siblings.
 fn leave_out(forms: &Forms, fields: &[Field], value: &mut Value) {
     let is_useless = |field: &&Field| {
         let may_be_absent = field.is_nullable
@@ -296,7 +296,7 @@ fn leave_out_below(forms: &Forms, shape: &Shape, value: &mut Value) {
     }
 }
 
-/// What can be seen to be wrong without asking anybody: what is missing, and what is no number or address.
+/// Client-side validation: finds missing fields and values that are not valid numbers, addresses or JSON.
 pub(crate) fn faults(forms: &Forms, kind: Kind, document: &Value) -> Vec<FieldError> {
     let mut faults = Vec::new();
     let name = document.get("name").and_then(Value::as_str).unwrap_or_default();
@@ -322,7 +322,7 @@ fn check_fields(
             Some(value) if !is_empty(value) => {
                 check(forms, &field.shape, value, &pointer, faults);
             }
-            // An empty list is something that was said.
+            // An empty list counts as set.
             Some(Value::Array(_)) => {}
             _ if field.alternatives.iter().any(|name| !is_empty(&parent[name])) => {}
             _ if field.is_required => faults.push(fault(&pointer, "required", "is required")),
@@ -384,7 +384,7 @@ fn fault(pointer: &str, code: &str, message: &str) -> FieldError {
     }
 }
 
-/// What to say at one place of a form, in the language that was chosen.
+/// The error messages for the form field at `pointer`, in the selected language.
 pub(crate) fn messages_at(errors: &[FieldError], pointer: &str) -> Option<String> {
     let here = errors.iter().filter(|error| error.pointer == pointer);
     let messages: Vec<_> = here.map(message).collect();

@@ -1,6 +1,6 @@
-//! Changes that are collected over several screens, and made at once.
+//! Drafts: changes that are collected across several pages and then applied together.
 //!
-//! Invariant: they are nowhere but in this tab, for private keys may be among them.
+//! Invariant: drafts exist only in this tab's memory, because they may contain private keys.
 
 #[cfg(feature = "app")]
 mod kept;
@@ -20,23 +20,23 @@ use crate::kind;
 #[cfg(feature = "app")]
 pub(crate) use kept::Drafts;
 
-/// A resource as it is to be.
+/// The draft of one resource.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Drafted {
-    /// As it was typed.
+    /// The edited document.
     pub(crate) document: Value,
-    /// What that was made from; null for a new resource.
+    /// The version that the draft is based on, or null for a new resource.
     pub(crate) base: Value,
-    /// The revision of that.
+    /// The revision of `base`.
     pub(crate) revision: Option<u64>,
 }
 
-/// Every resource that is drafted.
+/// The drafts of all resources.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Collected(BTreeMap<ResourceRef, Drafted>);
 
 impl Collected {
-    /// All of them, by kind and name.
+    /// Iterates over the drafts, ordered by kind and name.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&ResourceRef, &Drafted)> {
         self.0.iter()
     }
@@ -49,7 +49,7 @@ impl Collected {
         self.0.get(resource)
     }
 
-    /// Takes `drafted` in, in place of what had its name.
+    /// Stores `drafted`, replacing any previous draft of the resource.
     pub(crate) fn put(&mut self, resource: ResourceRef, drafted: Drafted) {
         self.0.insert(resource, drafted);
     }
@@ -58,12 +58,12 @@ impl Collected {
         self.0.remove(resource)
     }
 
-    /// The names of a kind.
+    /// The names of the drafts of one kind.
     pub(crate) fn names(&self, kind: Kind) -> impl Iterator<Item = &String> {
         self.0.keys().filter(move |it| it.kind == kind).map(|it| &it.name)
     }
 
-    /// What `POST /apply` takes.
+    /// The request body for `POST /apply`.
     pub(crate) fn declaration(&self, forms: &Forms) -> Value {
         let mut lists = Map::new();
         for (resource, drafted) in &self.0 {
@@ -77,7 +77,7 @@ impl Collected {
         Value::Object(lists)
     }
 
-    /// The resource that a pointer into that declaration is about, and the pointer within it.
+    /// Splits a pointer into that request body into the resource and the pointer within the resource.
     pub(crate) fn locate<'a>(&self, pointer: &'a str) -> Option<(&ResourceRef, &'a str)> {
         let rest = pointer.strip_prefix('/')?;
         let (field, rest) = rest.split_once('/')?;
@@ -95,8 +95,8 @@ impl Collected {
         })
     }
 
-    /// Puts the changes of a resource over what is there by now; none where it is gone. Answers the pointers of what both
-    /// changed, which stays as it is drafted. Check [`Self::has_conflict`] first.
+    /// Rebases a draft on `newest`, which is `None` if the resource was deleted. Returns the pointers of the fields
+    /// that both sides changed, which keep the draft's values. Check [`Self::has_conflict`] first.
     pub(crate) fn follow(&mut self, resource: &ResourceRef, newest: Option<Value>) -> Vec<String> {
         let Some(drafted) = self.0.get_mut(resource) else { return Vec::new() };
         let Some(newest) = newest else {
@@ -115,7 +115,7 @@ impl Collected {
         both
     }
 
-    /// New resources whose name somebody else has taken meanwhile, in sentences.
+    /// A message for each new resource whose name someone else has taken in the meantime.
     pub(crate) fn taken(&self, plan: &Plan) -> Vec<String> {
         let is_taken = |it: &&ResourceRef| {
             let is_new = self.0.get(*it).is_some_and(|drafted| drafted.revision.is_none());

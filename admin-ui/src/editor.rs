@@ -1,6 +1,6 @@
-//! The one editor of all kinds: whatever page asks, resources are made, changed, copied and deleted here.
+//! The shared editor for all resource kinds. Every page creates, edits, duplicates and deletes resources through it.
 //!
-//! Its dialogs are part of the frame: going to another page loses nothing that was typed.
+//! Its dialogs belong to the application shell, so navigating to another page does not lose any input.
 
 mod claims;
 mod code;
@@ -38,19 +38,19 @@ use state::FormState;
 pub(crate) use dialog::{EditorDialogs, Form};
 pub(crate) use policy::PolicyRules;
 
-/// What pages call; cheap to copy.
+/// The handle through which pages open the editor. Cheap to copy.
 #[derive(Clone, Copy)]
 pub(crate) struct Editor {
     session: Session,
     live: Live,
     drafts: Drafts,
     opened: RwSignal<Option<Opened>>,
-    /// The form that is on the screen.
+    /// The form that is currently open.
     form: StoredValue<Option<FormState>>,
-    /// Whether its author is asked what is to become of what was typed.
+    /// Whether the dialog that asks about discarding changes is open.
     is_leaving: RwSignal<bool>,
     deleting: RwSignal<Option<(Kind, Vec<String>)>>,
-    /// A new token's name and secret, which nobody can read again.
+    /// The name and secret of a new token. The secret cannot be retrieved later.
     secret: RwSignal<Option<(String, String)>>,
     /// The editor that opens on top of this one, to create a resource that the form refers to.
     related: StoredValue<Option<Editor>>,
@@ -60,7 +60,7 @@ pub(crate) struct Editor {
     before_edit: StoredValue<Option<Callback<ResourceRef>>>,
 }
 
-/// What was opened.
+/// Describes the form to open.
 #[derive(Clone)]
 pub(crate) struct Opened {
     kind: Kind,
@@ -83,22 +83,22 @@ enum Content {
 struct Subject {
     forms: &'static Forms,
     document: Value,
-    /// What it was made from: the same, unless it is a draft.
+    /// The version that `document` is based on. The two differ only for a draft.
     base: Value,
-    /// The revision of that; none for a new resource.
+    /// The revision of `base`, or `None` for a new resource.
     revision: Option<u64>,
-    /// The draft that it is.
+    /// The draft that is being edited, if any.
     draft: Option<ResourceRef>,
 }
 
-/// What an editor begins with.
+/// Where the editor's initial document comes from.
 #[derive(Clone)]
 enum Origin {
-    /// What the user fills in from the beginning.
+    /// The template for a new resource.
     Blank,
-    /// The same, without the entries that a new resource usually starts with.
+    /// A new resource without the template's initial entries.
     Empty,
-    /// The same, with a name and the labels of the resource that will refer to it.
+    /// The template, with a name and the labels of the resource that will refer to it.
     Related {
         name: String,
         labels: Value,
@@ -108,7 +108,7 @@ enum Origin {
 }
 
 impl Editor {
-    /// With nothing opened.
+    /// Creates an editor with no open form.
     pub(crate) fn new() -> Self {
         Self::below(Some(Self::below(None)))
     }
@@ -129,12 +129,12 @@ impl Editor {
         }
     }
 
-    /// The page's.
+    /// The editor from the page's context.
     pub(crate) fn here() -> Self {
         expect_context()
     }
 
-    /// Whether the user may make, change and delete resources of that kind.
+    /// Whether the user may create, change and delete resources of that kind.
     pub(crate) fn may_write(self, kind: Kind) -> bool {
         self.session.may(kind::writer(kind))
     }
@@ -148,7 +148,7 @@ impl Editor {
         self.may_write(kind) && is_in_scope
     }
 
-    /// Makes a new resource.
+    /// Opens the form for a new resource.
     pub(crate) fn create(self, kind: Kind) {
         self.open(kind, kind::new_text(kind), Origin::Blank);
     }
@@ -158,7 +158,7 @@ impl Editor {
         self.open(kind, kind::new_text(kind), Origin::Empty);
     }
 
-    /// Changes a resource.
+    /// Opens the form for an existing resource.
     pub(crate) fn edit(self, kind: Kind, name: &str) {
         if let Some(before_edit) = self.before_edit.get_value() {
             before_edit.try_run(reference(kind, name));
@@ -171,12 +171,12 @@ impl Editor {
         );
     }
 
-    /// Makes a new resource that begins as a copy.
+    /// Opens the form for a new resource, prefilled from an existing one.
     pub(crate) fn duplicate(self, kind: Kind, name: &str) {
         self.open(kind, kind::new_text(kind), Origin::Copy(name.to_owned()));
     }
 
-    /// Deletes resources, after asking.
+    /// Deletes resources after asking for confirmation.
     pub(crate) fn delete(self, kind: Kind, names: Vec<String>) {
         self.deleting.set(Some((kind, names)));
     }
@@ -192,7 +192,7 @@ impl Editor {
         editor.opened.set(Some(Opened { kind, title, origin, editor, created: Some(created) }));
     }
 
-    /// What that form is about.
+    /// Loads the document for the form.
     async fn content(self, kind: Kind, origin: Origin) -> Content {
         match self.read(kind, origin).await {
             Ok(subject) => Content::Ready(subject),
@@ -256,7 +256,7 @@ impl Editor {
         document
     }
 
-    /// Closes the form, after asking where something would be lost.
+    /// Closes the form, asking first if there are unsaved changes.
     fn leave(self) {
         let form = self.form.get_value();
         if form.is_some_and(|form| untrack(|| form.is_changed())) {
@@ -266,7 +266,7 @@ impl Editor {
         }
     }
 
-    /// The document was taken. `is_open`: it is still on the screen.
+    /// Handles a successful save. `is_open` is whether the form is still open.
     fn saved(self, written: &Value, is_open: bool) {
         let text = |name: &str| written.get(name).and_then(Value::as_str).map(str::to_owned);
         if let (Some(name), Some(secret)) = (text("name"), text("secret")) {
@@ -283,7 +283,7 @@ impl Editor {
     }
 }
 
-/// What forms are made of; read with the first one.
+/// The form definitions. They are fetched when the first form opens, and then cached.
 pub(crate) async fn forms(client: &Client) -> Result<&'static Forms, ClientError> {
     static FORMS: OnceLock<Forms> = OnceLock::new();
     if let Some(forms) = FORMS.get() {

@@ -1,4 +1,4 @@
-//! What a resource declares, in few words: for lists, and for the head of its page.
+//! Short summaries of a resource's settings, for lists and for the header of its page.
 
 use ballast_model::Kind;
 use serde_json::Value;
@@ -7,10 +7,10 @@ use crate::forms::{Field, Forms, Shape};
 use crate::i18n::{either, say};
 use crate::typed::Manner;
 
-/// Most entries of a list that are told.
+/// Maximum number of list entries to show.
 const LISTED_MAX_COUNT: usize = 3;
 
-/// The fields in front whose values can be told in few words.
+/// The primary fields whose values are short enough for a summary.
 pub(crate) fn fields(forms: &Forms, kind: Kind) -> Vec<&Field> {
     let is_short = |field: &&Field| {
         field.is_front
@@ -57,7 +57,7 @@ fn settings<'a>(forms: &'a Forms, shape: &'a Shape, object: &Value) -> Vec<(&'a 
     found
 }
 
-/// The first of these texts, and how many more there are.
+/// Joins the first few strings and counts the rest.
 pub(crate) fn listed(texts: impl ExactSizeIterator<Item = String>) -> String {
     let more = texts.len().saturating_sub(LISTED_MAX_COUNT);
     let shown = texts.take(LISTED_MAX_COUNT).collect::<Vec<_>>().join(", ");
@@ -67,7 +67,7 @@ pub(crate) fn listed(texts: impl ExactSizeIterator<Item = String>) -> String {
     }
 }
 
-/// What stands in a field; empty where that is nothing.
+/// Formats a field's value with its unit. Empty if the field has no value.
 pub(crate) fn text(forms: &Forms, field: &Field, value: Option<&Value>) -> String {
     let Some(value) = value.or(field.default.as_ref()) else { return String::new() };
     let unit = field.unit.chosen();

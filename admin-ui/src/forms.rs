@@ -1,8 +1,8 @@
-//! What forms are made of: every field of every resource, as the API itself describes it.
+//! Form definitions: every field of every resource, derived from the API's own schema.
 //!
-//! Types, choices, defaults and English help come from the OpenAPI document; `assets/fields.txt` adds labels, Chinese
-//! texts and places, a line for each field. Both are read when the first form opens. A field that is noted nowhere is
-//! shown all the same, behind the others.
+//! Types, choices, defaults and English help come from the OpenAPI document. `assets/fields.txt` adds labels, Chinese
+//! translations and the field order, with one line per field. Both are loaded when the first form opens. A field that
+//! is missing from `fields.txt` is still shown, after the others.
 
 pub(crate) mod claims;
 mod notes;
@@ -18,10 +18,10 @@ use serde_json::{Value, json};
 use crate::i18n::language;
 use notes::Notes;
 
-/// The type of what every resource has besides its spec.
+/// The name of the type with the fields that every resource has besides its spec.
 pub(crate) const ENVELOPE: &str = "Resource";
 
-/// Every type that resources are made of.
+/// The definitions of all types used in resources.
 #[derive(Debug, Default)]
 pub(crate) struct Forms {
     types: BTreeMap<String, Shape>,
@@ -31,19 +31,19 @@ pub(crate) struct Forms {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Both([String; 2]);
 
-/// What stands in a field.
+/// The type of a field's value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Shape {
     /// An IPv4 or IPv6 address.
     Address,
-    /// One of some words.
+    /// An enum of strings.
     Choice(Vec<Word>),
     /// Anything else, written as JSON.
     Json,
     List(Box<Shape>),
-    /// Texts by name.
+    /// A map from strings to strings.
     Map,
-    /// The type of that name.
+    /// A reference to the type with this name.
     Named(String),
     Number {
         is_whole: bool,
@@ -51,11 +51,11 @@ pub(crate) enum Shape {
     Object(Vec<Field>),
     Text,
     Toggle,
-    /// One of several forms.
+    /// One of several variants.
     Variants(Vec<Variant>),
 }
 
-/// A word of the API, and what it is called.
+/// An enum value of the API, and its label.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Word {
     pub(crate) value: String,
@@ -67,35 +67,35 @@ pub(crate) struct Word {
 pub(crate) struct Field {
     pub(crate) name: String,
     pub(crate) label: Both,
-    /// What it is for, in sentences.
+    /// The help text.
     pub(crate) help: Both,
-    /// What a number counts, such as `ms`.
+    /// The unit of a number, such as `ms`.
     pub(crate) unit: Both,
     pub(crate) shape: Shape,
     pub(crate) is_required: bool,
-    /// A required field may be empty if one of these fields beside it is set.
+    /// A required field may be empty if one of these sibling fields is set.
     pub(crate) alternatives: Vec<String>,
-    /// Whether `null` stands for what is not set.
+    /// Whether `null` means "not set".
     pub(crate) is_nullable: bool,
     pub(crate) default: Option<Value>,
-    /// What could stand there.
+    /// An example value.
     pub(crate) example: String,
-    /// The kind of resource whose names stand there.
+    /// The kind of resource that the field refers to by name.
     pub(crate) refers: Option<Kind>,
-    /// Shown only while the field of that name beside it is one of these words, or `_` for none.
+    /// The field is shown only while the named sibling has one of these values. `_` means "not set".
     when: Option<(String, Vec<String>)>,
-    /// Whether it is shown without being asked for.
+    /// Whether it is a primary field, which is shown outside the advanced settings.
     pub(crate) is_front: bool,
 }
 
-/// One of several forms that a value can have.
+/// One variant of a `oneOf` type.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Variant {
     pub(crate) word: Word,
     pub(crate) form: Form,
 }
 
-/// How a variant is written.
+/// How a variant is represented in JSON.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Form {
     /// `{"type": WORD, …}`
@@ -107,12 +107,12 @@ pub(crate) enum Form {
 }
 
 impl Forms {
-    /// Reads what the API says of itself, and the notes on it.
+    /// Builds the definitions from the OpenAPI document and the contents of `fields.txt`.
     pub(crate) fn read(openapi: &Value, notes: &str) -> Self {
         Self { types: schema::read(openapi, &Notes::read(notes)) }
     }
 
-    /// What a type is; JSON where there is none of that name.
+    /// Resolves a reference to a named type. An unknown type is treated as JSON.
     pub(crate) fn resolve<'a>(&'a self, shape: &'a Shape) -> &'a Shape {
         match shape {
             Shape::Named(name) => {
@@ -135,7 +135,7 @@ impl Forms {
         self.fields(&spec_type(kind))
     }
 
-    /// What stands there before anything is written.
+    /// The initial value for a type.
     pub(crate) fn blank(&self, shape: &Shape) -> Value {
         match self.resolve(shape) {
             Shape::Address | Shape::Text | Shape::Number { .. } => json!(""),
@@ -149,7 +149,7 @@ impl Forms {
         }
     }
 
-    /// The same for a variant that was chosen.
+    /// The initial value for a newly selected variant.
     pub(crate) fn begin(&self, variant: &Variant) -> Value {
         let word = &variant.word.value;
         match &variant.form {
@@ -165,49 +165,49 @@ impl Both {
         Self([english.into(), chinese.into()])
     }
 
-    /// In the language that was chosen.
+    /// The text in the selected language.
     pub(crate) fn chosen(&self) -> &str {
         &self.0[language() as usize]
     }
 }
 
 impl Field {
-    /// Whether it is of use beside what stands in `parent`.
+    /// Whether the field applies, given the values of its siblings in `parent`.
     pub(crate) fn applies(&self, parent: &Value) -> bool {
         let Some((sibling, words)) = &self.when else { return true };
         let word: &str = match parent.get(sibling) {
             None | Some(Value::Null) => "",
             Some(Value::String(word)) => word,
-            // What has fields of its own is set, and no word.
+            // Any other value is set, but cannot match a string.
             Some(_) => return false,
         };
         words.iter().any(|known| known == word || (known == "_" && word.is_empty()))
     }
 
-    /// Whether that depends on what stands there.
+    /// Whether the field applies only for some values of a sibling.
     pub(crate) fn is_conditional(&self) -> bool {
         self.when.is_some()
     }
 
-    /// Whether a text of several lines stands there.
+    /// Whether the field holds multi-line text.
     pub(crate) fn is_long(&self) -> bool {
         self.name.ends_with("_pem")
             || matches!(self.name.as_str(), "body" | "htpasswd" | "ocsp_response")
     }
 
-    /// Whether a point in time stands there, in ms since the Unix epoch.
+    /// Whether the field holds a timestamp, in ms since the Unix epoch.
     pub(crate) fn is_moment(&self) -> bool {
         self.name.ends_with("_at_ms") || self.name.ends_with("_until_ms") || self.name == "until_ms"
     }
 
-    /// Whether nobody is to read it over the shoulder.
+    /// Whether the input must be masked.
     pub(crate) fn is_secret(&self) -> bool {
         matches!(self.name.as_str(), "hmac_key" | "password" | "secret" | "secrets")
     }
 }
 
 impl Variant {
-    /// Whether `value` has this form.
+    /// Whether `value` is an instance of this variant.
     pub(crate) fn is_of(&self, value: &Value) -> bool {
         let word = self.word.value.as_str();
         match &self.form {
@@ -218,7 +218,7 @@ impl Variant {
     }
 }
 
-/// What a help text says first, and the rest. The API's own marks of code are left out.
+/// Splits a help text into its first sentence and the rest, and removes the backticks.
 pub(crate) fn split_help(text: &str) -> (String, String) {
     let text = text.replace('`', "");
     let end =

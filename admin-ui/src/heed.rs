@@ -1,9 +1,9 @@
-//! What an effect is to run again for.
+//! Subscribes an effect to a memo.
 
 use leptos::prelude::*;
 
-/// Has the effect that calls this run again when `memo` changes. A memo is computed only for those who read it: after
-/// `track` alone it would never hear of anything.
+/// Makes the calling effect run again when `memo` changes. `track` is not enough: a memo is computed only when it is
+/// read, so it would never subscribe to its own sources.
 pub(crate) fn heed<T: Send + Sync + 'static>(memo: Memo<T>) {
     memo.with(|_| ());
 }

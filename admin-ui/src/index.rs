@@ -1,4 +1,4 @@
-//! Every resource by kind and name, and who uses whom: what links, choices and searches go by.
+//! An index of all resources and the references between them, for links, selectors and search.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,29 +7,29 @@ use ballast_model::{Kind, ResourceRef};
 
 use crate::site::hosts;
 
-/// All resources without what they declare.
+/// All resources, without their specs.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Index {
     items: BTreeMap<ResourceRef, IndexedResource>,
-    /// Who names a resource.
+    /// For each resource, the resources that reference it.
     users: BTreeMap<ResourceRef, BTreeSet<ResourceRef>>,
 }
 
-/// A virtual server that a resource serves, and through whom.
+/// A virtual server that depends on a resource, directly or through another one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Served {
     pub(crate) virtual_server: String,
-    /// None where the virtual server names the resource itself.
+    /// `None` if the virtual server references the resource directly.
     pub(crate) through: Option<ResourceRef>,
 }
 
-/// Names a resource.
+/// Builds a reference to a resource.
 pub(crate) fn reference(kind: Kind, name: &str) -> ResourceRef {
     ResourceRef { kind, name: name.to_owned() }
 }
 
 impl Index {
-    /// What the cluster tells of all.
+    /// Builds the index from the API's response.
     pub(crate) fn new(told: ResourceIndex) -> Self {
         let mut index = Self::default();
         for item in told.items {
@@ -42,14 +42,14 @@ impl Index {
         index
     }
 
-    /// The names of all of a kind, in order.
+    /// The sorted names of all resources of a kind.
     pub(crate) fn names(&self, kind: Kind) -> Vec<String> {
         let from = reference(kind, "");
         let of_kind = self.items.range(from..).take_while(|(resource, _)| resource.kind == kind);
         of_kind.map(|(resource, _)| resource.name.clone()).collect()
     }
 
-    /// What is known of a resource.
+    /// Looks up a resource.
     pub(crate) fn find(&self, kind: Kind, name: &str) -> Option<&IndexedResource> {
         self.items.get(&reference(kind, name))
     }
@@ -67,12 +67,12 @@ impl Index {
         names
     }
 
-    /// Who names a resource.
+    /// The resources that reference this one.
     pub(crate) fn used_by(&self, kind: Kind, name: &str) -> Vec<ResourceRef> {
         self.users.get(&reference(kind, name)).into_iter().flatten().cloned().collect()
     }
 
-    /// The virtual servers that need a resource, be it through a policy or a pool.
+    /// The virtual servers that depend on a resource, directly or through a policy or a pool.
     pub(crate) fn serves(&self, kind: Kind, name: &str) -> Vec<Served> {
         let mut found = BTreeSet::new();
         let mut seen = BTreeSet::new();
@@ -83,7 +83,7 @@ impl Index {
                     let (virtual_server, through) = (user.name.clone(), through.clone());
                     found.insert(Served { virtual_server, through });
                 } else if seen.insert(user.clone()) {
-                    // The first on the way is the one that an operator looks for.
+                    // Report the first resource on the path, because that is the one an operator looks for.
                     open.push((user.clone(), through.clone().or_else(|| Some(user.clone()))));
                 }
             }

@@ -1,32 +1,32 @@
-//! What is pasted on a new machine, so that it joins the cluster.
+//! The shell commands that join a new machine to the cluster.
 //!
-//! Invariant: nothing that was typed can end the file or the word that it stands in.
+//! Invariant: user input cannot break out of the here-document or the string that it is inserted into.
 
 use std::net::{IpAddr, SocketAddr};
 
 use ballast_model::NodeRole;
 
-/// The port on which nodes speak with each other, unless another one is said.
+/// The default port for communication between nodes.
 const PORT: u16 = 7400;
 
-/// A machine that is to join.
+/// A machine that is about to join the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Machine {
     name: String,
-    /// Where the other nodes reach it.
+    /// The address that the other nodes connect to.
     advertise: String,
-    /// Where it listens for them.
+    /// The address that it listens on for other nodes.
     listen: String,
 }
 
 impl Machine {
-    /// Whether a node can have that name.
+    /// Whether `name` is a valid node name.
     pub(crate) fn is_name(name: &str) -> bool {
         let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_plain)
     }
 
-    /// A machine at `address`: an IP address or a host name, with a port or without; none where it is neither.
+    /// `address` is an IP address or a host name, with an optional port. `None` if the name or address is invalid.
     pub(crate) fn new(name: &str, address: &str) -> Option<Self> {
         let (advertise, port, is_ipv6) = reached(address.trim())?;
         let any = if is_ipv6 { "[::]" } else { "0.0.0.0" };
@@ -34,7 +34,7 @@ impl Machine {
         is_named.then(|| Self { name: name.to_owned(), advertise, listen: format!("{any}:{port}") })
     }
 
-    /// The commands that make its file and have it join through `peer`.
+    /// The commands that write its `node.toml` and join the cluster through `peer`.
     pub(crate) fn commands(&self, role: NodeRole, token: &str, peer: &str) -> String {
         let Self { name, advertise, listen } = self;
         let role = role.as_str();
@@ -56,7 +56,7 @@ impl Machine {
     }
 }
 
-/// `host:port`, the port, and whether the address is an IPv6 one.
+/// Parses an address into `host:port`, the port, and whether it is IPv6.
 fn reached(address: &str) -> Option<(String, u16, bool)> {
     let bare = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(address);
     if let Ok(ip) = bare.parse::<IpAddr>() {
@@ -73,7 +73,7 @@ fn reached(address: &str) -> Option<(String, u16, bool)> {
     Machine::is_name(host).then(|| (format!("{host}:{port}"), port, false))
 }
 
-/// A name for one more node, as the others are called: after `lb1` and `lb2` comes `lb3`.
+/// Suggests a node name that continues the existing numbering: `lb3` after `lb1` and `lb2`.
 pub(crate) fn next_name(names: &[String]) -> String {
     let numbered = names.iter().filter_map(|name| {
         let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());

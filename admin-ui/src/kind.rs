@@ -1,4 +1,4 @@
-//! The kinds of resources as the console shows them: words, addresses of their pages, who may change them.
+//! Resource kinds in the console: their names, the URLs of their pages, and the roles that may change them.
 
 use ballast_model::{Kind, Role};
 
@@ -12,7 +12,7 @@ pub(crate) fn in_chinese(kind: Kind) -> &'static str {
     texts(kind).0[1]
 }
 
-/// What one is called within a sentence, what many are called as a heading, and what they are for.
+/// The singular name for use in a sentence, the plural name for headings, and a description of the kind's purpose.
 fn texts(kind: Kind) -> (Both, Both, Both) {
     match kind {
         Kind::AcmeAccount => (
@@ -185,37 +185,37 @@ fn texts(kind: Kind) -> (Both, Both, Both) {
     }
 }
 
-/// What one of a kind is called within a sentence.
+/// The singular name of a kind, for use in a sentence.
 pub(crate) fn one(kind: Kind) -> &'static str {
     let [english, chinese] = texts(kind).0;
     either(english, chinese)
 }
 
-/// What many of a kind are called, as a heading.
+/// The plural name of a kind, for headings.
 pub(crate) fn many(kind: Kind) -> &'static str {
     let [english, chinese] = texts(kind).1;
     either(english, chinese)
 }
 
-/// What a kind is for, in a sentence.
+/// A short description of a kind's purpose.
 pub(crate) fn purpose(kind: Kind) -> &'static str {
     let [english, chinese] = texts(kind).2;
     either(english, chinese)
 }
 
-/// What the button says that makes one.
+/// The label of the button that creates a resource of this kind.
 pub(crate) fn new_text(kind: Kind) -> String {
     let one = one(kind);
     crate::format::spaced(&say!("New {one}", "新建{one}"))
 }
 
-/// A resource by kind and name.
+/// The kind and name of a resource, such as "pool web".
 pub(crate) fn title(kind: Kind, name: &str) -> String {
     let one = one(kind);
     format!("{one} {name}")
 }
 
-/// Where the page with all of a kind is.
+/// The URL path of a kind's list page.
 pub(crate) fn list_path(kind: Kind) -> String {
     match kind {
         Kind::TrafficGroup => "/ha".to_owned(),
@@ -223,17 +223,17 @@ pub(crate) fn list_path(kind: Kind) -> String {
     }
 }
 
-/// Where the page of a resource is.
+/// The URL path of a resource's page.
 pub(crate) fn path(kind: Kind, name: &str) -> String {
     format!("/{}/{name}", kind.plural())
 }
 
-/// Who may make, change and delete them.
+/// The role required to create, change and delete resources of this kind.
 pub(crate) fn writer(kind: Kind) -> Role {
     if kind.is_declarable() { Role::Editor } else { Role::Admin }
 }
 
-/// Whether the console can make one. Nodes are made by joining.
+/// Whether the console can create resources of this kind. Nodes are created by joining the cluster.
 pub(crate) fn can_be_made(kind: Kind) -> bool {
     kind != Kind::Node
 }

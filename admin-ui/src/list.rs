@@ -1,6 +1,6 @@
-//! Lists of thousands: what a search leaves, in which order, and which rows are in view.
+//! Searching, sorting and windowing for lists with thousands of rows.
 //!
-//! A row is made of cells that any list can have, so that there is one list for all kinds.
+//! Rows consist of generic cells, so that one list component works for all resource kinds.
 
 pub(crate) mod address;
 
@@ -10,41 +10,41 @@ use std::ops::Range;
 use crate::site::hosts::searched;
 use crate::summary::{Condition, Counts};
 
-/// Rows that are drawn above and below those in view, so that scrolling shows no gap.
+/// Extra rows to render above and below the viewport, so that scrolling shows no gap.
 const MARGIN_COUNT: usize = 12;
-/// New rows that are drawn at once beside those in view: a key waits until they are.
+/// Maximum number of new off-screen rows to render per frame. Key presses are blocked while they render.
 const STEP_COUNT: usize = 8;
-/// Up to this many rows all are drawn, each as tall as it needs.
+/// Lists with up to this many rows are rendered in full, with variable row heights.
 pub(crate) const WHOLE_MAX_COUNT: usize = 100;
 
-/// A row: what it is about, and its cells.
+/// A row of a list.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Row {
-    /// The name, which no other row has.
+    /// The name, which is unique within the list.
     pub(crate) name: String,
-    /// Where its page is.
+    /// The URL path of the row's page.
     pub(crate) path: String,
     /// A line under the name.
     pub(crate) note: String,
     pub(crate) cells: Vec<Cell>,
-    /// What a search looks through, in lower case.
+    /// The searchable text, in lowercase.
     text: String,
 }
 
-/// What stands in one column of a row.
+/// The content of one column of a row.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Cell {
     /// Members by condition.
     Counts(Counts),
     /// A member's condition, the reason for it, and the monitor that failed.
     Member(Condition, String, Option<String>),
-    /// A text, and where it leads.
+    /// The text and target of a link.
     Link(String, String),
-    /// A number, and how it is written.
+    /// A number and its formatted text.
     Number(f64, String),
-    /// A number as it was lately, the newest last, and how that is written.
+    /// The recent values of a rate, oldest first, and the formatted current value.
     Rate(Vec<f64>, String),
-    /// How it is; the worse, the smaller the rank.
+    /// A status badge. Worse states have a lower rank.
     State {
         rank: u8,
         state: State,
@@ -54,18 +54,18 @@ pub(crate) enum Cell {
     Text(String),
 }
 
-/// How good or bad something is.
+/// The severity of a status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
     Bad,
     Good,
     Off,
     Waiting,
-    /// It works, and needs a look all the same.
+    /// Working, but in need of attention.
     Warning,
 }
 
-/// By which column a list is sorted; none: by name.
+/// The sort order of a list. Without a column, it is sorted by name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sort {
     pub(crate) column: Option<usize>,
@@ -84,7 +84,7 @@ impl Row {
         Self { name: name.to_owned(), path, note: note.to_owned(), cells, text }
     }
 
-    /// Also found by this text, which it does not show.
+    /// Adds searchable text that the row does not display.
     pub(crate) fn also_found_by(mut self, text: &str) -> Self {
         self.text.push('\n');
         self.text.push_str(&text.to_lowercase());
@@ -93,7 +93,7 @@ impl Row {
 }
 
 impl Sort {
-    /// After a click on the head of a column: by it, then the other way round.
+    /// The order after a click on a column header: ascending by that column, or reversed on a second click.
     pub(crate) fn toggled(self, column: Option<usize>) -> Self {
         match self.column == column {
             true => Self { is_descending: !self.is_descending, ..self },
@@ -102,7 +102,7 @@ impl Sort {
     }
 }
 
-/// The positions of the rows that hold every word of `search`, sorted.
+/// The indexes of the rows that contain every word of `search`, in sort order.
 pub(crate) fn arranged(rows: &[Row], search: &str, sort: Sort) -> Vec<usize> {
     let search = search.to_lowercase();
     let words: Vec<&str> = search.split_whitespace().map(searched).collect();
@@ -165,13 +165,13 @@ fn compare(a: &Cell, b: &Cell) -> Ordering {
             let now = |rates: &[f64]| rates.last().copied().unwrap_or_default();
             now(a).total_cmp(&now(b))
         }
-        // What is wrong comes first.
+        // Rows with more failing members come first.
         (Cell::Counts(a), Cell::Counts(b)) => bad_count(b).cmp(&bad_count(a)),
         _ => Ordering::Equal,
     }
 }
 
-/// Who needs a look first: the smaller, the sooner.
+/// The sort rank of a member's condition. Lower ranks need attention sooner.
 fn urgency(condition: Condition) -> u8 {
     match condition {
         Condition::Down => 0,
@@ -185,13 +185,13 @@ fn urgency(condition: Condition) -> u8 {
     }
 }
 
-/// How many members answer nobody, or not everybody.
+/// The number of members that are down, on all nodes or on some.
 pub(crate) fn bad_count(counts: &Counts) -> usize {
     let of = |condition| counts.get(&condition).copied().unwrap_or_default();
     of(Condition::Down) + of(Condition::Partial)
 }
 
-/// Which of `count` rows are drawn, where a view of `height` begins `top` below the first. All are measured in px.
+/// Which of `count` rows to render for a viewport of `height` at scroll offset `top`. All lengths are in px.
 pub(crate) fn window(count: usize, top: usize, height: usize, row_height: usize) -> Range<usize> {
     if count <= WHOLE_MAX_COUNT {
         return 0..count;
@@ -200,14 +200,14 @@ pub(crate) fn window(count: usize, top: usize, height: usize, row_height: usize)
     view.start.saturating_sub(MARGIN_COUNT)..(view.end + MARGIN_COUNT).min(count)
 }
 
-/// Which of them are in view.
+/// Which of `count` rows are visible in the viewport.
 pub(crate) fn view(count: usize, top: usize, height: usize, row_height: usize) -> Range<usize> {
     let first = (top / row_height.max(1)).min(count);
     first..(first + height.div_ceil(row_height.max(1))).min(count)
 }
 
-/// Which rows are drawn next of those that are `wanted`: all that are in `view`, and around them those that `is_there` says
-/// are drawn already, with up to [`STEP_COUNT`] new ones.
+/// The part of `wanted` to render in the next frame: all rows in `view`, the adjacent rows that are already rendered
+/// according to `is_there`, and up to [`STEP_COUNT`] new ones.
 pub(crate) fn next_step(
     wanted: &Range<usize>,
     view: &Range<usize>,
@@ -232,7 +232,7 @@ pub(crate) fn next_step(
     drawn
 }
 
-/// The row of that name, soon found where they are in the order of their names.
+/// Finds a row by name. This is fast if the rows are sorted by name, and falls back to a linear search otherwise.
 pub(crate) fn row<'a>(rows: &'a [Row], name: &str) -> Option<&'a Row> {
     let place = rows.binary_search_by(|row| row.name.as_str().cmp(name));
     place.map_or_else(|_| rows.iter().find(|row| row.name == name), |place| rows.get(place))

@@ -1,7 +1,7 @@
-//! The whole configuration as sites: a virtual server, what decides about its requests, the pools that these reach, and
-//! their members.
+//! The configuration as a map of sites. A site is a virtual server, its policies, the pools that they route to, and
+//! the members of those pools.
 //!
-//! A pool that several sites share stands in each of them, so that every path can be read from its beginning to its end.
+//! A pool that several sites share appears in each of them, so that every path can be read from start to end.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,53 +14,53 @@ use crate::index::Index;
 use crate::list::bad_count;
 use crate::summary::{Condition, Counts, Reports, ServerState, counts, server_state, unserved};
 
-/// Most members of a pool that are drawn one by one.
+/// Maximum number of a pool's members to show individually.
 const MEMBER_MAX_COUNT: usize = 12;
 
-/// A virtual server with all that is behind it; without a name: pools that no virtual server reaches.
+/// A virtual server and everything behind it. The site with an empty name holds the pools that no virtual server uses.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Site {
     pub(crate) name: String,
     pub(crate) state: ServerState,
-    /// Why clients are turned away, where they are.
+    /// Why it cannot serve clients, if it cannot.
     pub(crate) refusal: Option<Diagnostic>,
-    /// Where it listens.
+    /// Its listen addresses.
     pub(crate) addresses: String,
-    /// Its policies that send nothing to a pool.
+    /// Its policies that do not route to any pool.
     pub(crate) policies: Vec<String>,
     pub(crate) ways: Vec<Way>,
 }
 
-/// How requests get to a pool.
+/// A route from a virtual server to a pool.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Way {
-    /// The policy that sends them there; none: the virtual server itself.
+    /// The policy that routes requests to the pool, or `None` if the virtual server does so directly.
     pub(crate) policy: Option<String>,
     pub(crate) pool: Arc<Pool>,
 }
 
-/// A pool, as all sites show it.
+/// A pool as shown on the map, shared by all sites that use it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pool {
     pub(crate) name: String,
     pub(crate) counts: Counts,
-    /// Those first that don't answer; of many only some.
+    /// Up to [`MEMBER_MAX_COUNT`] members, with the failing ones first.
     pub(crate) members: Vec<(String, Condition)>,
-    /// How many there are besides.
+    /// The number of members that are not listed.
     pub(crate) more_count: usize,
-    /// What a search looks through, in lower case.
+    /// The searchable text, in lowercase.
     text: String,
 }
 
 impl Site {
-    /// Whether clients are turned away, or could be soon. What nobody reaches does no harm.
+    /// Whether the site is failing to serve clients or is at risk of it. Unused pools do not count.
     pub(crate) fn is_unhealthy(&self) -> bool {
         self.refusal.is_some()
             || self.state == ServerState::NotListening
             || (!self.name.is_empty() && self.ways.iter().any(|way| way.pool.is_unhealthy()))
     }
 
-    /// The worse, the smaller.
+    /// The sort rank. Worse states have a lower rank.
     fn rank(&self) -> u8 {
         match self.state {
             _ if self.refusal.is_some() => 0,
@@ -71,7 +71,7 @@ impl Site {
         }
     }
 
-    /// Whether every word is in it, in lower case.
+    /// Whether the site matches all of `words`, which are in lowercase.
     fn holds(&self, words: &[&str]) -> bool {
         let own = format!("{}\n{}\n{}", self.name, self.addresses, self.policies.join("\n"));
         let own = own.to_lowercase();
@@ -86,7 +86,7 @@ impl Site {
 }
 
 impl Pool {
-    /// Whether a member does not answer, or there is none.
+    /// Whether the pool has a failing member, or no members at all.
     pub(crate) fn is_unhealthy(&self) -> bool {
         bad_count(&self.counts) > 0 || self.counts.is_empty()
     }
@@ -107,7 +107,7 @@ impl Pool {
     }
 }
 
-/// Every site: those first that turn clients away.
+/// All sites, starting with those that cannot serve clients.
 pub(crate) fn sites(
     declared: &Declared,
     index: &Index,
@@ -151,7 +151,7 @@ pub(crate) fn sites(
     sites
 }
 
-/// The ways from a virtual server to pools, and its policies that lead to none.
+/// The routes from a virtual server to pools, and its policies that do not route to any pool.
 fn ways(
     index: &Index,
     server: &str,
@@ -189,7 +189,7 @@ fn ways(
     (ways, without)
 }
 
-/// The names of the sites that hold every word of `search`, or only those of them that are unhealthy.
+/// The names of the sites that match every word of `search`. With `only_unhealthy`, healthy sites are left out.
 pub(crate) fn shown(sites: &[Site], search: &str, only_unhealthy: bool) -> Vec<String> {
     let search = search.to_lowercase();
     let words: Vec<&str> = search.split_whitespace().collect();

@@ -1,4 +1,4 @@
-//! What the page of measurements shows: whose, of which time, as which charts, and what may explain them.
+//! The logic of the metrics page: the subject, the time range, the charts, and the events that may explain them.
 
 pub(crate) mod marks;
 pub(crate) mod panels;

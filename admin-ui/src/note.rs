@@ -1,24 +1,24 @@
-//! What the tab that is connected tells the others of this browser, as one line of text.
+//! The messages that the connected tab relays to the browser's other tabs, each encoded as one line of text.
 
-/// News of the cluster.
+/// A message between tabs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Note<'a> {
-    /// What `GET /status` has answered.
+    /// The response to `GET /status`.
     Status {
         /// How far the server's clock is ahead of the browser's.
         ahead_ms: i64,
-        /// Whether events come as they happen.
+        /// Whether the event stream is connected.
         is_streaming: bool,
         json: &'a str,
     },
-    /// An event, as the stream has it.
+    /// An event from the stream, unmodified.
     Event(&'a str),
-    /// A tab is there that wants to hear them.
+    /// A new tab announces that it wants updates.
     Hello,
 }
 
 impl<'a> Note<'a> {
-    /// As it is told.
+    /// Encodes the message.
     pub(crate) fn text(self) -> String {
         match self {
             Self::Status { ahead_ms, is_streaming, json } => {
@@ -29,7 +29,7 @@ impl<'a> Note<'a> {
         }
     }
 
-    /// What was told; none for what only another version of the console says.
+    /// Decodes a message. `None` if it is unknown, such as one from another version of the console.
     pub(crate) fn read(text: &'a str) -> Option<Self> {
         match text.split_once(' ')? {
             ("event", json) => Some(Self::Event(json)),

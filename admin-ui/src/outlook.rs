@@ -1,11 +1,11 @@
-//! What a change would lead to, as the plan tells it: clients that would be turned away come first.
+//! The impact of a change according to its plan, with outages first.
 
 use ballast_model::diagnostic::Severity;
 use ballast_model::{Diagnostic, Plan};
 
 use crate::i18n::say;
 
-/// What the author of a change may not have meant.
+/// The possibly unintended consequences of a change.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Outlook {
     pub(crate) concerns: Vec<Diagnostic>,
@@ -22,7 +22,7 @@ impl Outlook {
         Self { concerns }
     }
 
-    /// Whether clients would be turned away that are served now.
+    /// Whether the change would cause an outage for clients that are currently served.
     pub(crate) fn is_grave(&self) -> bool {
         self.concerns.iter().any(|concern| concern.severity == Severity::Critical)
     }

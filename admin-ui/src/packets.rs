@@ -1,4 +1,4 @@
-//! Packets that the kernel of nodes forwards: what is counted of them, why some are dropped, and who gets one, in words.
+//! Packet forwarding in the kernel: counters, drop reasons, and explanations of where a packet would go.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -8,16 +8,16 @@ use ballast_model::status::{ClusterStatus, KernelMember, KernelVirtualServer, Se
 
 use crate::i18n::{either, say};
 
-/// Any port that a client may have.
+/// An arbitrary ephemeral port, used as the default client port.
 const SOURCE_PORT: u16 = 49_152;
 
-/// Packets that were dropped though their clients did nothing wrong.
+/// The number of packets that were dropped through no fault of the client.
 pub(crate) fn failures(server: &KernelVirtualServer) -> u64 {
     let own = [DropReason::NoMember, DropReason::NoPort, DropReason::NoRoom, DropReason::NoRoute];
     own.iter().filter_map(|reason| server.drops.get(reason.as_str())).sum()
 }
 
-/// What each node says of a virtual server whose packets its kernel forwards, or should.
+/// Each node's status for a virtual server that is configured for kernel forwarding.
 pub(crate) fn seen(
     status: Option<&ClusterStatus>,
     virtual_server: &str,
@@ -35,7 +35,7 @@ pub(crate) fn seen(
     seen.collect()
 }
 
-/// How many packets were dropped on all nodes, by reason; the most frequent first.
+/// The number of dropped packets across all nodes, by reason, most frequent first.
 pub(crate) fn dropped(seen: &[(String, KernelVirtualServer)]) -> Vec<(String, u64)> {
     let mut sums = BTreeMap::<&str, u64>::new();
     for (reason, count) in seen.iter().flat_map(|(_, server)| &server.drops) {
@@ -46,7 +46,7 @@ pub(crate) fn dropped(seen: &[(String, KernelVirtualServer)]) -> Vec<(String, u6
     dropped.into_iter().map(|(reason, count)| (reason.to_owned(), count)).collect()
 }
 
-/// The members with what all nodes sent them.
+/// The members, with their counters summed across all nodes.
 pub(crate) fn members(seen: &[(String, KernelVirtualServer)]) -> Vec<KernelMember> {
     let mut sums = BTreeMap::<(&str, &str), KernelMember>::new();
     for member in seen.iter().flat_map(|(_, server)| &server.members) {
@@ -66,7 +66,7 @@ pub(crate) fn members(seen: &[(String, KernelVirtualServer)]) -> Vec<KernelMembe
     sums.into_values().collect()
 }
 
-/// Who serves clients, in a word or two.
+/// A short label for the component that serves clients.
 pub(crate) fn served_by(by: ServedBy) -> &'static str {
     match by {
         ServedBy::Kernel => either("kernel", "内核"),
@@ -75,7 +75,7 @@ pub(crate) fn served_by(by: ServedBy) -> &'static str {
     }
 }
 
-/// Why packets are dropped, and what to do; the code itself where that is of a later version.
+/// Explains a drop reason and what to do about it. An unknown code from a newer version is returned unchanged.
 pub(crate) fn meaning(code: &str) -> String {
     let Some(reason) = DropReason::from_name(code) else { return code.to_owned() };
     let chinese = match reason {
@@ -108,16 +108,16 @@ pub(crate) fn meaning(code: &str) -> String {
     either(reason.meaning(), chinese).replace('`', "")
 }
 
-/// What is typed of a packet.
+/// The input of the packet test form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AskedPacket {
-    /// The client's address, perhaps with its port.
+    /// The client's address, with an optional port.
     pub(crate) source: String,
-    /// The same of the virtual server; empty for its first.
+    /// The virtual server's address, with an optional port. If empty, its first address is used.
     pub(crate) destination: String,
 }
 
-/// What is wrong with it, by field.
+/// The validation errors of the packet test form, by field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PacketFaults {
     pub(crate) source: Option<String>,
@@ -125,7 +125,7 @@ pub(crate) struct PacketFaults {
 }
 
 impl AskedPacket {
-    /// The question for the node.
+    /// Builds the API request.
     pub(crate) fn question(&self, virtual_server: &str) -> Result<PacketQuestion, PacketFaults> {
         let wrong = || {
             let text = either(
@@ -162,7 +162,7 @@ fn end(text: &str) -> Option<(IpAddr, Option<u16>)> {
     with_port.or_else(|| text.parse().ok().map(|address| (address, None)))
 }
 
-/// Who gets a packet, and why.
+/// Explains where a packet would go, and why.
 pub(crate) fn verdict(report: &PacketReport) -> Vec<String> {
     let verdict = &report.verdict;
     let name = |name: &Option<String>| name.clone().unwrap_or_default();

@@ -1,6 +1,6 @@
-//! What Ctrl-K finds: pages, resources, and resources to be made.
+//! The search behind the command palette (Ctrl-K): pages, resources, and commands that create resources.
 //!
-//! Invariant: whatever is found holds every word that was typed, or a wildcard domain that matches it.
+//! Invariant: every result contains each search word, or a wildcard domain that matches it.
 
 use std::collections::BTreeMap;
 
@@ -16,50 +16,50 @@ use crate::site::hosts::{is_subdomain, searched, shown};
 use crate::site::listing::Listed;
 use crate::summary::unserved;
 
-/// Most entries that are shown; who types on finds the others.
+/// Maximum number of results. The user can narrow the search to find the others.
 pub(crate) const SHOWN_MAX_COUNT: usize = 50;
-/// Most resources that are offered because something is wrong with them.
+/// Maximum number of resources that are suggested because they have a problem.
 const WRONG_MAX_COUNT: usize = 8;
 
-/// Where an entry leads.
+/// The destination of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Goal {
-    /// To the form of a new resource.
+    /// The form for a new resource.
     New(Kind),
-    /// To the page at this address.
+    /// The page at this URL path.
     Page(String),
     Resource(ResourceRef),
-    /// To the sites with this domain.
+    /// The sites with this domain.
     Site(String),
 }
 
-/// Something that can be found.
+/// A searchable entry.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Entry {
     goal: Goal,
     title: String,
-    /// The title in lower case.
+    /// The title in lowercase.
     name: String,
-    /// What it is, in the language that was chosen and as the API has it, in lower case.
+    /// Its kind, both in the selected language and as the API names it, in lowercase.
     what: String,
-    /// What else it is found by, one thing a line: description, labels, addresses, members.
+    /// Other searchable text, one item per line: description, labels, addresses and members.
     others: String,
-    /// The same in lower case.
+    /// `others` in lowercase.
     others_lower: String,
 }
 
-/// An entry as it is shown.
+/// A search result.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Shown {
     pub(crate) goal: Goal,
     pub(crate) title: String,
-    /// Why it is among them, or what it is for.
+    /// The text that matched, or else the description.
     pub(crate) note: String,
     pub(crate) is_wrong: bool,
 }
 
 impl Goal {
-    /// What it is, in a word or two.
+    /// A short label for the kind of destination.
     pub(crate) fn what(&self) -> &'static str {
         match self {
             Self::New(_) => either("new", "新建"),
@@ -69,12 +69,12 @@ impl Goal {
         }
     }
 
-    /// Its page; none for what is not there yet.
+    /// The URL path of its page. `None` for a resource that does not exist yet.
     pub(crate) fn path(&self) -> Option<String> {
         match self {
             Self::New(_) => None,
             Self::Page(path) => Some(path.clone()),
-            // Who owns a group, and the way to move it, stand where all of them are.
+            // A traffic group's owner and its failover action are on the list page.
             Self::Resource(resource) if resource.kind == Kind::TrafficGroup => {
                 Some(kind::list_path(resource.kind))
             }
@@ -90,12 +90,12 @@ impl Entry {
         Self { goal, title, name, what: what.to_lowercase(), others, others_lower }
     }
 
-    /// A page by its address and its name.
+    /// The entry for a page, given its URL path and title.
     pub(crate) fn page(path: &str, title: &str) -> Self {
         Self::new(Goal::Page(path.to_owned()), title.to_owned(), "", format!("\n{}", tasks(path)))
     }
 
-    /// How well it fits a word, the smaller the better, and the line that holds the word where its name does not.
+    /// How well the entry matches a word (lower is better), and the matching line of `others` if the match is there.
     fn fit(&self, word: &str) -> Option<(usize, Option<usize>)> {
         let name = self.name.as_str();
         if name.contains(word) {
@@ -196,7 +196,7 @@ fn tasks(path: &str) -> &'static str {
     }
 }
 
-/// Everything that can be found besides `pages`; new resources of the kinds that the user may make.
+/// All searchable entries: `pages`, every resource, and a command to create each kind in `can_make`.
 pub(crate) fn entries(
     index: &Index,
     declared: Option<&Declared>,
@@ -209,7 +209,7 @@ pub(crate) fn entries(
         let what = format!("{} {}", kind::one(kind), kind.plural());
         for name in index.names(kind) {
             let item = index.find(kind, &name);
-            // The first line is shown where no other says more.
+            // The first line is displayed unless the search matches another one.
             let mut others =
                 item.map(|item| item.description.replace('\n', " ")).unwrap_or_default();
             for (key, value) in item.into_iter().flat_map(|item| &item.labels) {
@@ -231,7 +231,7 @@ pub(crate) fn entries(
     entries
 }
 
-/// Adds an entry for each domain of the sites, and lets the domains find their pools.
+/// Adds an entry for each domain of the sites, and makes their pools searchable by domain.
 pub(crate) fn add_sites(entries: &mut Vec<Entry>, sites: &[Listed]) {
     let mut by_pool = BTreeMap::<&str, String>::new();
     for site in sites {
@@ -253,7 +253,7 @@ pub(crate) fn add_sites(entries: &mut Vec<Entry>, sites: &[Listed]) {
     }
 }
 
-/// Where resources can be reached, and what is behind them.
+/// The searchable addresses of each resource: its own, or those of its members.
 fn addresses(declared: &Declared) -> BTreeMap<ResourceRef, Vec<String>> {
     let mut found = BTreeMap::new();
     for pool in &declared.pools {
@@ -281,7 +281,7 @@ fn addresses(declared: &Declared) -> BTreeMap<ResourceRef, Vec<String>> {
     found
 }
 
-/// What holds every word of `typed`, the best first, and how much there is in all.
+/// The entries that match every word of `typed`, best first, and the total number of matches.
 pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<Shown>, usize) {
     let typed = crate::pasted::half_width(typed).to_lowercase();
     let words: Vec<&str> = typed.split_whitespace().map(searched).collect();
@@ -292,7 +292,7 @@ pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<Shown>, usize) {
             rank += of_word;
             line = line.or(found_in);
         }
-        // A page is meant more often than what it lists, and that more often than a new one.
+        // Rank pages above existing resources, and those above commands that create one.
         let order = match entry.goal {
             Goal::Page(_) => 0,
             Goal::Resource(_) | Goal::Site(_) => 1,
@@ -307,7 +307,7 @@ pub(crate) fn find(entries: &[Entry], typed: &str) -> (Vec<Shown>, usize) {
     (shown, found.len())
 }
 
-/// What is offered before anything is typed: what is wrong, then what was looked at last, then `entries`.
+/// The suggestions for an empty search: resources with problems, then recent destinations, then pages.
 pub(crate) fn offered(
     entries: &[Entry],
     status: Option<&ClusterStatus>,
@@ -324,7 +324,7 @@ pub(crate) fn offered(
     offered
 }
 
-/// Resources with something wrong: first those that turn clients away.
+/// Resources with problems, starting with the virtual servers that cannot serve clients.
 fn wrong(status: &ClusterStatus) -> Vec<Shown> {
     let refusing = unserved(status).into_iter().map(|(name, diagnostic)| {
         let resource = reference(Kind::VirtualServer, &name);

@@ -1,7 +1,7 @@
-//! The parts that the console comes in. The frame, signing in and the overview are the first; each of the others is
-//! fetched when something in it is opened, or before that, while the browser is idle.
+//! Code splitting. The main chunk has the application shell, sign-in and the overview. Each other chunk is fetched
+//! when something in it is opened, or prefetched while the browser is idle.
 //!
-//! `cargo xtask` cuts the module at the functions marked `wasm_split`: what nothing else needs goes into their part.
+//! `cargo xtask` splits the module at each function marked `wasm_split`. Code that only it needs goes into its chunk.
 
 use ballast_model::Diagnostic;
 use futures_util::FutureExt as _;
@@ -20,7 +20,7 @@ use crate::pages::{
 };
 
 words! {
-    /// What stands where a part would.
+    /// The texts that are shown when a chunk fails to load.
     Words {
         hint: "The node may be restarting. If the cluster was upgraded, reload the page.", "节点可能正在重启。如果集群已升级，请重新加载页面。";
         reload: "Reload page", "重新加载页面";
@@ -28,7 +28,7 @@ words! {
     }
 }
 
-/// Something that is drawn by a part which comes later.
+/// A view that is rendered by a lazily loaded chunk.
 #[derive(Clone)]
 pub(crate) enum Piece {
     Cluster(ClusterPage),
@@ -38,14 +38,14 @@ pub(crate) enum Piece {
     Traffic(TrafficPage),
 }
 
-/// Pages about the cluster, its users and its past.
+/// Pages about the cluster, its users and its history.
 #[derive(Clone, Copy)]
 pub(crate) enum ClusterPage {
     Account,
     Audit,
     Change,
     Changes,
-    /// Adding a second factor.
+    /// Setting up two-factor authentication.
     Enrol(Callback<()>),
     GlobalDns,
     HighAvailability,
@@ -59,7 +59,7 @@ pub(crate) enum ClusterPage {
     Users,
 }
 
-/// What is opened on any page.
+/// Views that can be opened from any page.
 #[derive(Clone)]
 pub(crate) enum Tool {
     Finding(Opener),
@@ -68,7 +68,7 @@ pub(crate) enum Tool {
     OfflineDomains(Vec<String>),
 }
 
-/// Pages about what carries traffic, and what has no page of its own.
+/// Pages about the resources that carry traffic, and the generic pages for all other kinds.
 #[derive(Clone, Copy)]
 pub(crate) enum TrafficPage {
     NewSite,
@@ -104,13 +104,13 @@ fn cluster(page: ClusterPage) -> Drawn {
     })
 }
 
-/// Used once in a cluster's life, so this part is fetched only when its page is opened.
+/// Used once in a cluster's life, so this chunk is fetched only when its page is opened.
 #[wasm_split(import, fallible, preload(fetch_import))]
 fn import() -> Drawn {
     Ok(view! { <Import /> }.into_any())
 }
 
-/// Most clusters have no mesh, so this part is fetched only when its page is opened.
+/// Most clusters have no mesh, so this chunk is fetched only when its page is opened.
 #[wasm_split(mesh, fallible, preload(fetch_mesh))]
 fn mesh() -> Drawn {
     Ok(view! { <Mesh /> }.into_any())
@@ -145,7 +145,7 @@ fn chinese() -> Result<fn(&Diagnostic) -> Option<String>, SplitLoaderError> {
     Ok(i18n::chinese_diagnostic)
 }
 
-/// Fetches the Chinese sentences. Without them problems stay English.
+/// Fetches the Chinese translations of diagnostics. Until they are loaded, problems are shown in English.
 pub(crate) async fn learn_chinese() {
     if let Ok(sentences) = chinese().await {
         i18n::learn_diagnostics(sentences);
@@ -153,7 +153,7 @@ pub(crate) async fn learn_chinese() {
 }
 
 impl Piece {
-    /// Brings its part; at once where that is there.
+    /// Fetches its chunk. Completes immediately if the chunk is already loaded.
     async fn fetch(self) -> Result<(), SplitLoaderError> {
         match self {
             Self::Cluster(_) => fetch_cluster().await,
@@ -164,7 +164,7 @@ impl Piece {
         }
     }
 
-    /// Nothing unless its part is there: then none of these has to wait.
+    /// Renders the view, or returns `None` if its chunk is not loaded. Once it is, these futures are ready at once.
     fn draw(self) -> Option<AnyView> {
         let drawn = match self {
             Self::Cluster(page) => cluster(page).now_or_never(),
@@ -177,10 +177,10 @@ impl Piece {
     }
 }
 
-/// A piece of the console, once its part is there.
+/// Renders a view once its chunk has loaded.
 #[component]
 pub(crate) fn Later(piece: Piece) -> impl IntoView {
-    // None while it is on its way.
+    // `None` while the chunk is loading.
     let is_there = RwSignal::new(None::<bool>);
     let piece = StoredValue::new_local(piece);
     let fetch = move || {
@@ -198,13 +198,13 @@ pub(crate) fn Later(piece: Piece) -> impl IntoView {
     fetch();
     move || match is_there.get() {
         None => view! { <Loading /> }.into_any(),
-        // What it reads while it is drawn must not draw it anew.
+        // Signals that the view reads during rendering must not cause it to be rebuilt.
         Some(true) => untrack(|| piece.get_value().draw()).into_any(),
         Some(false) => missing(Callback::new(move |()| fetch())),
     }
 }
 
-/// Says that a part did not come, and what can be done.
+/// The error notice for a chunk that failed to load, with buttons to retry and to reload.
 fn missing(retry: Callback<()>) -> AnyView {
     let words = Words::chosen();
     let reload = || {
@@ -227,15 +227,15 @@ fn missing(retry: Callback<()>) -> AnyView {
     .into_any()
 }
 
-/// Fetches all parts that are left as soon as the cluster was read and the browser is idle.
+/// Prefetches the commonly used chunks once the cluster status has loaded and the browser is idle.
 pub(crate) fn fetch_rest(live: Live) {
     Effect::new(move |was_read: Option<bool>| {
         let is_read = live.status.with(Option::is_some);
         if is_read && was_read != Some(true) {
-            // A browser without it fetches each part when that is opened.
+            // A browser without `requestIdleCallback` fetches each chunk on demand.
             request_idle_callback(|| {
                 spawn_local(async {
-                    // What does not come now is asked for again when it is opened.
+                    // A chunk that fails to load now is fetched again on demand.
                     let _ = fetch_traffic().await;
                     let _ = fetch_tools().await;
                     let _ = fetch_cluster().await;

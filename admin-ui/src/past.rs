@@ -1,4 +1,4 @@
-//! What was done and what happened, as lines, the newest first: the history, the audit trail, and what nodes saw.
+//! The activity feed, newest first: the change history, the audit log, and the events that nodes reported.
 
 pub(crate) mod digest;
 
@@ -11,61 +11,61 @@ use crate::kind;
 use crate::measured::marks::{self, Happening, happenings};
 use digest::Digest;
 
-/// What the history calls a change of what operators want of members.
+/// The history's action name for a change to the administrative state of members.
 const SET_MEMBER: &str = "set_member_state";
-/// The present configuration in an address.
+/// The URL segment for the current configuration.
 const NOW: &str = "now";
 
-/// A line.
+/// One line of the feed.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Line {
-    /// No other line has it.
+    /// Unique within the feed.
     pub(crate) key: String,
-    /// The index by which it entered the history; 0 for what nodes saw.
+    /// Its index in the history, or 0 for an event that nodes reported.
     pub(crate) index: u64,
     pub(crate) at_ms: u64,
-    /// Who did it, or which nodes saw it.
+    /// Who made the change, or which nodes reported the event.
     pub(crate) actor: String,
-    /// Where they came from.
+    /// The actor's source address.
     pub(crate) source: String,
-    /// Why, in their words.
+    /// The actor's comment.
     pub(crate) note: String,
     /// The reason for an event that nodes reported. `note` has its text.
     pub(crate) cause: Option<Diagnostic>,
-    /// What it is about; of very many resources only the first.
+    /// The affected resources. A long list is truncated.
     pub(crate) resources: Vec<ResourceRef>,
     pub(crate) resource_count: usize,
     pub(crate) what: What,
-    /// What a search looks through, in lower case.
+    /// The searchable text, in lowercase.
     text: String,
 }
 
-/// What a line tells.
+/// The kind of a line, with its details.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum What {
-    /// Something was changed. `has_way_back`: what is declared can be again as it was before.
+    /// A change. `has_way_back` is whether the configuration can be rolled back to before it.
     Done { action: String, subject: String, has_way_back: bool },
-    /// A sign-in or download, repeated so many times.
+    /// A sign-in or download that happened `count` times.
     Accessed { action: String, subject: String, count: u64 },
-    /// The same try was refused so many times.
+    /// A request that was denied `count` times.
     Refused { request: String, code: String, count: u64 },
-    /// Nodes saw it.
+    /// An event that nodes reported.
     Seen { what: marks::What, text: String },
 }
 
-/// The lines that were read so far.
+/// The lines that have been loaded so far.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Feed {
     pub(crate) lines: Vec<Line>,
-    /// Where older ones begin; none where there are none.
+    /// The cursor for the next page of older lines, if there is one.
     pub(crate) next_cursor: Option<String>,
 }
 
-/// What a page of a change is about.
+/// The subject of a change page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum About {
     Change(u64),
-    /// What differs between the configurations after two changes; without the later one until now.
+    /// The diff between the configurations after two changes. Without a second index, the current one is used.
     Between(u64, Option<u64>),
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn is_node(actor: &str) -> bool {
 }
 
 impl Line {
-    /// Of a change.
+    /// The line for a change.
     pub(crate) fn of_change(entry: &HistoryEntry) -> Self {
         let has_way_back = entry.is_restorable && is_declaration(entry);
         Self {
@@ -98,7 +98,7 @@ impl Line {
         .with_words()
     }
 
-    /// Of an entry of the audit trail, which is the `position`th of its index.
+    /// The line for an audit log entry. `position` distinguishes entries with the same index.
     fn of_trail(entry: AuditEntry, position: usize) -> Self {
         let (action, subject) = (entry.action, entry.subject);
         let what = match entry.refusal {
@@ -124,7 +124,7 @@ impl Line {
         .with_words()
     }
 
-    /// Of what nodes saw; none where that is a change, which the history tells better.
+    /// The line for an event that nodes reported. `None` for a change, because the history has more detail.
     fn of_seen(seen: Happening) -> Option<Self> {
         let Happening { at_ms, what, text, cause, nodes, resource, .. } = seen;
         let line = Self {
@@ -177,23 +177,23 @@ impl Line {
         self
     }
 
-    /// Whether it holds every word of `search`, which is in lower case.
+    /// Whether the line contains every word of `search`, which is in lowercase.
     pub(crate) fn holds(&self, search: &str) -> bool {
         search.split_whitespace().all(|word| self.text.contains(word))
     }
 
-    /// The same, also searching the details of the change.
+    /// Like [`Self::holds`], but also searches the details of the change.
     pub(crate) fn holds_with(&self, search: &str, digest: Option<&Digest>) -> bool {
         let in_digest = |word: &str| digest.is_some_and(|digest| digest.text.contains(word));
         search.split_whitespace().all(|word| self.holds(word) || in_digest(word))
     }
 
-    /// Whether it is an edit of resources, whose details can be summed up.
+    /// Whether it is an edit of resources, whose details can be summarized.
     pub(crate) fn is_edit(&self) -> bool {
         matches!(&self.what, What::Done { action, .. } if matches!(action.as_str(), "edit" | "edit_until_confirmed" | "undo"))
     }
 
-    /// What it tells, in a few words. The resources stand beside it.
+    /// A short description. The affected resources are displayed separately.
     pub(crate) fn title(&self) -> String {
         match &self.what {
             What::Done { action, subject, .. } => deed(action, subject),
@@ -218,7 +218,7 @@ impl Feed {
         Self { lines: entries.iter().map(Line::of_change).collect(), next_cursor }
     }
 
-    /// A page of the audit trail.
+    /// A page of the audit log.
     pub(crate) fn of_trail(entries: Vec<AuditEntry>, next_cursor: Option<String>) -> Self {
         let (mut lines, mut last, mut position) = (Vec::with_capacity(entries.len()), 0, 0);
         for entry in entries {
@@ -229,7 +229,7 @@ impl Feed {
         Self { lines, next_cursor }
     }
 
-    /// Takes in the newest page, which was read anew. Older lines stay where nothing is missing in between.
+    /// Merges in a freshly loaded first page. Older lines are kept unless that would leave a gap.
     pub(crate) fn renew(&mut self, newest: Self) {
         let oldest = newest.lines.last().map_or(0, |line| line.index);
         let is_joined = self.lines.iter().any(|line| line.index >= oldest);
@@ -241,7 +241,7 @@ impl Feed {
         drop(self.lines.splice(..older, newest.lines));
     }
 
-    /// Takes in the page after the last one.
+    /// Appends the next page of older lines.
     pub(crate) fn extend(&mut self, older: Self) {
         self.lines.extend(older.lines);
         self.next_cursor = older.next_cursor;
@@ -249,7 +249,7 @@ impl Feed {
 }
 
 impl About {
-    /// What the last part of an address means: `141`, `120..141`, `120..now`.
+    /// Parses the last segment of a URL path: `141`, `120..141` or `120..now`.
     pub(crate) fn read(text: &str) -> Option<Self> {
         let Some((from, to)) = text.split_once("..") else {
             return text.parse().ok().map(Self::Change);
@@ -258,12 +258,12 @@ impl About {
         Some(Self::Between(from.parse().ok()?, to))
     }
 
-    /// Where its page is.
+    /// The URL path of its page.
     pub(crate) fn path(self) -> String {
         match self {
             Self::Change(index) => format!("/changes/{index}"),
             Self::Between(from, None) => format!("/changes/{from}..{NOW}"),
-            // Whichever was chosen first: time goes one way.
+            // Put the older change first, whichever was selected first.
             Self::Between(from, Some(to)) => {
                 format!("/changes/{}..{}", from.min(to), from.max(to))
             }
@@ -271,12 +271,12 @@ impl About {
     }
 }
 
-/// Where the changes of one resource are.
+/// The URL of a resource's change history.
 pub(crate) fn history_path(kind: Kind, name: &str) -> String {
     format!("/changes?resource={}/{name}", kind.plural())
 }
 
-/// Who did something: a user, a token or a node.
+/// The display name of an actor: a user, a token or a node.
 pub(crate) fn who(actor: &str) -> String {
     match actor.split_once('/') {
         Some(("token", name)) => kind::title(Kind::Token, name),
@@ -286,12 +286,12 @@ pub(crate) fn who(actor: &str) -> String {
     }
 }
 
-/// What nodes saw besides changes, the newest first. What several saw is one line.
+/// The events that nodes reported, excluding changes, newest first. Matching reports are merged into one line.
 pub(crate) fn seen(marks: &[Mark]) -> Vec<Line> {
     happenings(marks).into_iter().filter_map(Line::of_seen).collect()
 }
 
-/// Both in one list, the newest first.
+/// Merges changes and events into one list, newest first.
 pub(crate) fn together(changes: Vec<Line>, seen: Vec<Line>) -> Vec<Line> {
     let mut all = Vec::with_capacity(changes.len() + seen.len());
     let mut seen = seen.into_iter().peekable();
@@ -305,8 +305,8 @@ pub(crate) fn together(changes: Vec<Line>, seen: Vec<Line>) -> Vec<Line> {
     all
 }
 
-/// Changes after `index` that touched one of these resources, or may have: of very many only some are named. Where the
-/// resources go back to what they were then, these are lost too.
+/// The changes after `index` that would be lost by rolling `resources` back to it. A change with a truncated resource
+/// list is included, because it may have touched them.
 pub(crate) fn later<'a>(
     entries: &'a [HistoryEntry],
     index: u64,
@@ -321,7 +321,7 @@ pub(crate) fn later<'a>(
     entries.iter().filter(touches).collect()
 }
 
-/// Whether it changed what is declared: there is no way back from anything else.
+/// Whether the entry changed the declarative configuration. Nothing else can be rolled back.
 fn is_declaration(entry: &HistoryEntry) -> bool {
     !matches!(
         entry.action.as_str(),
@@ -329,7 +329,7 @@ fn is_declaration(entry: &HistoryEntry) -> bool {
     ) && entry.changed.iter().any(|changed| changed.kind.is_declarable())
 }
 
-/// What was done, by the name that the history has for it.
+/// Describes an action, given its name in the history.
 fn deed(action: &str, subject: &str) -> String {
     let text = match action {
         "ask_for_certificate" => {
@@ -391,13 +391,13 @@ fn deed(action: &str, subject: &str) -> String {
         "set_up" => either("Created the first administrator", "创建了首位管理员"),
         "sign_in" => either("Signed in", "已登录"),
         "undo" => return say!("Undid change {subject}", "撤销了更改 {subject}"),
-        // Newer nodes do what is not known here.
+        // Newer nodes may record actions that this console does not know.
         _ => return format!("{} {subject}", action.replace('_', " ")).trim().to_owned(),
     };
     text.to_owned()
 }
 
-/// What an operator did to a member: `POOL/MEMBER STATE`, maybe with ` and N more`.
+/// Describes a change to a member's state. `subject` is `POOL/MEMBER STATE`, optionally followed by ` and N more`.
 fn operation(subject: &str) -> String {
     let mut words = subject.splitn(3, ' ');
     let (member, state) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
@@ -442,7 +442,7 @@ fn moves(subject: &str) -> String {
     subject.split(", ").map(one).collect::<Vec<_>>().join("、")
 }
 
-/// Why a try was refused, by the code of the problem.
+/// Describes why a request was denied, given the problem code.
 fn refusal(code: &str) -> String {
     let text = match code {
         "code_invalid" => either("Denied: invalid code", "已拒绝：验证码错误"),

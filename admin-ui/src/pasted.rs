@@ -1,6 +1,6 @@
-//! Members of a pool as people have them: addresses, columns of a table, the configuration of HAProxy, nginx or LVS.
+//! Parses pool members from pasted text: addresses, table columns, or an HAProxy, nginx or LVS configuration.
 //!
-//! Invariant: a line that names a server and can't be taken is told, never left out.
+//! Invariant: a line that names a server but cannot be imported is reported, never silently skipped.
 
 mod lvs;
 
@@ -11,14 +11,14 @@ use serde_json::{Map, Value, json};
 
 use crate::i18n::either;
 
-/// What was pasted, as entries of a pool's document.
+/// The pasted servers, as entries of a pool's document.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Pasted {
-    /// Those with an address.
+    /// Servers with an IP address or a socket path.
     pub(crate) members: Vec<Value>,
-    /// Those with a host name.
+    /// Servers with a host name.
     pub(crate) dns_members: Vec<Value>,
-    /// Lines that could not be taken, counted from 1.
+    /// Lines that could not be imported, counted from 1.
     pub(crate) faults: Vec<(usize, Fault)>,
     /// Lines of a configuration that contain an address but do not define a server, counted from 1.
     pub(crate) ignored: Vec<usize>,
@@ -35,10 +35,10 @@ pub(crate) struct Tls {
     pub(crate) verify: bool,
 }
 
-/// Why a line could not be taken.
+/// Why a line could not be imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// It is there for when others are down.
+    /// It is a backup server, which is used only when the others are down.
     Backup,
     BadPort,
     NoAddress,
@@ -68,12 +68,12 @@ impl Fault {
 }
 
 impl Pasted {
-    /// Reads a text; `port` is that of servers without one.
+    /// Parses `text`. `port` is the default for servers that have none.
     pub(crate) fn read(text: &str, port: Option<u16>) -> Self {
         let mut pasted = Self::default();
         let text = half_width(text.trim_start_matches('\u{feff}'));
         let text = lvs::rewritten(&text).unwrap_or(text);
-        // A configuration has lines that are about something else.
+        // A configuration file also has lines that do not define servers.
         let all = || text.lines().flat_map(statements);
         let is_configuration = all().any(|it| server(it).is_some());
         let is_default =
@@ -123,7 +123,7 @@ impl Pasted {
         self.members.len() + self.dns_members.len()
     }
 
-    /// Adds to the lists of a pool's `spec` what they don't have yet, and tells how many those were.
+    /// Adds the servers that a pool's `spec` does not have yet, and returns how many were added.
     pub(crate) fn add_to(&self, spec: &mut Value) -> usize {
         let Some(spec) = spec.as_object_mut() else { return 0 };
         let lists = [("members", &self.members), ("dns_members", &self.dns_members)];
@@ -154,7 +154,7 @@ pub(crate) fn half_width(text: &str) -> String {
     text.chars().map(narrow).collect()
 }
 
-/// The server that a fault of a pool's document is about, by address or host name.
+/// The address or host name of the server that an error in a pool's document points to.
 pub(crate) fn server_at(document: &Value, pointer: &str) -> Option<String> {
     let (list, rest) = pointer.strip_prefix("/spec/")?.split_once('/')?;
     let position = rest.split('/').next()?;
@@ -163,7 +163,7 @@ pub(crate) fn server_at(document: &Value, pointer: &str) -> Option<String> {
     place.as_str().map(str::to_owned)
 }
 
-/// Whether a list has a server already, whatever else it says of it.
+/// Whether a list already has a server with the same address and port, regardless of its other settings.
 fn holds(list: &[Value], entry: &Value) -> bool {
     let place = |entry: &Value| {
         let at = ["address", "host", "path"].iter().find_map(|field| entry.get(field)).cloned();
@@ -172,7 +172,7 @@ fn holds(list: &[Value], entry: &Value) -> bool {
     list.iter().any(|it| place(it) == place(entry))
 }
 
-/// What a line of a configuration says of a server; none where it is about something else.
+/// The arguments of a `server` directive, or `None` for any other line.
 fn server(line: &str) -> Option<&str> {
     let rest = line.trim_start().strip_prefix("server")?;
     rest.starts_with(char::is_whitespace).then_some(rest)
@@ -256,7 +256,7 @@ fn words(line: &str) -> Vec<&str> {
     words.filter(|word| !word.is_empty()).collect()
 }
 
-/// Where a server is: its address or its name, and its port where that is told.
+/// A server's location: its IP address or host name, and its port if given.
 enum Place<'a> {
     Address(IpAddr, Option<u16>),
     Host(&'a str, Option<u16>),
@@ -266,7 +266,7 @@ enum Place<'a> {
 
 impl<'a> Place<'a> {
     fn read(word: &'a str) -> Option<Self> {
-        // As nginx and HAProxy write it.
+        // The syntax of nginx and of HAProxy.
         let socket = word.strip_prefix("unix:").or_else(|| word.strip_prefix("unix@"));
         let socket = socket.or_else(|| word.ends_with(".sock").then_some(word));
         if let Some(path) = socket.filter(|path| path.starts_with('/')) {
@@ -297,7 +297,7 @@ impl<'a> Place<'a> {
     }
 }
 
-/// Which of the words says where the server is.
+/// Finds the word with the server's location.
 fn find<'a>(words: &[&'a str]) -> Option<(usize, Place<'a>)> {
     let places = || {
         let words = words.iter().copied().enumerate();
@@ -305,7 +305,7 @@ fn find<'a>(words: &[&'a str]) -> Option<(usize, Place<'a>)> {
     };
     let address =
         places().find(|(_, place)| matches!(place, Place::Address(..) | Place::Socket(_)));
-    // `web-1` may be a name, and `web-1:80` or `web-1.example.com` is a place.
+    // `web-1` may be a member name, but `web-1:80` and `web-1.example.com` are locations.
     let is_place =
         |(i, place): &(usize, Place<'_>)| place.port().is_some() || words[*i].contains('.');
     let stands_alone = |next: &&str| next.contains('=') || next.parse::<u16>().is_ok();
@@ -321,7 +321,7 @@ fn is_name(word: &str) -> bool {
     word.starts_with(char::is_alphanumeric) && !is_directive
 }
 
-/// The entry of a server.
+/// Builds the pool entry for one server.
 fn entry(words: &[&str], default_port: Option<u16>) -> Result<Value, Fault> {
     let has_bad_port = |word: &&str| {
         let word = word.split_once("://").map_or(*word, |(_, rest)| rest);
@@ -351,7 +351,7 @@ fn entry(words: &[&str], default_port: Option<u16>) -> Result<Value, Fault> {
         }
     }
     let mut port = place.port();
-    // Columns of a table follow at once; later numbers belong to words before them.
+    // Numbers directly after the address are table columns. Later numbers are arguments of options.
     let mut is_column = true;
     let mut rest = words[at + 1..].iter().copied();
     while let Some(word) = rest.next() {
@@ -363,7 +363,7 @@ fn entry(words: &[&str], default_port: Option<u16>) -> Result<Value, Fault> {
                 let value = if value.is_empty() { rest.next() } else { Some(value) };
                 let number = value.and_then(|value| value.parse::<u64>().ok());
                 let is_weight = key == "weight";
-                // There a limit of 0 is none.
+                // In HAProxy and nginx, a limit of 0 means unlimited.
                 let number = number.filter(|number| is_weight || *number > 0);
                 let name = if is_weight { "weight" } else { "connection_limit" };
                 entry.extend(number.map(|number| (name.to_owned(), json!(number))));

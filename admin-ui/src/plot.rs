@@ -1,17 +1,17 @@
-//! What a chart over time is made of: scales, the moments on its axis, and lines with gaps.
+//! The geometry of time series charts: scales, time axis ticks, and lines with gaps.
 //!
-//! A chart has a grid of its own: each step is 1 wide, and the whole is [`HEIGHT`] high, however large it is drawn.
+//! Charts use their own coordinates, whatever their size on screen: each step is 1 wide, and the height is [`HEIGHT`].
 
 use std::fmt::Write;
 
-/// Height of a chart, in units of its own.
+/// The height of a chart, in chart coordinates.
 pub(crate) const HEIGHT: f64 = 100.0;
-/// Most values that stand beside a chart.
+/// Maximum number of ticks on the value axis.
 const TICK_MAX_COUNT: usize = 5;
 const MINUTE_MS: i64 = 60 * 1_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 const DAY_MS: i64 = 24 * HOUR_MS;
-/// Times between two moments that people can read off an axis.
+/// The round intervals that can separate ticks on the time axis.
 const PLAIN_MS: [i64; 14] = [
     MINUTE_MS,
     2 * MINUTE_MS,
@@ -29,19 +29,19 @@ const PLAIN_MS: [i64; 14] = [
     5 * DAY_MS,
 ];
 
-/// Which value is how high.
+/// Maps values to heights.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Scale {
     low: f64,
     high: f64,
-    /// Twice as much is always as much higher: only so does a peak leave something to see of the rest.
+    /// A logarithmic scale keeps small values readable next to a peak.
     is_logarithmic: bool,
-    /// The values that stand beside the chart, the lowest first.
+    /// The values on the axis, in ascending order.
     pub(crate) ticks: Vec<f64>,
 }
 
 impl Scale {
-    /// From 0 to a plain number that is no less than `most`; `is_whole` where there are no parts of 1.
+    /// A scale from 0 to a round number of at least `most`. With `is_whole`, all ticks are integers.
     pub(crate) fn linear(most: f64, is_whole: bool) -> Self {
         let least_step = if is_whole { 1.0 } else { 0.0 };
         let step = if most > 0.0 { plain(most / 3.0).max(least_step) } else { 1.0 };
@@ -51,7 +51,7 @@ impl Scale {
         Self { low: 0.0, high: count * step, is_logarithmic: false, ticks }
     }
 
-    /// For times from `least_us` to `most_us`.
+    /// A logarithmic scale for durations from `least_us` to `most_us`.
     pub(crate) fn of_times(least_us: f64, most_us: f64) -> Self {
         let rungs: Vec<f64> = (1..=8)
             .flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.pow(power)))
@@ -62,7 +62,7 @@ impl Scale {
         let end = rungs.iter().position(|rung| *rung >= most_us).unwrap_or(last).max(first + 1);
         let mut ticks = rungs[first..=end].to_vec();
         if ticks.len() > TICK_MAX_COUNT {
-            // The powers of ten stand at every third place.
+            // Every third rung is a power of ten.
             let powers = rungs.iter().step_by(3).copied();
             ticks = powers.filter(|it| (rungs[first]..=rungs[end]).contains(it)).collect();
         }
@@ -79,16 +79,16 @@ impl Scale {
     }
 }
 
-/// The plain number next to `value`: 1, 2 or 5 with zeros.
+/// Rounds `value` up to 1, 2 or 5 times a power of ten.
 fn plain(value: f64) -> f64 {
     let power = 10_f64.powf(value.log10().floor());
     let digits = [1.0, 2.0, 5.0];
-    // What is a plain number already must not become the next one.
+    // Allow for floating-point error, so that a round number is not rounded up to the next one.
     let found = digits.into_iter().find(|digit| digit * power >= value * 0.999_999);
     found.unwrap_or(10.0) * power
 }
 
-/// The line through `values`, of which each step has one or none; with `is_area` the area under it.
+/// The SVG path through `values`, which has one optional value per step. With `is_area`, the area under that line.
 pub(crate) fn line(scale: &Scale, values: &[Option<f64>], is_area: bool) -> String {
     let mut path = String::new();
     let mut is_drawing = false;
@@ -101,7 +101,7 @@ pub(crate) fn line(scale: &Scale, values: &[Option<f64>], is_area: bool) -> Stri
     for (step, value) in values.iter().enumerate() {
         let _infallible = match value.map(|value| scale.y(value)) {
             Some(y) if is_drawing => write!(path, "L{step}.5 {y:.1}"),
-            // A step with gaps on both sides still shows: as a short line.
+            // A step with gaps on both sides is drawn as a short line.
             Some(y) if is_area => write!(path, "M{step} {HEIGHT}V{y:.1}H{step}.5"),
             Some(y) => write!(path, "M{step} {y:.1}H{step}.5"),
             None if is_drawing => {
@@ -118,7 +118,7 @@ pub(crate) fn line(scale: &Scale, values: &[Option<f64>], is_area: bool) -> Stri
     path
 }
 
-/// Lines across the chart, at each value that stands beside it.
+/// The SVG path of the horizontal grid lines, one per tick.
 pub(crate) fn grid(scale: &Scale, step_count: usize) -> String {
     let mut path = String::new();
     for tick in &scale.ticks {
@@ -127,9 +127,9 @@ pub(crate) fn grid(scale: &Scale, step_count: usize) -> String {
     path
 }
 
-/// Areas over the steps that are `false`. Those at the very end are still to come.
+/// The SVG path that covers the steps without data. The last few are skipped, because their data may still arrive.
 pub(crate) fn gaps(known: &[bool]) -> String {
-    /// How many steps may be on their way.
+    /// How many trailing steps may still be pending.
     const COMING_MAX_COUNT: usize = 3;
     let mut path = String::new();
     let last = known.iter().rposition(|is_known| *is_known).map_or(0, |last| last + 1);
@@ -146,8 +146,8 @@ pub(crate) fn gaps(known: &[bool]) -> String {
     path
 }
 
-/// Moments between two others that people can read off an axis, and whether each is a midnight. `offset_ms` is how much
-/// later it is here than in UTC, which changes with the season.
+/// The round times between `from_ms` and `until_ms` to label the axis with, and whether each is midnight. `offset_ms`
+/// returns the offset of local time from UTC, which varies with daylight saving time.
 pub(crate) fn moments(
     from_ms: u64,
     until_ms: u64,
@@ -161,7 +161,7 @@ pub(crate) fn moments(
     let mut here_ms = first_ms.div_euclid(apart_ms) * apart_ms;
     let mut found = Vec::new();
     loop {
-        // Right but within the hour in which the offset changes.
+        // This is correct except within the hour in which the offset changes.
         let near_ms = (here_ms - offset_ms(from_ms)).max(0).cast_unsigned();
         let at_ms = (here_ms - offset_ms(near_ms)).max(0).cast_unsigned();
         if at_ms >= until_ms {

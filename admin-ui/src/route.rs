@@ -1,6 +1,6 @@
-//! Which page an address leads to.
+//! Maps URLs to pages.
 //!
-//! A list of the router's own would be compiled for each page anew, and be a large part of the console.
+//! The router's own route list would be monomorphized for each page, and add considerably to the console's size.
 
 use leptos::prelude::*;
 use leptos_router::hooks::use_url;
@@ -12,7 +12,7 @@ use crate::components::{focus_first, is_focus_lost};
 use crate::pages::{NotFound, Overview};
 use crate::parts::{ClusterPage, Later, Piece, TrafficPage};
 
-/// The page of the present address. Each path has a page of its own, on which nothing is left of the one before.
+/// The page for the current URL. Each path gets a fresh page, with no state left from the previous one.
 #[component]
 pub(crate) fn Page() -> impl IntoView {
     let url = use_url();
@@ -20,7 +20,7 @@ pub(crate) fn Page() -> impl IntoView {
     let browser = use_context::<BrowserUrl>();
     let is_first = StoredValue::new(true);
     let show = move |path: String| {
-        // What a page reads of the query is its own until it is gone.
+        // Give each page its own copy of the URL, so that it never sees the next page's query.
         let own = ArcRwSignal::new(url.get_untracked());
         provide_context(own.clone());
         let page = page_at(&path);
@@ -31,7 +31,7 @@ pub(crate) fn Page() -> impl IntoView {
             }
         });
         if let Some(browser) = &browser {
-            // The address is shown, and the page scrolled, once there is something to see.
+            // The router updates the address bar and scrolls only once there is content.
             browser.ready_to_complete();
         }
         let is_first_page = is_first.get_value();
@@ -41,7 +41,7 @@ pub(crate) fn Page() -> impl IntoView {
             match (is_focus_lost(), is_first_page) {
                 (false, _) => {}
                 (true, true) => begin_at_top(),
-                // A page takes the focus along when it goes, where that was in it: then the next one has it.
+                // The focused element was removed with the previous page, so focus the new one.
                 (true, false) => focus_main(),
             }
         });
@@ -57,7 +57,7 @@ fn focus_main() {
     window().scroll_to_with_x_and_y(x, y);
 }
 
-/// On a phone the navigation is longer than the screen is wide: what leads here is in view.
+/// Scrolls the current page's link into view. On a phone, the navigation bar is wider than the screen.
 fn show_place() {
     let link = document().query_selector(".sidebar [aria-current='page']").ok().flatten();
     if let Some(link) = link {
@@ -68,11 +68,11 @@ fn show_place() {
     }
 }
 
-/// Has the first Tab reach the first link. Without this, browsers go on from the form that somebody signed in with, and
-/// that is gone.
+/// Makes the first Tab press reach the first link. Otherwise, browsers continue from the position of the sign-in form,
+/// which has been removed.
 fn begin_at_top() {
     let Some(body) = document().body() else { return };
-    // It can have the focus only while it has a `tabindex`. None of this fails for an element of the page.
+    // The body is focusable only while it has a `tabindex`. None of these calls fails for an element in the document.
     let _ = body.set_attribute("tabindex", "-1");
     let _ = body.focus();
     let _ = body.blur();
@@ -113,7 +113,7 @@ fn page_at(path: &str) -> AnyView {
         ["users", _] => Piece::Cluster(ClusterPage::User),
         ["virtual-servers"] => Piece::Traffic(TrafficPage::VirtualServers),
         ["virtual-servers", _] => Piece::Traffic(TrafficPage::VirtualServer),
-        // What has no page of its own.
+        // Kinds without a dedicated page use the generic ones.
         [_] => Piece::Traffic(TrafficPage::Objects),
         [_, _] => Piece::Traffic(TrafficPage::Object),
         _ => return view! { <NotFound /> }.into_any(),

@@ -1,4 +1,4 @@
-//! A new site: what is typed, and the resources that it makes, all of them in one declaration.
+//! The new site form: its input, and the single configuration document with all resources that the site needs.
 
 pub(crate) mod hosts;
 pub(crate) mod listing;
@@ -16,12 +16,12 @@ use crate::index::Index;
 use crate::pasted::{self, Pasted};
 use sharing::Shared;
 
-/// The port that browsers come to without TLS.
+/// The default port for plain HTTP.
 pub(crate) const HTTP_PORT: u16 = 80;
 /// The longest list of domains in the description of a new virtual server.
 const DESCRIBED_MAX_BYTES: usize = 4_096;
 
-/// What was typed and chosen.
+/// The input of the form.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Site {
     pub(crate) name: String,
@@ -30,13 +30,13 @@ pub(crate) struct Site {
     pub(crate) protocol: Protocol,
     pub(crate) address: String,
     pub(crate) port: String,
-    /// Whether clients without TLS are led to it.
+    /// Whether plain HTTP requests are redirected to HTTPS.
     pub(crate) is_redirected: bool,
-    /// A pool that is there; none for a new one.
+    /// The name of an existing pool, or `None` to create one.
     pub(crate) pool: Option<String>,
     /// The servers of a new pool.
     pub(crate) members: Pasted,
-    /// How they are checked.
+    /// The health check for those servers.
     pub(crate) check: Check,
     pub(crate) certificate: Source,
 }
@@ -60,7 +60,7 @@ impl Source {
     }
 }
 
-/// A declaration under construction.
+/// A configuration document under construction.
 struct Documents<'a> {
     declaration: Value,
     index: &'a Index,
@@ -88,16 +88,16 @@ impl Documents<'_> {
 /// How the members of a new pool are checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Check {
-    /// A request for this path.
+    /// An HTTP request for this path.
     Http(String),
-    /// By a monitor that is there.
+    /// An existing monitor.
     Monitor(String),
     None,
-    /// A connection.
+    /// A TCP connection.
     Tcp,
 }
 
-/// Which part of the form something is about.
+/// A section of the form, for placing error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Address,
@@ -207,7 +207,7 @@ impl Site {
         documents.create(Kind::Certificate, &self.name, spec)
     }
 
-    /// What can be seen to be missing.
+    /// The sections of the form with missing or invalid input.
     pub(crate) fn missing(&self, index: &Index) -> Vec<Part> {
         let is_taken = index.find(Kind::VirtualServer, &self.name).is_some();
         let source = Some(&self.certificate).filter(|_| self.protocol.ends_tls());
@@ -229,12 +229,12 @@ impl Site {
     }
 }
 
-/// What was typed, as a number where it is one: the cluster says what is wrong with the rest.
+/// Converts the input to a number if possible. Anything else is sent as a string, so that the API reports the error.
 fn typed_number(text: &str) -> Value {
     text.trim().parse::<u16>().map_or_else(|_| json!(text), |number| json!(number))
 }
 
-/// `wanted`, or that with a number behind it, such as `shop-2`.
+/// `wanted` if that name is unused, or else with a numeric suffix, such as `shop-2`.
 fn free_name(index: &Index, kind: Kind, wanted: &str) -> String {
     unused_name(wanted, |name| index.find(kind, name).is_some())
 }
@@ -245,11 +245,11 @@ fn unused_name(wanted: &str, is_used: impl Fn(&str) -> bool) -> String {
     names.find(|name| !is_used(name)).unwrap_or_default()
 }
 
-/// Which part of the form a fault of the declaration belongs to.
+/// The section of the form that an error in the configuration document belongs to.
 pub(crate) fn part_of(pointer: &str) -> Part {
     let mut path = pointer.split('/').skip(1);
     match (path.next(), path.next(), path.next(), path.next()) {
-        // All that is new has its name from the site.
+        // New resources are named after the site.
         (Some("pools" | "monitors" | "certificates"), _, Some("name"), _) => Part::Name,
         (Some("policies"), ..) if pointer.ends_with("/name") => Part::Name,
         (Some("policies"), ..) if pointer.ends_with("/pool") => Part::Members,
@@ -269,7 +269,7 @@ pub(crate) fn part_of(pointer: &str) -> Part {
     }
 }
 
-/// The server that a fault of the declaration is about.
+/// The server that an error in the configuration document points to.
 pub(crate) fn server_at(declaration: &Value, pointer: &str) -> Option<String> {
     let pool = "/pools/0";
     pasted::server_at(declaration.pointer(pool)?, pointer.strip_prefix(pool)?)
@@ -281,7 +281,7 @@ pub(crate) fn redirect_port(spec: &ServerView) -> Option<u16> {
     u16::try_from(port).ok()
 }
 
-/// Whether clients without TLS can be led to a site with it: no other virtual server has their port at its address.
+/// Whether HTTP can be redirected to HTTPS at `address`, which requires that no other virtual server has port 80 there.
 pub(crate) fn can_redirect(declared: &Declared, address: &str) -> bool {
     let Ok(address) = address.trim().parse::<IpAddr>() else { return false };
     let has_port = |spec: &ServerView| {

@@ -1,11 +1,11 @@
-//! A resource as others take it: a declaration, and calls that make it.
+//! Code snippets for a resource: a configuration file, and the commands that apply it.
 
 use ballast_model::{Kind, yaml};
 use serde_json::{Map, Value, json};
 
 use crate::document::{SET_BY_SERVER, forget_states};
 
-/// In which form a resource is shown.
+/// The format of a snippet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     Yaml,
@@ -31,7 +31,7 @@ impl Form {
     }
 }
 
-/// `document` in a form; `origin` is where the API is.
+/// Renders `document` in the given format. `origin` is the base URL of the API.
 pub(crate) fn text(form: Form, kind: Kind, document: &Value, origin: &str) -> String {
     let draft = draft(document);
     let name = draft.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -57,7 +57,7 @@ pub(crate) fn text(form: Form, kind: Kind, document: &Value, origin: &str) -> St
             options.extend(draft.get("spec").map(|spec| ("spec".to_owned(), spec.clone())));
             let module = format!("ballast.lb.{}", kind.singular().replace('-', "_"));
             let title = format!("{} {name}", kind.singular().replace('-', " "));
-            // Its title stands first, whatever the order of names says.
+            // Write the task's `name` separately, so that it comes first although keys are sorted.
             let task = yaml::write(&json!([{ module: options }]));
             let rest = task.strip_prefix("- ").unwrap_or(&task);
             format!("- name: {}\n  {rest}", json!(title))
@@ -65,7 +65,7 @@ pub(crate) fn text(form: Form, kind: Kind, document: &Value, origin: &str) -> St
     }
 }
 
-/// A declaration of this resource alone.
+/// A configuration document with only this resource.
 fn declaration(kind: Kind, draft: &Value) -> Value {
     let mut document = Map::new();
     document.insert("kind".to_owned(), json!(kind.singular()));
@@ -73,7 +73,7 @@ fn declaration(kind: Kind, draft: &Value) -> Value {
     Value::Object(document)
 }
 
-/// What was declared: without what the server sets, and without what operators alone say of members.
+/// The resource without the fields that the server sets, and without the administrative state of members.
 fn draft(document: &Value) -> Value {
     let mut draft = document.clone();
     if let Some(fields) = draft.as_object_mut() {
@@ -83,7 +83,7 @@ fn draft(document: &Value) -> Value {
     draft
 }
 
-/// A text as a shell takes it for one word.
+/// Quotes a string as a single shell word.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }

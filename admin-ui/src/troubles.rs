@@ -1,5 +1,5 @@
-//! What is wrong, put together: one entry for each thing that has a fault, with all that is said of it and with the virtual
-//! servers that turn clients away because of it.
+//! Groups problems by the resource that causes them. Each group has all of that resource's diagnostics, and the
+//! virtual servers that cannot serve clients because of it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,25 +10,25 @@ use serde_json::Value;
 
 use crate::index::reference;
 
-/// What is wrong with one thing.
+/// The problems of one resource.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Trouble {
-    /// None: the cluster as a whole.
+    /// `None` for the cluster as a whole.
     pub(crate) about: Option<ResourceRef>,
-    /// Virtual servers that turn clients away because of it.
+    /// The virtual servers that cannot serve clients because of it.
     pub(crate) unserved: Vec<String>,
-    /// The worst first.
+    /// Ordered by severity, worst first.
     pub(crate) problems: Vec<Diagnostic>,
 }
 
 impl Trouble {
-    /// How bad the worst of it is.
+    /// The severity of the worst problem.
     pub(crate) fn severity(&self) -> Severity {
         self.problems.first().map_or(Severity::Info, |problem| problem.severity)
     }
 }
 
-/// All that is wrong; what turns most clients away comes first.
+/// Groups all problems. The groups that take down the most virtual servers come first.
 pub(crate) fn troubles(problems: Vec<Diagnostic>) -> Vec<Trouble> {
     let mut found = BTreeMap::<Option<ResourceRef>, (BTreeSet<String>, Vec<Diagnostic>)>::new();
     for problem in problems {
@@ -59,7 +59,7 @@ fn rank(severity: Severity) -> u8 {
     }
 }
 
-/// What has the fault. Where a pool is dead, it is the pool and not the virtual server.
+/// The resource that causes a problem. If a pool is down, that is the pool rather than the virtual server.
 fn about(problem: &Diagnostic) -> Option<ResourceRef> {
     let cause = problem.parameters.get("cause").and_then(|cause| cause.get("resource"));
     let cause = cause.filter(|_| problem.parameters.contains_key("virtual_servers"));
@@ -69,7 +69,7 @@ fn about(problem: &Diagnostic) -> Option<ResourceRef> {
     cause.or_else(|| problem.resource.as_ref().and_then(own))
 }
 
-/// None for kinds of a newer version: they have no page here.
+/// `None` for a kind from a newer version, which has no page in this console.
 fn resource(kind: &str, name: &str) -> Option<ResourceRef> {
     let kind = Kind::ALL.iter().find(|known| known.singular() == kind)?;
     Some(reference(*kind, name))

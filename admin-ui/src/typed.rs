@@ -1,6 +1,6 @@
-//! What is typed in an input, as a value of a document, and the other way round.
+//! Converts between the text of an input and a value in a document.
 //!
-//! Invariant: what is no such value is kept as the text that it is; the checks of `crate::document` find it.
+//! Invariant: text that cannot be parsed is kept as a string, which the validation in `crate::document` then reports.
 
 use serde_json::{Map, Number, Value};
 
@@ -30,16 +30,16 @@ const WORD_LISTS: [&str; 17] = [
     "upgrades",
 ];
 
-/// How a value is written in an input.
+/// The text format of a value in an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// A whole number or any.
+    /// An integer, or any number.
     Number {
         is_whole: bool,
     },
-    /// One thing a line.
+    /// One list entry per line.
     Lines(Entry),
-    /// A line `name = value` for each.
+    /// One `name = value` per line.
     Pairs,
     /// One `Name: value` or `Name = value` per line.
     Headers,
@@ -51,16 +51,16 @@ pub(crate) enum Manner {
     Text,
     /// Text with backslash escapes for control characters, which a one-line input would drop.
     Escaped,
-    /// A text that has no blanks around it, such as a name.
+    /// Text without surrounding whitespace, such as a name.
     Word,
 }
 
-/// What stands on a line.
+/// The type of a list's entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
-    /// Commas and blanks stand between addresses as lines do.
+    /// IP addresses, separated by line breaks, commas or spaces.
     Address,
-    /// The same between numbers.
+    /// Numbers, separated in the same way.
     Number,
     /// Host names, separated in the same way.
     Host,
@@ -70,7 +70,7 @@ pub(crate) enum Entry {
 }
 
 impl Manner {
-    /// How a shape is written; none for one that has controls of its own.
+    /// The format for a type, or `None` if the type has dedicated controls.
     pub(crate) fn of(forms: &Forms, shape: &Shape) -> Option<Self> {
         Some(match forms.resolve(shape) {
             Shape::Address => Self::Word,
@@ -90,7 +90,7 @@ impl Manner {
         })
     }
 
-    /// The same for a field, which also tells where whitespace is significant.
+    /// The format for a field, which also depends on whether whitespace is significant in it.
     pub(crate) fn of_field(forms: &Forms, field: &Field) -> Option<Self> {
         Some(match (Self::of(forms, &field.shape)?, field.name.as_str()) {
             (Self::Text, _) if is_verbatim(field) => Self::Text,
@@ -107,7 +107,7 @@ impl Manner {
         })
     }
 
-    /// The same for the field at `pointer`, which holds `value` when its input appears.
+    /// Switches to backslash escapes if the field at `pointer`, whose initial value is `value`, needs them.
     pub(crate) fn with_escapes(self, field: &Field, pointer: &str, value: Option<&Value>) -> Self {
         let is_payload = field.name == "send"
             || (pointer.starts_with("/spec/tcp/steps/")
@@ -119,12 +119,12 @@ impl Manner {
         if is_one_line && (is_payload || has_controls) { Self::Escaped } else { self }
     }
 
-    /// Whether it takes more than a line.
+    /// Whether the format needs a multi-line input.
     pub(crate) fn is_tall(self) -> bool {
         matches!(self, Self::Lines(_) | Self::Pairs | Self::Headers | Self::Json)
     }
 
-    /// What was typed; none where that is nothing.
+    /// Parses the input. `None` if it is blank.
     pub(crate) fn read(self, typed: &str) -> Option<Value> {
         if typed.trim().is_empty() {
             return None;
@@ -143,7 +143,7 @@ impl Manner {
         })
     }
 
-    /// A value as it would be typed.
+    /// Formats a value for an input.
     pub(crate) fn write(self, value: Option<&Value>) -> String {
         match value {
             None | Some(Value::Null) => String::new(),

@@ -1,5 +1,5 @@
-//! What the page of a virtual server shows: where requests go, what clients got, what is served now, and what would
-//! become of a request.
+//! The logic of the virtual server page: request routing, response statistics, the live request log, and the request
+//! tester.
 
 pub(crate) mod answers;
 pub(crate) mod asked;

@@ -1,6 +1,6 @@
-//! Changing the configuration: what a change would lead to, the change itself, and the way back.
+//! Configuration writes: previewing the impact of a change, applying it, and undoing it.
 //!
-//! Whatever changes something goes through here, so that none is made without either.
+//! All writes go through this module, so that none lacks a preview or an undo.
 
 mod accounts;
 mod members;
@@ -29,7 +29,7 @@ use crate::session::{Session, explain, explain_write, may_be_done};
 pub(crate) use members::{Refused, Step};
 pub(crate) use whole::{Preview, Wanted};
 
-/// Makes changes, and tells what came of them.
+/// Applies changes and reports their outcome in toasts.
 #[derive(Clone, Copy)]
 pub(crate) struct Writer {
     session: Session,
@@ -38,12 +38,12 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// The page's.
+    /// The writer for the page's context.
     pub(crate) fn here() -> Self {
         Self { session: Session::here(), live: Live::here(), toasts: Toasts::here() }
     }
 
-    /// What making `document` would lead to, and every fault of it, with pointers into the document. Nothing is written.
+    /// Does a dry run of saving `document`. Returns the impact, or all errors with pointers into the document.
     pub(crate) async fn plan(self, kind: Kind, document: &Value) -> Result<Outlook, Problem> {
         let client = self.session.client();
         if !kind.is_declarable() {
@@ -68,7 +68,7 @@ impl Writer {
         }
     }
 
-    /// Makes `document`: a new resource, or the next version after `revision`. Answers it as it is now.
+    /// Saves `document` as a new resource, or as the version after `revision`. Returns the stored document.
     pub(crate) async fn put(
         self,
         kind: Kind,
@@ -87,7 +87,7 @@ impl Writer {
         let title = sentence(&kind::title(kind, name));
         let title = say!("{title} saved", "{title} 已保存");
         let made = written.value.get("revision").and_then(Value::as_u64);
-        // Where nothing has changed there is nothing to take back.
+        // If nothing changed, there is nothing to undo.
         if kind.is_declarable() && made != revision {
             let undo = self.undo(reference(kind, name), made);
             self.toasts.undoable(title, &written.not_applied, undo);
@@ -97,7 +97,7 @@ impl Writer {
         Ok(written.value)
     }
 
-    /// Deletes resources one after the other, up to the first that can't be.
+    /// Deletes resources one at a time, stopping at the first failure.
     pub(crate) async fn delete(self, kind: Kind, names: &[String]) -> Result<(), Problem> {
         let client = self.session.client();
         let options = WriteOptions::new().wait_applied();
@@ -117,7 +117,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Has the cluster order a certificate now that it gets by itself.
+    /// Makes the cluster order an ACME certificate immediately.
     pub(crate) async fn renew_certificate(self, name: &str) {
         let ordered = self.session.client().renew_certificate(name).await;
         self.live.refresh();
@@ -135,7 +135,7 @@ impl Writer {
         }
     }
 
-    /// The way back from the last change of a resource. `made` is its revision since, where it still is one.
+    /// The undo action for a resource's last change. `made` is the resulting revision, or `None` after a deletion.
     fn undo(self, resource: ResourceRef, made: Option<u64>) -> Undo {
         Arc::new(move || {
             let resource = resource.clone();

@@ -2,7 +2,7 @@ use ballast_model::pem::{self, Content};
 
 use super::*;
 
-/// For a host, the names below it and an address, from 2026 to 2126.
+/// Covers a host, its subdomains and an IP address. Valid from 2026 to 2126.
 const PEM: &str = "\
 -----BEGIN CERTIFICATE-----
 MIIBtDCCAVmgAwIBAgIBBzAKBggqhkjOPQQDAjAuMRAwDgYDVQQKDAdFeGFtcGxl

@@ -1,4 +1,4 @@
-//! Texts that people have in files: chosen with a button, or dropped on the field that they are for.
+//! Text input from files, which are chosen with a button or dropped on a field.
 
 use ballast_model::pem::text_of;
 use leptos::prelude::*;
@@ -11,26 +11,26 @@ use super::{Icon, Labelled, Symbol, fresh_id};
 use crate::certificate::{to_pem, upload::container_fault};
 use crate::i18n::{say, words};
 
-/// Largest file that is read, in bytes.
+/// Maximum file size, in bytes.
 const FILE_MAX_BYTES: f64 = 1_048_576.0;
 
 words! {
-    /// What stands on the button.
+    /// The button's label.
     Words {
         choose: "Choose files…", "选择文件…";
     }
 }
 
-/// Files by name, with their texts.
+/// The name and contents of each file.
 pub(crate) type Texts = Vec<(String, String)>;
 
-/// The names of the files that were read, or why they were not.
+/// The names of the files that were read, or an error message.
 type Said = RwSignal<Result<String, String>>;
 
-/// A button that lets the user choose files; `taken` gets them.
+/// A button for choosing files. `taken` receives their contents.
 #[component]
 pub(crate) fn FileButton(
-    /// What they are for, told to screen readers.
+    /// The purpose of the files, for screen readers.
     #[prop(into)]
     label: String,
     taken: Callback<Texts>,
@@ -39,7 +39,7 @@ pub(crate) fn FileButton(
     let chosen = move |event: leptos::ev::Event| {
         let input = event_target::<HtmlInputElement>(&event);
         take(input.files(), taken, said);
-        // The same file can be chosen again once it has changed.
+        // Clear the input, so that the same file can be chosen again after it has changed.
         input.set_value("");
     };
     let choose = Words::chosen().choose;
@@ -63,12 +63,12 @@ pub(crate) fn FileButton(
     }
 }
 
-/// A text of several lines that is typed, pasted, or read from files.
+/// A text area whose contents can be typed, pasted or read from files.
 #[component]
 pub(crate) fn TextOrFiles(
     #[prop(into)] label: String,
     value: RwSignal<String>,
-    /// Makes one text of the one that is there and the files.
+    /// Combines the current text with the contents of the files.
     joined: fn(&str, Texts) -> String,
     #[prop(into)] hint: String,
     #[prop(into)] placeholder: String,
@@ -81,7 +81,7 @@ pub(crate) fn TextOrFiles(
     if focus {
         Effect::new(move |_| {
             if let Some(node) = node.get() {
-                // Fails for elements that can't have the focus; a text can.
+                // Fails only for elements that are not focusable, and a text area is.
                 let _ = node.focus();
             }
         });
@@ -90,7 +90,7 @@ pub(crate) fn TextOrFiles(
     let said: Said = RwSignal::new(Ok(String::new()));
     let dropped = move |event: leptos::ev::DragEvent| {
         let files = event.data_transfer().and_then(|data| data.files());
-        // A text that is dropped is the browser's matter; a file would take the place of the page.
+        // Leave dropped text to the browser. For a dropped file, it would navigate away from the page.
         if files.as_ref().is_some_and(|files| files.length() > 0) {
             event.prevent_default();
             take(files, taken, said);
@@ -131,7 +131,7 @@ fn outcome(said: Said) -> AnyView {
     }
 }
 
-/// Reads files and hands them over together, or says why that can't be.
+/// Reads the files and passes them all to `taken`, or reports the error.
 fn take(list: Option<FileList>, taken: Callback<Texts>, said: Said) {
     let Some(list) = list else { return };
     let files: Vec<File> = (0..list.length()).filter_map(|i| list.get(i)).collect();

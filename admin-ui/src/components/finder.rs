@@ -1,4 +1,4 @@
-//! A search, which `/` goes to.
+//! A search box, which the `/` key focuses.
 
 use leptos::html;
 use leptos::prelude::*;
@@ -7,11 +7,11 @@ use web_sys::Element;
 use super::{Icon, Symbol};
 use crate::i18n::either;
 
-/// The input, and how much it leaves.
+/// The search input and the number of matches.
 #[component]
 pub(crate) fn Finder(
     text: RwSignal<String>,
-    /// What it looks through.
+    /// The placeholder, which says what is searched.
     hint: &'static str,
     #[prop(into)] count: Signal<String>,
 ) -> impl IntoView {
@@ -22,7 +22,7 @@ pub(crate) fn Finder(
         if event.key() == "/" && !is_typing.unwrap_or(true) {
             event.prevent_default();
             if let Some(input) = input.get_untracked() {
-                // Fails for elements that can't have the focus; an input can.
+                // Fails only for elements that are not focusable, and an input is.
                 let _ = input.focus();
             }
         }

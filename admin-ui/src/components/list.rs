@@ -1,7 +1,7 @@
-//! A list that stays quick with thousands of rows: searched, sorted, several selected at once.
+//! A list with search, sorting and multiple selection that stays fast with thousands of rows.
 //!
-//! Of a long list only the rows in view are part of the page. These have one height, `--row` of the style sheet.
-//! Rows take long to draw: those out of view come frame by frame, so that no key has to wait for them.
+//! A long list keeps only the rows near the viewport in the DOM. They have a fixed height, `--row` in the style sheet.
+//! Rendering rows is slow, so off-screen rows are added over several frames to keep typing responsive.
 
 use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
@@ -23,15 +23,15 @@ use crate::summary::Condition;
 
 /// The height of a row of a long list, in px.
 const ROW_HEIGHT: usize = 44;
-/// What is taken for the height of a window that does not tell its own, in px.
+/// Fallback for the window height if the browser does not report it, in px.
 const WINDOW_HEIGHT: f64 = 1_200.0;
-/// How much of it a list has at most: see `.list.long` of the style sheet.
+/// Maximum height of a list as a fraction of the window height. See `.list.long` in the style sheet.
 const VIEW_SHARE: f64 = 0.75;
-/// Up to this many rows are seen at a glance: nobody searches them.
+/// Lists with up to this many rows have no search box.
 const FEW_COUNT: usize = 7;
 
 words! {
-    /// What stands around a list.
+    /// Labels of the list's controls.
     Words {
         clear: "Clear selection", "取消选择";
         search_hint: "Search by name, address or label ( / )", "按名称、地址或标签搜索（ / ）";
@@ -39,15 +39,15 @@ words! {
     }
 }
 
-/// The head of a column besides the first, which has the names.
+/// The header of a column. The first column always has the names and needs none.
 #[derive(Clone, Copy)]
 pub(crate) struct Column {
     pub(crate) title: &'static str,
-    /// `number`, `wide`; `spare` where a narrow window does without it.
+    /// The CSS classes: `number`, `wide`, or `spare` to hide the column in a narrow window.
     pub(crate) class: &'static str,
 }
 
-/// Something that is done to all rows that are selected.
+/// An action on all selected rows.
 #[derive(Clone, Copy)]
 pub(crate) struct BulkAction {
     pub(crate) text: &'static str,
@@ -58,16 +58,16 @@ pub(crate) struct BulkAction {
     pub(crate) allows: Option<Callback<String, bool>>,
 }
 
-/// What can be done with each row, where it has no page of its own.
+/// Per-row actions, for rows that have no page of their own.
 #[derive(Clone)]
 pub(crate) struct RowActions {
-    /// A press on its name.
+    /// Called when the row's name is clicked.
     pub(crate) open: Callback<String>,
-    /// Draws the buttons behind its cells, by its name.
+    /// Renders the buttons at the end of the row with the given name.
     pub(crate) buttons: Arc<dyn Fn(&str) -> AnyView + Send + Sync>,
 }
 
-/// What is looked for, in which order, and what is selected.
+/// The search, sort order and selection of a list.
 #[derive(Clone, Copy)]
 struct View {
     rows: Signal<Arc<Vec<Row>>>,
@@ -76,20 +76,20 @@ struct View {
     selected: RwSignal<BTreeSet<String>>,
     /// The row whose checkbox was clicked last: a Shift-click selects from there.
     anchor: StoredValue<String>,
-    /// Where the view begins and how high it is, in px.
+    /// The scroll offset and height of the viewport, in px.
     place: RwSignal<(usize, usize)>,
-    /// The names of the rows that the search leaves, in order.
+    /// The names of the rows that match the search, in display order.
     order: Memo<Vec<String>>,
     /// The names of the rows that an action does not allow.
     locked: Memo<HashSet<String>>,
 }
 
-/// The rows that are part of the page.
+/// The rows that are in the DOM.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Drawn {
     range: Range<usize>,
     names: Vec<String>,
-    /// Whether none is lacking any more.
+    /// Whether rendering is complete.
     is_whole: bool,
 }
 
@@ -128,7 +128,7 @@ impl View {
         self.order.with(Vec::len) > WHOLE_MAX_COUNT
     }
 
-    /// The rows to draw: all that are in view at once, the others in the frames that follow.
+    /// The rows to render: all visible rows immediately, and the others in later frames.
     fn drawn(self) -> Memo<Drawn> {
         let frame = RwSignal::new(0_u32);
         let drawn = Memo::new(move |before: Option<&Drawn>| {
@@ -147,7 +147,7 @@ impl View {
         });
         Effect::new(move |_| {
             if !drawn.with(|drawn| drawn.is_whole) {
-                // What is there is painted first. The list may be gone by then.
+                // Let the browser paint the current rows first. The list may have been removed by then.
                 let go_on = move || {
                     frame.try_update(|frame| *frame = frame.wrapping_add(1));
                 };
@@ -157,7 +157,7 @@ impl View {
         drawn
     }
 
-    /// Those of the selected rows that are still there and not locked. A range or "Select all" may include others.
+    /// The selected rows that still exist and are not locked. A range or "Select all" may include others.
     fn chosen(self) -> Vec<String> {
         let is_there = |name: &&String| {
             self.can_select(name) && self.rows.with(|rows| list::row(rows, name).is_some())
@@ -173,10 +173,10 @@ pub(crate) fn List(
     columns: Vec<Column>,
     #[prop(into)] rows: Signal<Arc<Vec<Row>>>,
     #[prop(optional)] actions: Vec<BulkAction>,
-    /// By which column it is sorted at first; by name without it.
+    /// The initial sort column. Defaults to the name.
     #[prop(optional)]
     first: Option<usize>,
-    /// Without these the names lead to the rows' pages.
+    /// Without these, each name links to the row's page.
     #[prop(optional)]
     row_actions: Option<RowActions>,
 ) -> impl IntoView {
@@ -233,13 +233,13 @@ pub(crate) fn List(
     }
 }
 
-/// How high a list is in view until it is scrolled, in px.
+/// The viewport height to assume until the first scroll event, in px.
 fn view_height() -> usize {
     let height = window().inner_height().ok().and_then(|height| height.as_f64());
     (height.unwrap_or(WINDOW_HEIGHT) * VIEW_SHARE) as usize
 }
 
-/// Stands for the rows that are out of view.
+/// A spacer in place of the rows that are not rendered.
 #[component]
 fn Gap(width: usize, height: Signal<usize>) -> impl IntoView {
     view! {
@@ -479,7 +479,7 @@ fn look(state: State) -> (Tone, Symbol) {
     }
 }
 
-/// What can be done to all that is selected; there while something is.
+/// The bar with the bulk actions, shown while any row is selected.
 #[component]
 fn Selection(view: View, actions: Vec<BulkAction>) -> impl IntoView {
     let count = Memo::new(move |_| view.chosen().len());

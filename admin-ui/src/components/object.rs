@@ -1,4 +1,4 @@
-//! Resources as others see them: links to them, who uses whom, and their text for other tools.
+//! Links to resources, the references between them, and code snippets for other tools.
 
 use ballast_model::{Kind, ResourceRef};
 use leptos::prelude::*;
@@ -13,11 +13,11 @@ use crate::kind;
 use crate::live::Live;
 use crate::snippets::{self, Form};
 
-/// Most resources that are linked to from one place.
+/// Maximum number of links in one list.
 const LINK_MAX_COUNT: usize = 50;
 
 words! {
-    /// What stands beside a text that can be copied.
+    /// Labels for copyable text.
     Words {
         as_text: "View as code", "以代码查看";
         copied: "Copied", "已复制";
@@ -40,7 +40,7 @@ pub(crate) fn ObjectLink(resource: ResourceRef) -> impl IntoView {
     }
 }
 
-/// Who names a resource.
+/// Links to the resources that reference this one.
 #[component]
 pub(crate) fn UsedBy(kind: Kind, #[prop(into)] name: String) -> impl IntoView {
     let live = Live::here();
@@ -48,7 +48,7 @@ pub(crate) fn UsedBy(kind: Kind, #[prop(into)] name: String) -> impl IntoView {
     move || links(users.get())
 }
 
-/// Whom a resource names.
+/// Links to the resources that this one references.
 #[component]
 pub(crate) fn Uses(kind: Kind, #[prop(into)] name: String) -> impl IntoView {
     let live = Live::here();
@@ -72,7 +72,7 @@ fn links(resources: Vec<ResourceRef>) -> AnyView {
     view! { <ul class="objects">{links} {more}</ul> }.into_any()
 }
 
-/// A text that is taken elsewhere, and a button that copies it.
+/// A block of text with a button that copies it to the clipboard.
 #[component]
 pub(crate) fn Copyable(#[prop(into)] text: Signal<String>) -> impl IntoView {
     let words = Words::chosen();
@@ -84,7 +84,7 @@ pub(crate) fn Copyable(#[prop(into)] text: Signal<String>) -> impl IntoView {
             said.try_set(if is_copied { words.copied } else { words.not_copied });
         });
     };
-    // What was copied before is another text.
+    // Clear the "Copied" status when the text changes.
     Effect::new(move |_| {
         text.track();
         said.set("");
@@ -102,7 +102,7 @@ pub(crate) fn Copyable(#[prop(into)] text: Signal<String>) -> impl IntoView {
     }
 }
 
-/// A resource as a declaration, and as the calls that make it.
+/// Shows a resource as a configuration file, and as the commands that apply it.
 #[component]
 pub(crate) fn Snippets(kind: Kind, #[prop(into)] document: Signal<Value>) -> impl IntoView {
     let words = Words::chosen();

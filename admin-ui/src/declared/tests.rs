@@ -3,7 +3,7 @@ use serde_json::json;
 
 use super::*;
 
-/// The API writes all that it has; what is not shown must not be in the way.
+/// The API returns every field, so those that are not displayed must not break deserialization.
 #[test]
 fn what_the_api_tells_is_read_as_far_as_it_is_shown() {
     let member = MemberSpec::new(([10, 0, 0, 1], 8080).into());

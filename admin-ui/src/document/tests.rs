@@ -21,7 +21,7 @@ fn what_is_typed_stands_where_its_pointer_leads() {
     assert_eq!(document, expected);
 }
 
-/// A change of a member's state meanwhile cost all that had been typed.
+/// Regression test: a concurrent change to a member's state discarded all edits.
 #[test]
 fn own_changes_are_put_over_the_newest_version() {
     let member = |name: &str, weight: u16, state: &str| json!({ "name": name, "weight": weight, "admin_state": state });

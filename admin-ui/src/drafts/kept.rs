@@ -1,4 +1,4 @@
-//! The drafts of who is signed in in this tab.
+//! The signed-in user's drafts in this tab.
 
 use ballast_model::{Kind, ResourceRef};
 use leptos::prelude::*;
@@ -11,7 +11,7 @@ use crate::live::Live;
 pub(crate) struct Drafts(RwSignal<Collected>);
 
 impl Drafts {
-    /// None yet. The browser asks before it closes a tab that has some.
+    /// Starts with no drafts. While there are any, the browser asks for confirmation before closing the tab.
     pub(crate) fn new() -> Self {
         let drafts = Self(RwSignal::new(Collected::default()));
         let closing = window_event_listener(leptos::ev::beforeunload, move |event| {
@@ -23,32 +23,32 @@ impl Drafts {
         drafts
     }
 
-    /// The page's.
+    /// The drafts from the page's context.
     pub(crate) fn here() -> Self {
         expect_context()
     }
 
-    /// How many resources are drafted.
+    /// The number of drafts.
     pub(crate) fn count(self) -> usize {
         self.0.with(Collected::len)
     }
 
-    /// All of them.
+    /// A copy of all drafts.
     pub(crate) fn all(self) -> Collected {
         self.0.get()
     }
 
-    /// A resource as it is to be, where it is drafted.
+    /// The draft of a resource, if it has one.
     pub(crate) fn find(self, resource: &ResourceRef) -> Option<Drafted> {
         self.0.with_untracked(|all| all.find(resource).cloned())
     }
 
-    /// Whether anything of that name is drafted.
+    /// Whether there is a draft with this name, of any kind.
     pub(crate) fn has_name(self, name: &str) -> bool {
         self.0.with_untracked(|all| all.iter().any(|(resource, _)| resource.name == name))
     }
 
-    /// Drafts a resource instead of saving it; `before` is the name that its draft had until now.
+    /// Stores a draft instead of saving the resource. `before` identifies its previous draft, which is removed.
     pub(crate) fn put(self, resource: ResourceRef, before: Option<&ResourceRef>, drafted: Drafted) {
         self.0.try_update(|all| {
             if let Some(before) = before {
@@ -58,17 +58,17 @@ impl Drafts {
         });
     }
 
-    /// Forgets the draft of a resource.
+    /// Removes the draft of a resource.
     pub(crate) fn remove(self, resource: &ResourceRef) -> Option<Drafted> {
         self.0.try_update(|all| all.remove(resource)).flatten()
     }
 
-    /// Takes over what has become of all.
+    /// Replaces all drafts.
     pub(crate) fn replace(self, all: Collected) {
         self.0.try_set(all);
     }
 
-    /// The names that a field can hold: of what is there, and of what is drafted.
+    /// The names that a reference field can hold: those of existing resources and those of drafts.
     pub(crate) fn names(self, live: Live, kind: Kind) -> Vec<String> {
         let mut names = live.index.with(|index| index.names(kind));
         self.0.with(|all| {

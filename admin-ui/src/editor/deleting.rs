@@ -1,4 +1,4 @@
-//! Asks before resources are deleted: who needs them, and what is lost.
+//! The confirmation dialog for deleting resources. It shows what references them and what would break.
 
 use ballast_model::{Kind, Problem, ResourceRef};
 use leptos::prelude::*;
@@ -14,18 +14,18 @@ use crate::parts::{Later, Piece, Tool};
 use crate::session::may_be_done;
 use crate::writing::Writer;
 
-/// Most names that are listed.
+/// Maximum number of names to list.
 const NAMED_MAX_COUNT: usize = 20;
 
 words! {
-    /// What the dialog says.
+    /// The dialog's texts.
     Words {
         in_use: "In use. Remove these references first", "正在使用中，请先移除以下引用";
         maybe_deleted: "The resource may have been deleted", "无法确认是否已删除";
     }
 }
 
-/// The dialog; there while something is about to be deleted.
+/// The dialog, which is open while a deletion awaits confirmation.
 #[component]
 pub(super) fn DeleteDialog(editor: Editor) -> impl IntoView {
     let writer = Writer::here();
@@ -48,7 +48,7 @@ pub(super) fn DeleteDialog(editor: Editor) -> impl IntoView {
                     editor.deleting.try_set(None);
                     let here = here.try_get_untracked();
                     let is_here = |name: &String| here.as_ref() == Some(&kind::path(kind, name));
-                    // The page of what is gone has nothing to show.
+                    // Leave the page of a resource that was just deleted.
                     if names.iter().any(is_here) {
                         let list = kind::list_path(kind);
                         navigate.try_with_value(|navigate| navigate(&list, Default::default()));
@@ -104,7 +104,7 @@ fn question(editor: Editor) -> String {
     }
 }
 
-/// What is lost, and who stands in the way.
+/// The consequences of the deletion, and the resources whose references block it.
 fn about(editor: Editor, kind: Kind, names: &[String]) -> AnyView {
     let doomed: Vec<ResourceRef> = names.iter().map(|name| reference(kind, name)).collect();
     let users = editor.live.index.with(|index| {

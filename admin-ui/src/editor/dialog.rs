@@ -1,4 +1,4 @@
-//! The dialogs of the editor: the form, the question before something is thrown away, a new token's secret.
+//! The editor's dialogs: the form, the confirmation before discarding changes, and a new token's secret.
 
 use ballast_model::{FieldError, Kind};
 use leptos::ev::{KeyboardEvent, SubmitEvent};
@@ -19,7 +19,7 @@ use crate::parts::{Later, Piece, Tool};
 use crate::session::may_be_done;
 
 words! {
-    /// What the dialogs say.
+    /// The dialogs' texts.
     Words {
         discard: "Discard", "放弃";
         discard_hint: "You have unsaved changes.", "您有未保存的更改。";
@@ -35,7 +35,7 @@ words! {
     }
 }
 
-/// Where all dialogs of the editor appear; once on every page.
+/// Renders all of the editor's dialogs. Every page has exactly one instance.
 #[component]
 pub(crate) fn EditorDialogs() -> impl IntoView {
     let editor = Editor::here();
@@ -67,14 +67,14 @@ fn FormDialog(editor: Editor) -> impl IntoView {
     }
 }
 
-/// The form, once what it is about was read.
+/// Loads the document, then shows its form.
 #[component]
 pub(crate) fn Form(opened: Opened) -> impl IntoView {
     let Opened { kind, origin, editor, .. } = opened;
     let content = RwSignal::new(Content::Loading);
     spawn_local(async move {
         let read = editor.content(kind, origin).await;
-        // It may be closed by now.
+        // The form may have been closed during the request.
         content.try_set(read);
     });
     move || match content.get() {
@@ -164,7 +164,7 @@ pub(super) fn foot(state: FormState, cancel: AnyView) -> AnyView {
     .into_any()
 }
 
-/// What became of somebody else's changes.
+/// The notice about the result of merging with someone else's changes.
 fn merged(state: FormState) -> Option<AnyView> {
     let Merged::Over { author, both, rule_changes, renamed } = state.merged.get()? else {
         return Some(notice("notice warning", view! { <p>{Words::chosen().gone}</p> }.into_any()));
@@ -197,7 +197,7 @@ fn merged(state: FormState) -> Option<AnyView> {
     Some(notice("notice warning", text.into_any()))
 }
 
-/// What is wrong where the form has no place for it.
+/// The errors that do not belong to any field of the form.
 fn elsewhere(state: FormState) -> Option<AnyView> {
     let faults = state.told.get();
     let unplaced =
@@ -211,7 +211,7 @@ fn elsewhere(state: FormState) -> Option<AnyView> {
         .then(|| notice("notice bad", view! { <ul>{lines}</ul> }.into_any()))
 }
 
-/// Why it was not taken, where that is no matter of a field.
+/// The reason that saving failed, unless it was a field error.
 fn refusal(state: FormState) -> Option<AnyView> {
     let problem = state.problem.get()?;
     let is_open = may_be_done(&problem);
@@ -229,7 +229,7 @@ fn notice(class: &'static str, text: AnyView) -> AnyView {
     .into_any()
 }
 
-/// Asks before anything that was typed is thrown away.
+/// Asks for confirmation before discarding unsaved changes.
 #[component]
 fn DiscardDialog(editor: Editor) -> impl IntoView {
     let words = Words::chosen();
@@ -252,7 +252,7 @@ fn DiscardDialog(editor: Editor) -> impl IntoView {
     }
 }
 
-/// Shows what can't be read again.
+/// Shows a new token's secret, which cannot be retrieved later.
 #[component]
 fn SecretDialog(editor: Editor) -> impl IntoView {
     let open = Memo::new(move |_| editor.secret.with(Option::is_some));
@@ -264,7 +264,7 @@ fn SecretDialog(editor: Editor) -> impl IntoView {
         let name = name.get();
         say!("Secret for token {name}", "令牌 {name} 的密钥")
     });
-    // Escape would lose the secret for good.
+    // Escape does not dismiss this dialog, because the secret would be lost.
     view! {
         <Dialog title open>
             <div class="stack">

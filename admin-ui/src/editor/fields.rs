@@ -1,4 +1,4 @@
-//! The fields of objects: what most people set stands in front, the rest is folded until it is asked for.
+//! Renders the fields of an object. Common fields come first, and the rest are in a collapsed section.
 
 use std::collections::BTreeMap;
 use std::slice::from_ref;
@@ -23,7 +23,7 @@ use crate::i18n::{say, words};
 use crate::typed::Manner;
 
 words! {
-    /// What stands on what is folded.
+    /// The title of the collapsed section.
     Words {
         more: "Advanced settings", "高级设置";
     }
@@ -33,17 +33,17 @@ words! {
 #[derive(Clone, Copy)]
 pub(super) struct Place {
     pub(super) state: FormState,
-    /// The pointer to what stands in it.
+    /// The JSON pointer to its value.
     pub(super) at: Signal<String>,
     pub(super) field: &'static Field,
-    /// Its label is for screen readers only.
+    /// Whether its label is for screen readers only.
     pub(super) is_bare: bool,
 }
 
-/// Draws something, as often as it appears.
+/// Renders content each time it becomes visible.
 type Draw = Arc<dyn Fn() -> AnyView + Send + Sync>;
 
-/// The fields of one object, or of several as if they were one; each with the pointer to its object.
+/// Renders the fields of one or more objects as a single form. Each list of fields comes with its object's pointer.
 pub(super) fn fields(state: FormState, objects: &[(&'static [Field], Signal<String>)]) -> AnyView {
     let places = objects.iter().flat_map(|&(fields, parent)| {
         // Filters have a section of their own.
@@ -71,12 +71,12 @@ pub(super) fn fields(state: FormState, objects: &[(&'static [Field], Signal<Stri
     .into_any()
 }
 
-/// The pointer to a field of what stands at `parent`.
+/// The pointer to a field of the object at `parent`.
 pub(super) fn below(parent: Signal<String>, field: &'static Field) -> Signal<String> {
     Signal::derive(move || format!("{}/{}", parent.get(), escaped(&field.name)))
 }
 
-/// A field, while it is of use beside the others.
+/// Renders a field for as long as it applies, given the values of its siblings.
 fn one(place: Place, parent: Signal<String>) -> AnyView {
     if !place.field.is_conditional() {
         return control(place);
@@ -87,7 +87,7 @@ fn one(place: Place, parent: Signal<String>) -> AnyView {
     view! { <Show when=move || applies.get()>{control(place)}</Show> }.into_any()
 }
 
-/// What fits what stands in a field.
+/// Renders the control that suits the field's type.
 pub(super) fn control(place: Place) -> AnyView {
     let Place { state, field, .. } = place;
     let shape = state.forms.resolve(&field.shape);
@@ -134,7 +134,7 @@ fn stored_password(place: Place) -> AnyView {
     view! { <Show when=move || is_relevant.get()>{toggle(place)}</Show> }.into_any()
 }
 
-/// The fields of an object that is one field of another.
+/// Renders the fields of a nested object.
 fn object(place: Place, inner: &'static [Field]) -> AnyView {
     let Place { state, at, field, .. } = place;
     let draw = move || fields(state, &[(inner, at)]);
@@ -175,7 +175,7 @@ fn object(place: Place, inner: &'static [Field]) -> AnyView {
     group(place, head.into_any(), content.into_any())
 }
 
-/// One of several forms: which, and what belongs to it.
+/// Renders a variant selector, followed by the fields of the selected variant.
 pub(super) fn one_of(place: Place, variants: &'static [Variant]) -> AnyView {
     let Place { state, at, field, .. } = place;
     let word_of = move |value: Option<&Value>| {
@@ -184,7 +184,7 @@ pub(super) fn one_of(place: Place, variants: &'static [Variant]) -> AnyView {
         variant.map(|variant| variant.word.value.clone()).unwrap_or_default()
     };
     let chosen = Memo::new(move |_| state.read(at, word_of));
-    // Changing to another form and back restores what was typed.
+    // Switching to another variant and back restores what was typed.
     let kept = StoredValue::new(BTreeMap::<String, Value>::new());
     let choose = Callback::new(move |word: String| {
         let before = untrack(|| state.read(at, |value| value.cloned()));
@@ -227,10 +227,10 @@ pub(super) fn one_of(place: Place, variants: &'static [Variant]) -> AnyView {
     .into_any()
 }
 
-/// Several controls that belong together.
+/// A fieldset of related controls.
 pub(super) fn group(place: Place, head: AnyView, content: AnyView) -> AnyView {
     let Place { state, at, field, is_bare } = place;
-    // Names and words have no place of their own for what is wrong with one of them.
+    // Entries of a list of names or choices have no error display, so the group shows their errors.
     let is_plain = match state.forms.resolve(&field.shape) {
         Shape::List(entry) => {
             !matches!(state.forms.resolve(entry), Shape::Object(_) | Shape::Variants(_))
@@ -256,7 +256,7 @@ pub(super) fn group(place: Place, head: AnyView, content: AnyView) -> AnyView {
     .into_any()
 }
 
-/// What is drawn only once somebody looks, or something in it is wrong. Says how much of it is set.
+/// A collapsed section, rendered once the user opens it or it has an error. Its title counts the fields that are set.
 fn fold(state: FormState, title: &'static str, places: Vec<Place>, draw: Draw) -> AnyView {
     let is_open = RwSignal::new(false);
     let places = StoredValue::new(places);
@@ -282,7 +282,7 @@ fn fold(state: FormState, title: &'static str, places: Vec<Place>, draw: Draw) -
         }
     });
     let press = move |event: leptos::ev::MouseEvent| {
-        // The browser would open it by itself, and nothing would be in it.
+        // Otherwise the browser would open the element itself, with no content rendered.
         event.prevent_default();
         is_open.update(|is_open| *is_open = !*is_open);
     };

@@ -1,6 +1,6 @@
-//! Controls of single values: a text, a number, a word, a switch, a moment.
+//! Controls for single values: text, numbers, choices, switches and timestamps.
 //!
-//! Each reads the document and writes to it; nothing else knows what was typed.
+//! Each control reads from and writes to the document, which is the only record of the user's input.
 
 use ballast_model::Kind;
 use leptos::html;
@@ -20,15 +20,15 @@ use crate::kind;
 use crate::live::Live;
 use crate::typed::{Entry, Manner, split_prefix};
 
-/// Most names that are proposed at once.
+/// Maximum number of names to suggest.
 const PROPOSED_MAX_COUNT: usize = 50;
 /// Length of a generated API key before it is written in hexadecimal.
 const KEY_BYTES: u32 = 32;
-/// The words of a choice that require the settings of the same name beside it.
+/// The choices that require a sibling settings object of the same name.
 const WORDS_WITH_SETTINGS: [&str; 4] = ["external", "fastcgi", "mysql", "postgresql"];
 
 words! {
-    /// What stands in controls that are empty.
+    /// Placeholders, hints and button labels.
     Words {
         copy_key: "Copy the key now. It cannot be read after saving.", "请立即复制密钥，保存后将无法读取。";
         escapes: r"Type \r, \n, \t or \x00 for a control character, and \\ for a backslash.", r"控制字符请写作 \r、\n、\t 或 \x00，反斜杠请写作 \\。";
@@ -50,7 +50,7 @@ pub(super) fn text(place: Place, manner: Manner) -> AnyView {
     let typed = StoredValue::new(String::new());
     let shown = move || {
         state.read(at, |value| {
-            // What was typed stays as it was typed while it means what is there.
+            // Keep the user's formatting as long as it parses to the current value.
             let is_same = typed.with_value(|typed| manner.read(typed).as_ref() == value);
             if is_same { typed.get_value() } else { manner.write(value) }
         })
@@ -202,7 +202,7 @@ fn create_button(place: Place) -> Option<AnyView> {
     Some(view! { <Button symbol=Symbol::Add text=kind::new_text(kind) press /> }.into_any())
 }
 
-/// The names of a kind that go on from what is typed, and the identifier of their list.
+/// A `<datalist>` of the resource names that contain the typed text, and its element ID.
 fn proposals(kind: Kind, place: Place) -> (String, AnyView) {
     let id = fresh_id();
     let (live, drafts) = (Live::here(), Drafts::here());
@@ -220,7 +220,7 @@ fn proposals(kind: Kind, place: Place) -> (String, AnyView) {
     (id, list.into_any())
 }
 
-/// One of some words.
+/// A select for an enum field.
 pub(super) fn choice(place: Place, words: &'static [Word]) -> AnyView {
     let Place { state, at, field, .. } = place;
     let default = field.default.as_ref().and_then(Value::as_str).unwrap_or_default();
@@ -239,7 +239,7 @@ pub(super) fn choice(place: Place, words: &'static [Word]) -> AnyView {
     select(place, words.iter(), chosen, default.is_empty(), choose)
 }
 
-/// A select over words; where `may_be_empty` one can choose none.
+/// A select with these options. With `may_be_empty`, it also has a "not set" option.
 pub(super) fn select(
     place: Place,
     words: impl Iterator<Item = &'static Word>,
@@ -304,7 +304,7 @@ pub(super) fn toggle(place: Place) -> AnyView {
     .into_any()
 }
 
-/// A point in time, as the clock here shows it.
+/// A date and time picker, in local time.
 pub(super) fn moment(place: Place) -> AnyView {
     let Place { state, at, is_bare, .. } = place;
     let id = fresh_id();
@@ -312,7 +312,7 @@ pub(super) fn moment(place: Place) -> AnyView {
     let shown = move || state.read(at, |value| value.and_then(Value::as_u64).map(local));
     let write = move |event: leptos::ev::Event| {
         let at_ms = Date::parse(&event_target_value(&event));
-        // It is none while a part of it is missing.
+        // The value is unset while the date is incomplete.
         state.write(at, format!("{at_ms:.0}").parse::<u64>().ok().map(Value::from));
     };
     let input = view! {
@@ -334,7 +334,7 @@ fn local(at_ms: u64) -> String {
     format!("{year:04}-{month:02}-{date:02}T{:02}:{:02}", at.get_hours(), at.get_minutes())
 }
 
-/// Where screen readers find what is said of an input.
+/// The `aria-describedby` value of an input: the IDs of its error and its hint.
 pub(super) fn described(
     id: &str,
     place: Place,
@@ -352,7 +352,7 @@ pub(super) fn described(
     }
 }
 
-/// The label with its unit, the input, what there is to say of it, and its faults.
+/// Wraps an input with its label and unit, its help text and its errors.
 pub(super) fn framed(
     place: Place,
     id: String,
@@ -365,7 +365,7 @@ pub(super) fn framed(
     // A date picker has no unit, although the API counts milliseconds.
     let has_unit = !unit.is_empty() && !field.is_moment();
     let label = if has_unit { format!("{label} ({unit})") } else { label.to_owned() };
-    // What is bare stands in something that says it already.
+    // The container of a bare input already shows the help text.
     let hint = if bare { String::new() } else { field.help.chosen().replace('`', "") };
     view! {
         <Labelled label id bare hint=Some(hint) error>
@@ -375,11 +375,11 @@ pub(super) fn framed(
     .into_any()
 }
 
-/// Brings the user to an input when it appears.
+/// Focuses an input when it is mounted.
 fn focus_once(input: NodeRef<html::Input>) {
     Effect::new(move |_| {
         if let Some(input) = input.get() {
-            // Fails for elements that can't have the focus; an input can.
+            // Fails only for elements that are not focusable, and an input is.
             let _ = input.focus();
         }
     });

@@ -1,4 +1,4 @@
-//! Controls of lists: names of other resources, words that are ticked, and rows of fields.
+//! Controls for lists: references to other resources, groups of checkboxes, and rows of fields.
 
 use ballast_model::Kind;
 use leptos::html;
@@ -16,13 +16,13 @@ use crate::kind;
 use crate::live::Live;
 use crate::typed::Manner;
 
-/// How many rows are drawn at first. Thousands of inputs would take seconds.
+/// How many rows are rendered initially. Thousands of inputs would take seconds.
 const ROW_MAX_COUNT: usize = 100;
-/// Most fields that stand side by side.
+/// Maximum number of fields that are laid out on one line.
 const FLAT_MAX_COUNT: usize = 5;
 
 words! {
-    /// What stands on the buttons of lists.
+    /// Labels of the list buttons.
     Words {
         add: "Add", "添加";
         down: "Move down", "下移";
@@ -31,7 +31,7 @@ words! {
     }
 }
 
-/// Moves an entry of a list, or takes it out.
+/// Moves or removes a list entry.
 #[derive(Clone, Copy)]
 enum Change {
     Down,
@@ -49,7 +49,7 @@ impl Change {
         }
     }
 
-    /// Its button, at an entry that is called `name`.
+    /// The button for this change, for the entry called `name`.
     fn button(self, name: &str, press: Callback<Self>) -> AnyView {
         let words = Words::chosen();
         let (symbol, text) = match self {
@@ -63,7 +63,7 @@ impl Change {
     }
 }
 
-/// Names of other resources, in an order that may matter.
+/// A reorderable list of references to other resources.
 pub(super) fn names(place: Place, kind: Kind) -> AnyView {
     let Place { state, at, field, .. } = place;
     let (live, drafts) = (Live::here(), Drafts::here());
@@ -121,7 +121,7 @@ pub(super) fn names(place: Place, kind: Kind) -> AnyView {
     group(place, view! { <span>{field.label.chosen()}</span> }.into_any(), content.into_any())
 }
 
-/// Some of a few words.
+/// A group of checkboxes, one for each choice.
 pub(super) fn several(place: Place, words: &'static [Word]) -> AnyView {
     let Place { state, at, field, .. } = place;
     let listed = Memo::new(move |_| {
@@ -154,12 +154,12 @@ pub(super) fn several(place: Place, words: &'static [Word]) -> AnyView {
     group(place, view! { <span>{field.label.chosen()}</span> }.into_any(), content.into_any())
 }
 
-/// The rows of a list, each known by a key while they come, go and move.
+/// The rows of a list. Each has a key that stays the same when rows are added, removed or moved.
 #[derive(Clone, Copy)]
 struct Rows {
     place: Place,
     entry: &'static Shape,
-    /// Whether the fields of an entry stand side by side.
+    /// Whether the fields of an entry are laid out on one line.
     is_flat: bool,
     keys: RwSignal<Vec<usize>>,
     next: StoredValue<usize>,
@@ -208,7 +208,7 @@ pub(super) fn rows(place: Place, entry: &'static Shape) -> AnyView {
     group(place, view! { <span>{label}</span> }.into_any(), content.into_any())
 }
 
-/// Whether all that is shown of an entry fits on a line.
+/// Whether the visible fields of an entry fit on one line.
 fn is_flat(forms: &Forms, fields: &[Field]) -> bool {
     let mut front = fields.iter().filter(|field| field.is_front);
     let is_low = |field: &Field| {
@@ -222,7 +222,7 @@ fn is_flat(forms: &Forms, fields: &[Field]) -> bool {
 }
 
 impl Rows {
-    /// Keeps as many keys as there are entries, also when others change the list.
+    /// Keeps one key per entry, even if the list is changed elsewhere.
     fn follow(self) {
         let Place { state, at, .. } = self.place;
         let count = Memo::new(move |_| {
@@ -237,7 +237,7 @@ impl Rows {
                 before != count
             });
         });
-        // What is wrong must be seen.
+        // Show all rows, so that no error is hidden.
         Effect::new(move |_| {
             if state.has_fault_within(&at.get()) {
                 self.shown.set(usize::MAX);
@@ -262,7 +262,7 @@ impl Rows {
                 row.query_selector("input, select, textarea").ok().flatten()
             });
             if let Some(input) = input.and_then(|input| input.dyn_into::<HtmlElement>().ok()) {
-                // Fails for elements that can't have the focus; an input can.
+                // Fails only for elements that are not focusable, and an input is.
                 let _ = input.focus();
             }
         });
@@ -275,7 +275,7 @@ impl Rows {
         };
         let own = Memo::new(move |_| format!("{}/{}", at.get(), position()));
         let own = Signal::from(own);
-        // A form that is chosen shows it beside the choice.
+        // A variant shows its error next to its selector instead.
         let fault = matches!(self.entry, Shape::Object(_)).then(|| {
             view! { <Fault id=fresh_id() error=state.error(own, false) takes_focus=true /> }
         });
@@ -295,7 +295,7 @@ impl Rows {
         let name = move || format!("{label} {}", position() + 1);
         let buttons = move || {
             let (name, all) = (name(), [Change::Up, Change::Down, Change::Remove]);
-            // The order of what stands on a line each is of no account.
+            // The order of single-line entries does not matter, so they have no move buttons.
             let fitting = if self.is_flat { &all[2..] } else { &all[..] };
             fitting.iter().map(|change| change.button(&name, press)).collect_view()
         };

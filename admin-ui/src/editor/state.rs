@@ -1,6 +1,6 @@
-//! A resource in the editor: what is typed, what is wrong with it, and what it would lead to.
+//! The state of a resource in the editor: the input, its validation errors, and the impact of saving it.
 //!
-//! Invariant: what is typed leaves this place only when it is saved, or when its author throws it away.
+//! Invariant: input is kept until the user saves or discards it.
 
 mod merging;
 mod rule_edits;
@@ -32,9 +32,9 @@ use crate::writing::Writer;
 
 pub(super) use merging::{Merged, Newest};
 
-/// How long nothing must be typed before the cluster is asked what it thinks of it, in ms.
+/// How long typing must pause before the document is sent for a dry run, in ms.
 const PAUSE_MS: u32 = 500;
-/// How long a warning must be seen before it can be passed over, in ms: a double click is no decision.
+/// How long a warning is shown before it can be overridden, in ms. This keeps a double click from overriding it.
 const WARNED_MIN_MS: u32 = 1_000;
 /// The codes of the warnings that are repeated after saving, because nothing else makes the user stop for them.
 const RULE_WARNINGS: [&str; 2] = ["guard_bypassed", "rule_unreachable"];
@@ -51,22 +51,22 @@ pub(super) struct FormState {
     pub(super) document: RwSignal<Value>,
     /// The document as it was when the editor opened.
     begun: RwSignal<Value>,
-    /// What the document was made from.
+    /// The version that the document is based on.
     pub(super) base: RwSignal<Value>,
-    /// The revision of that; none for a resource that is not there.
+    /// The revision of `base`, or `None` if the resource does not exist.
     pub(super) revision: RwSignal<Option<u64>>,
-    /// The draft that it was read from.
+    /// The draft that the document was loaded from.
     draft: StoredValue<Option<ResourceRef>>,
-    /// What can be seen to be wrong here.
+    /// Errors from client-side validation.
     faults: Memo<Vec<FieldError>>,
-    /// What the cluster found besides.
+    /// Additional errors that the API reported.
     pub(super) told: RwSignal<Vec<FieldError>>,
-    /// Fields that were written: of others that are empty nobody complains yet.
+    /// The fields that the user has edited. Other fields show no errors until the first attempt to save.
     touched: RwSignal<BTreeSet<String>>,
-    /// Whether an attempt to save has been made: then all faults are shown.
+    /// Whether the user has tried to save. From then on, all errors are shown.
     pub(super) is_tried: RwSignal<bool>,
     pub(super) outlook: RwSignal<Outlook>,
-    /// What the outlook is about.
+    /// The document that `outlook` was computed for.
     planned: RwSignal<Option<Value>>,
     pub(super) problem: RwSignal<Option<Problem>>,
     pub(super) merged: RwSignal<Option<Merged>>,
@@ -75,7 +75,7 @@ pub(super) struct FormState {
     pub(super) open_rule: RwSignal<Option<usize>>,
     /// What is typed as that rule's new position, until it is applied.
     pub(super) typed_position: RwSignal<Option<String>>,
-    /// Counts the times that positions got other rules. A rule's form does not outlive one.
+    /// Incremented whenever rules change position, so that a rule's form is rebuilt.
     pub(super) arrangement: RwSignal<usize>,
     /// The position of the rule that is being dragged, and the position that it is over.
     pub(super) drag: RwSignal<Option<(usize, usize)>>,
@@ -85,7 +85,7 @@ pub(super) struct FormState {
 }
 
 impl FormState {
-    /// The editor of what was read.
+    /// Creates the form state for a loaded document.
     pub(super) fn new(editor: Editor, kind: Kind, subject: Subject) -> Self {
         let Subject { forms, document, base, revision, draft } = subject;
         let begun = RwSignal::new(document.clone());
@@ -209,19 +209,19 @@ impl FormState {
         });
     }
 
-    /// Whether something would be lost.
+    /// Whether closing the form would lose edits.
     pub(super) fn is_changed(self) -> bool {
         self.document.with(|document| self.begun.with(|begun| document != begun))
             || self.has_typed_position()
     }
 
-    /// Reads what stands at a place.
+    /// Reads the value at a pointer.
     pub(super) fn read<T>(self, at: Signal<String>, read: impl FnOnce(Option<&Value>) -> T) -> T {
         let at = at.get();
         self.document.with(|document| read(document.pointer(&at)))
     }
 
-    /// Writes it; none takes it away.
+    /// Writes the value at a pointer. `None` removes it.
     pub(super) fn write(self, at: Signal<String>, value: Option<Value>) {
         let at = at.get_untracked();
         self.forget_faults(&at);
@@ -231,7 +231,7 @@ impl FormState {
         });
     }
 
-    /// Changes the list at a place. Faults name entries by position, which may be another's then.
+    /// Edits the list at a pointer. Its API errors are cleared, because they refer to positions that may change.
     pub(super) fn edit_list(self, at: Signal<String>, edit: impl FnOnce(&mut Vec<Value>)) {
         let at = at.get_untracked();
         self.forget_faults(&at);
@@ -246,7 +246,7 @@ impl FormState {
         });
     }
 
-    /// What to say at a place, and with `below` also of what lies below it.
+    /// The error message for a pointer. With `below`, it includes the errors of nested fields.
     pub(super) fn error(self, at: Signal<String>, below: bool) -> Signal<Option<String>> {
         Signal::derive(move || {
             let at = at.get();
@@ -261,15 +261,15 @@ impl FormState {
         })
     }
 
-    /// Whether something is wrong below a place that a first look does not show.
+    /// Whether there is an error at or below a pointer, so that a collapsed section must open.
     pub(super) fn has_fault_within(self, at: &str) -> bool {
         let is_there =
             |faults: &Vec<FieldError>| faults.iter().any(|it| is_within(&it.pointer, at));
         self.is_tried.get() && (self.faults.with(is_there) || self.told.with(is_there))
     }
 
-    /// Asks the cluster what it thinks of the document whenever its author pauses. Passwords are left to the attempt to
-    /// save: each is worth a moment of a processor.
+    /// Requests a dry run whenever typing pauses. Users are only validated on save, because hashing a password is
+    /// expensive.
     fn plan_in_pauses(self) {
         let pause = StoredValue::new_local(None::<Timeout>);
         Effect::new(move |_| {
@@ -282,7 +282,7 @@ impl FormState {
         });
     }
 
-    /// What saving would lead to; none where that can't be known, for what stands beside the fields then.
+    /// The impact of saving. `None` if it cannot be determined, for example because some fields have errors.
     async fn plan(self) -> Option<Outlook> {
         let document = self.document.try_get_untracked()?;
         if self.faults.try_with_untracked(|faults| !faults.is_empty())? {
@@ -293,7 +293,7 @@ impl FormState {
         }
         let sent = document::outgoing(self.forms, self.kind, &document);
         let planned = self.writer.plan(self.kind, &sent).await;
-        // It may be closed by now, or be another one.
+        // The form may have been closed or edited during the request.
         if self.document.try_with_untracked(|now| *now != document)? {
             return None;
         }
@@ -313,14 +313,14 @@ impl FormState {
         }
     }
 
-    /// Whether all that is wrong is that a resource is a draft and not there yet.
+    /// Whether the error is only a reference to a resource that is still a draft.
     fn is_drafted(self, fault: &FieldError, document: &Value) -> bool {
         let name = document.pointer(&fault.pointer).and_then(Value::as_str);
         fault.code == "unknown_reference"
             && name.is_some_and(|name| self.editor.drafts.has_name(name))
     }
 
-    /// Drafts it instead of saving it, to be made with others at once.
+    /// Keeps the document as a draft instead of saving it, to be applied together with other drafts.
     pub(super) fn keep_as_draft(self) {
         if self.busy.get_untracked() {
             return;
@@ -355,7 +355,7 @@ impl FormState {
         self.hand_over(resource);
     }
 
-    /// The same without a notification, for another form to continue with.
+    /// Stores the draft without a notification, for another form to continue with.
     pub(super) fn hand_over(self, resource: ResourceRef) {
         self.apply_position();
         self.close_rule();
@@ -367,12 +367,12 @@ impl FormState {
 
     fn drafted(self) -> Drafted {
         let (document, revision) = (self.document.get_untracked(), self.revision.get_untracked());
-        // What is new was made from nothing that others could change.
+        // A new resource has no base version that others could change.
         let base = revision.map(|_| self.base.get_untracked()).unwrap_or_default();
         Drafted { document, base, revision }
     }
 
-    /// Whether what the document would lead to has been shown.
+    /// Whether a critical warning is shown for the current document.
     pub(super) fn is_warned(self) -> bool {
         let is_planned = self
             .planned
@@ -380,7 +380,7 @@ impl FormState {
         is_planned && self.outlook.with(Outlook::is_grave)
     }
 
-    /// Saves it, unless clients would be turned away and that has not been said yet.
+    /// Saves the document, unless that would cause an outage and the user has not been warned yet.
     pub(super) fn save(self) {
         if self.busy.get_untracked() || self.conflicting.with_untracked(Option::is_some) {
             return;
@@ -417,7 +417,7 @@ impl FormState {
         let is_planned = self.planned.with_untracked(|it| it.as_ref() == Some(&document));
         let outlook = is_planned.then(|| self.outlook.get_untracked());
         match self.writer.put(self.kind, &sent, self.revision.get_untracked()).await {
-            // What is in the dialog's place by now may be another's.
+            // The dialog may be showing another form by now.
             Ok(written) => {
                 self.repeat_warnings(outlook.as_ref(), &written);
                 if let Some(draft) = draft {
@@ -495,7 +495,7 @@ fn is_within(pointer: &str, place: &str) -> bool {
     pointer.strip_prefix(place).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Everything that is wrong at a place and below it; entries of a list are counted from 1.
+/// Joins the messages of all errors at or below a pointer. List entries are numbered from 1.
 fn all_within(faults: &[FieldError], at: &str) -> Option<String> {
     let within = faults.iter().filter(|fault| is_within(&fault.pointer, at));
     let messages: Vec<String> = within

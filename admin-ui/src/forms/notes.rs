@@ -1,4 +1,4 @@
-//! Reads `assets/fields.txt`: what the API does not say of its fields.
+//! Parses `assets/fields.txt`, which has the field metadata that the OpenAPI document lacks.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,13 @@ use ballast_model::Kind;
 
 use super::Both;
 
-/// What is noted of fields, by `Type.field` or, where all of that name are alike, `field`; of words by `Type=word`.
+/// Field metadata, keyed by `Type.field`, or by `field` if it applies to every type. Enum values use `Type=word`.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
     texts: BTreeMap<String, Text>,
-    /// `order Type: field …`: the fields that stand in front, in their order.
+    /// `order Type: field …`: the primary fields, in display order.
     order: BTreeMap<String, Vec<String>>,
-    /// `hide Type: field …`: fields that nobody writes by hand.
+    /// `hide Type: field …`: fields that are never edited by hand.
     hidden: BTreeMap<String, Vec<String>>,
     /// `names Type.field: kind`.
     refers: BTreeMap<String, Kind>,
@@ -24,7 +24,7 @@ pub(super) struct Notes {
     examples: BTreeMap<String, String>,
 }
 
-/// `field | label | 中文 | 中文说明`; an empty label is made of the name.
+/// `field | label | 中文 | 中文说明`. An empty label is derived from the field name.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Text {
     pub(super) english: String,
@@ -33,7 +33,7 @@ pub(super) struct Text {
 }
 
 impl Notes {
-    /// Lines that are not understood say nothing; a test finds them.
+    /// Ignores malformed lines. A test checks that there are none.
     pub(super) fn read(text: &str) -> Self {
         let mut notes = Self::default();
         for line in text.lines().map(str::trim) {
@@ -84,12 +84,12 @@ impl Notes {
         self.texts.get(&format!("{owner}.{field}")).or_else(|| self.texts.get(field))
     }
 
-    /// What a word of a choice is called.
+    /// The label of an enum value.
     pub(super) fn word(&self, owner: &str, word: &str) -> Both {
         match self.texts.get(&format!("{owner}={word}")) {
             Some(text) if !text.english.is_empty() => Both::new(&text.english, &text.chinese),
             Some(text) => Both::new(readable(word), &text.chinese),
-            // Names such as `TLS_AES_128_GCM_SHA256` and `1.3` are the same everywhere.
+            // Names such as `TLS_AES_128_GCM_SHA256` and `1.3` are the same in every language.
             None if word.contains(|c: char| c.is_ascii_uppercase() || c == '.') => {
                 Both::new(word, word)
             }
@@ -97,11 +97,11 @@ impl Notes {
         }
     }
 
-    /// The place of a field among those in front; none where it stands behind them.
+    /// The position of a field among the primary fields, or `None` for an advanced field.
     pub(super) fn place(&self, owner: &str, field: &str) -> Option<usize> {
         match self.order.get(owner) {
             Some(order) => order.iter().position(|name| name == field),
-            // Of a type without an order all are in front.
+            // If a type has no `order` line, all of its fields are primary.
             None => Some(usize::MAX),
         }
     }
@@ -128,7 +128,7 @@ impl Notes {
     }
 }
 
-/// A name of the API as people write it: `http2_limits` is "HTTP/2 limits".
+/// Turns an API name into a label: `http2_limits` becomes "HTTP/2 limits".
 pub(super) fn readable(name: &str) -> String {
     let words = name.split('_').map(|word| match word {
         "http2" => "HTTP/2".to_owned(),

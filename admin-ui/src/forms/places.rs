@@ -1,4 +1,4 @@
-//! Which place of a form a pointer leads to.
+//! Maps a JSON pointer to a field of a form.
 
 use std::iter::{Peekable, Skip};
 use std::slice::from_ref;
@@ -12,7 +12,7 @@ use crate::document::escaped;
 type Path<'a> = Peekable<Skip<Split<'a, char>>>;
 
 impl Forms {
-    /// What people call that place, such as "Members 2, Port"; none where no form has it.
+    /// The display name of the field at `pointer`, such as "Members 2, Port". `None` if the form has no such field.
     pub(crate) fn name_of(&self, kind: Kind, pointer: &str) -> Option<String> {
         let mut path = pointer.split('/').skip(1).peekable();
         let fields = match path.next_if_eq(&"spec") {

@@ -1,4 +1,4 @@
-//! Reads the schemas of the OpenAPI document: as much of JSON Schema as describes resources.
+//! Parses the schemas in the OpenAPI document. Only the subset of JSON Schema that resources use is supported.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 
@@ -7,10 +7,10 @@ use serde_json::{Map, Value};
 use super::notes::{Notes, readable};
 use super::{Both, ENVELOPE, Field, Form, Shape, Variant, Word};
 
-/// How the schema of what is sent begins: `Draft_PoolSpec`.
+/// The name prefix of request body schemas, as in `Draft_PoolSpec`.
 const DRAFT: &str = "Draft_";
 
-/// Ends of names that say what is counted.
+/// Field name suffixes that indicate a unit.
 const UNITS: [(&str, &str, &str); 8] = [
     ("_bytes_per_s", "bytes/s", "字节/秒"),
     ("_per_s", "/s", "/秒"),
@@ -50,12 +50,12 @@ pub(super) fn read(openapi: &Value, notes: &Notes) -> BTreeMap<String, Shape> {
 struct Reader<'a> {
     schemas: &'a Value,
     notes: &'a Notes,
-    /// Types that were named and are still to be read.
+    /// Types that have been referenced but not parsed yet.
     open: Vec<String>,
 }
 
 impl Reader<'_> {
-    /// What `schema` describes, which stands in the type `owner`.
+    /// Parses `schema`, which is part of the type `owner`.
     fn shape(&mut self, schema: &Value, owner: &str) -> Shape {
         if let Some(name) = named(schema) {
             self.open.push(name.to_owned());
@@ -68,7 +68,7 @@ impl Reader<'_> {
                 several => self.variants(several, owner).map_or(Shape::Json, Shape::Variants),
             };
         }
-        // An address of one family or the other.
+        // `anyOf` describes an IPv4 or IPv6 address.
         if schema.get("anyOf").is_some() {
             return Shape::Address;
         }
@@ -115,7 +115,7 @@ impl Reader<'_> {
         let options = schema["oneOf"].as_array();
         let is_nullable = options.is_some_and(|options| options.iter().any(is_null))
             || schema["type"].as_array().is_some_and(|types| types.iter().any(|it| it == "null"));
-        // Of what can be null the description stands with what it is otherwise.
+        // A nullable field has its description on the non-null alternative.
         let inner = options.into_iter().flatten().find_map(|it| it["description"].as_str());
         let help = schema["description"].as_str().or(inner).unwrap_or_default();
         let help = help.replace('\n', " ");
@@ -142,7 +142,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The forms of a value; none where they are no forms but types, such as a text or a number.
+    /// The variants of a `oneOf`. `None` if the alternatives are plain types, such as a string or a number.
     fn variants(&mut self, options: &[&Value], owner: &str) -> Option<Vec<Variant>> {
         options.iter().map(|option| self.variant(option, owner)).collect()
     }
@@ -188,7 +188,7 @@ fn type_of(schema: &Value) -> &str {
     }
 }
 
-/// The word, where only one can stand there.
+/// The value of an enum that has exactly one.
 fn only_word(schema: &Value) -> Option<&str> {
     match schema["enum"].as_array()?.as_slice() {
         [only] => only.as_str(),
@@ -196,7 +196,7 @@ fn only_word(schema: &Value) -> Option<&str> {
     }
 }
 
-/// A name without the unit at its end, and that.
+/// Splits a field name into its stem and the unit that its suffix indicates.
 fn unit_of(name: &str) -> (&str, Both) {
     let found = UNITS.iter().find_map(|(end, english, chinese)| {
         Some((name.strip_suffix(end)?, Both::new(*english, *chinese)))

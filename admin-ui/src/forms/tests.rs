@@ -4,7 +4,7 @@ use super::*;
 
 const NOTES: &str = include_str!("../../assets/fields.txt");
 
-/// As the console has them.
+/// The form definitions that the console uses.
 pub(crate) fn forms() -> Forms {
     let openapi = include_str!("../../../api/server/openapi.json");
     Forms::read(&serde_json::from_str(openapi).unwrap(), NOTES)
@@ -14,7 +14,7 @@ fn field<'a>(fields: &'a [Field], name: &str) -> &'a Field {
     fields.iter().find(|field| field.name == name).unwrap_or_else(|| panic!("no {name}"))
 }
 
-/// Calls `visit` with every field and every word, and the type that has it.
+/// Calls `visit` with every field and every enum value, and the type that it belongs to.
 fn walk(forms: &Forms, visit: &mut impl FnMut(&str, Option<&Field>, Option<&Word>)) {
     fn of_fields(
         owner: &str,
@@ -55,12 +55,12 @@ fn walk(forms: &Forms, visit: &mut impl FnMut(&str, Option<&Field>, Option<&Word
     }
 }
 
-/// Whether a text has words, and not only names that are the same everywhere.
+/// Whether a text contains words, rather than only names that are the same in every language.
 fn is_translatable(text: &str) -> bool {
     text.split(|c: char| !c.is_ascii_lowercase()).any(|run| run.len() > 2)
 }
 
-/// A new field of the model is shown without any line; this asks for its label and its Chinese texts.
+/// A new model field appears in forms automatically. This test ensures that it also gets a label and Chinese texts.
 #[test]
 fn every_field_and_word_has_its_line_in_fields_txt() {
     let mut missing = BTreeSet::new();

@@ -28,7 +28,7 @@ fn names_of_a_kind_are_in_order_and_of_no_other() {
     assert!(index().find(Kind::Pool, "web").is_some());
 }
 
-/// "Used by: none" stood at a pool that a policy sends requests to.
+/// Regression test: a pool that a policy routes requests to showed "Used by: none".
 #[test]
 fn a_pool_serves_the_virtual_servers_whose_policies_name_it() {
     let index = index();

@@ -1,4 +1,4 @@
-//! The time of day by the server's clock: the browser's may be wrong, and what is shown counts from what the server says.
+//! The current time by the server's clock. Timestamps come from the server, and the browser's clock may be wrong.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -7,12 +7,12 @@ use web_sys::js_sys::Date;
 /// How far the server's clock is ahead of the browser's, in ms.
 static AHEAD_MS: AtomicI64 = AtomicI64::new(0);
 
-/// Goes by a clock that is so far ahead of the browser's.
+/// Sets how far the server's clock is ahead of the browser's.
 pub(super) fn follow(ahead_ms: i64) {
     AHEAD_MS.store(ahead_ms, Ordering::Relaxed);
 }
 
-/// How far it is ahead.
+/// How far the server's clock is ahead of the browser's, in ms.
 pub(super) fn ahead_ms() -> i64 {
     AHEAD_MS.load(Ordering::Relaxed)
 }
@@ -23,7 +23,7 @@ pub(crate) fn now_ms() -> u64 {
     (Date::now() as i64).saturating_add(ahead_ms()).try_into().unwrap_or(0)
 }
 
-/// A moment as a clock here shows it, to the ms; with the date where that is not today's.
+/// Formats a timestamp in local time with millisecond precision, with the date unless it is today.
 pub(crate) fn clock(at_ms: u64) -> String {
     let date = |ms: u64| Date::new(&crate::format::f64_of(ms).into());
     let (at, today) = (date(at_ms), date(now_ms()));

@@ -1,5 +1,5 @@
-//! The stream of events. `EventSource` reconnects by itself where the connection breaks, but gives up where the server
-//! answers anything else: then it is made anew here.
+//! The server-sent event stream. `EventSource` reconnects automatically if the connection drops, but gives up after an
+//! error response. In that case, this module creates a new one.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,14 +12,14 @@ use web_sys::{EventSource, MessageEvent};
 
 use super::Live;
 
-/// First wait before it is opened again, in ms; doubles up to the next one.
+/// Initial delay before reconnecting, in ms. It doubles after each attempt, up to [`RECONNECT_MAX_MS`].
 const RECONNECT_MIN_MS: u32 = 500;
-/// Longest such wait, in ms.
+/// Maximum delay before reconnecting, in ms.
 const RECONNECT_MAX_MS: u32 = 10_000;
-/// Kinds of events, as the stream names them.
+/// The event types, as the stream names them.
 const KINDS: [&str; 5] = ["config", "ha", "health", "lagged", "leader"];
 
-/// Open until it is dropped.
+/// The event stream, which stays open until it is dropped.
 pub(super) struct Stream(Rc<RefCell<State>>);
 
 struct State {
@@ -27,7 +27,7 @@ struct State {
     source: Option<EventSource>,
     retry: Option<Timeout>,
     wait_ms: u32,
-    /// Alive as long as the source may call them.
+    /// Kept alive for as long as the source may call them.
     handlers: Vec<Closure<dyn Fn(MessageEvent)>>,
 }
 
@@ -60,7 +60,7 @@ fn connect(state: &Rc<RefCell<State>>) {
         live.take(&message.data().as_string().unwrap_or_default());
     });
     for kind in KINDS {
-        // Fails only for names that are no strings.
+        // Fails only if the event type is not a string.
         let _ = source.add_event_listener_with_callback(kind, on_event.as_ref().unchecked_ref());
     }
     let this = Rc::downgrade(state);

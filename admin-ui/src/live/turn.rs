@@ -1,7 +1,7 @@
-//! Which tab of this browser is connected to the cluster: the one that holds a lock, and tells the others what it hears.
+//! Elects the one browser tab that connects to the cluster. It holds a Web Lock and relays updates to the other tabs.
 //!
-//! Browsers allow few connections to a server, so that a stream for each tab would keep the next ones from loading. Only
-//! tabs in sight want the lock, since browsers slow the others down.
+//! Browsers limit the connections to each server, so one stream per tab would keep further tabs from loading. Only
+//! visible tabs request the lock, because browsers throttle background tabs.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -16,10 +16,10 @@ use super::stream::Stream;
 use crate::channel::Channel;
 use crate::note::Note;
 
-/// The name of the lock, and of the channel that its holder speaks on.
+/// The name of the lock, and of the channel that its holder broadcasts on.
 const NAME: &str = "ballast-live";
 
-/// This tab among the others.
+/// This tab's part in the election.
 pub(super) struct Turn {
     state: Rc<State>,
     channel: Option<Channel>,
@@ -27,18 +27,18 @@ pub(super) struct Turn {
 
 struct State {
     live: Live,
-    /// Open while it is this tab's turn.
+    /// Open while this tab is the leader.
     stream: RefCell<Option<Stream>>,
-    /// Gives the lock back.
+    /// Releases the lock.
     release: RefCell<Option<Function>>,
-    /// Whether the lock was asked for, and not given back since.
+    /// Whether the lock has been requested and not released since.
     is_asked_for: Cell<bool>,
-    /// What the browser calls once the lock is this tab's. The browser keeps it as long as it may do so.
+    /// The callback for when this tab acquires the lock. The browser keeps it alive for as long as it may call it.
     granted: JsValue,
 }
 
 impl Turn {
-    /// Starts to take turns with the other tabs.
+    /// Joins the election.
     pub(super) fn new(live: Live) -> Self {
         let state = Rc::new_cyclic(|this| State {
             live,
@@ -56,19 +56,19 @@ impl Turn {
         turn
     }
 
-    /// Whether it is this tab's.
+    /// Whether this tab is the leader.
     pub(super) fn is_ours(&self) -> bool {
         self.state.stream.borrow().is_some()
     }
 
-    /// Tells the others.
+    /// Broadcasts a message to the other tabs, if this tab is the leader.
     pub(super) fn tell(&self, note: Note<'_>) {
         if let Some(channel) = self.channel.as_ref().filter(|_| self.is_ours()) {
             channel.say(&note.text());
         }
     }
 
-    /// Says whether this tab has any use for it.
+    /// Requests the lock, or releases it if `is_wanted` is false.
     pub(super) fn want(&self, is_wanted: bool) {
         if !is_wanted {
             self.state.end();
@@ -86,12 +86,12 @@ impl Drop for Turn {
 
 impl State {
     fn ask(&self) {
-        // What comes back ends with the lock; nobody waits for that.
+        // The returned promise resolves when the lock is released, so it is not awaited.
         let asked = locks().map(|(locks, request)| {
             request.call2(&locks, &JsValue::from(NAME), &self.granted).is_ok()
         });
         if asked != Some(true) {
-            // Without locks every tab has a connection of its own.
+            // Without Web Locks, every tab opens its own connection.
             self.begin(None);
         }
     }
@@ -112,11 +112,11 @@ impl State {
     }
 }
 
-/// Begins the turn of `state`; the lock is held until the promise is kept.
+/// The callback that makes this tab the leader. The lock is held until the promise that it returns is resolved.
 fn granted(state: Weak<State>) -> JsValue {
     let begin = move |_lock: JsValue| {
         Promise::new(&mut |release, _| match state.upgrade() {
-            // It may have gone out of sight while it waited.
+            // The tab may have been hidden while it waited for the lock.
             Some(state) if document().hidden() => {
                 state.is_asked_for.set(false);
                 give_back(&release);
@@ -129,11 +129,11 @@ fn granted(state: Weak<State>) -> JsValue {
 }
 
 fn give_back(release: &Function) {
-    // A promise's own function does not fail.
+    // A promise's resolve function never throws.
     let _ = release.call0(&JsValue::UNDEFINED);
 }
 
-/// The browser's locks, and how one is asked for; none in old browsers.
+/// `navigator.locks` and its `request` method. `None` in browsers without Web Locks.
 fn locks() -> Option<(JsValue, Function)> {
     let navigator = window().navigator();
     let locks = Reflect::get(&navigator, &"locks".into()).ok().filter(JsValue::is_object)?;

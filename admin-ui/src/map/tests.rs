@@ -31,7 +31,7 @@ fn server(name: &str, pool: &str, port: u16) -> Resource<ServerView> {
     resource(name, ServerView::new(Protocol::Http, ([192, 0, 2, 1], port).into(), pool))
 }
 
-/// `shop` sends searches to a pool of their own; `blog` shares the other one.
+/// `shop` routes searches to a separate pool, and shares its default pool with `blog`.
 fn all() -> Vec<Site> {
     let item = |kind, name: &str, uses: &[(Kind, &str)]| IndexedResource {
         host_names: Vec::new(),

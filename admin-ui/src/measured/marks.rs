@@ -1,4 +1,4 @@
-//! What may explain a chart, in words: the newest first, and once where several nodes saw it.
+//! Events that may explain a chart, newest first. An event that several nodes reported is listed once.
 
 use ballast_model::measurements::{Mark, MarkBody};
 use ballast_model::status::Health;
@@ -10,9 +10,9 @@ use crate::index::reference;
 use crate::kind;
 use crate::past::{About, is_node};
 
-/// How far apart two nodes may see the same, in ms.
+/// Matching reports from different nodes within this interval count as one event, in ms.
 const SAME_WITHIN_MS: u64 = 60_000;
-/// Most resources that are named of a change.
+/// Maximum number of resources to name for a change.
 const NAMED_MAX_COUNT: usize = 3;
 /// The API lists at most this many resources in a mark, and no total.
 const LISTED_MAX_COUNT: usize = 20;
@@ -21,7 +21,7 @@ const TICK_SPACING: f64 = 3.0;
 /// Most events in a tick's tooltip.
 const TOOLTIP_MAX_COUNT: usize = 5;
 
-/// Something that happened.
+/// A configuration change, a failover or a change in a member's health.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Happening {
     pub(crate) at_ms: u64,
@@ -31,24 +31,24 @@ pub(crate) struct Happening {
     pub(crate) why: String,
     /// Why a member's health changed, or why a traffic group failed over.
     pub(crate) cause: Option<Diagnostic>,
-    /// The nodes that saw it; empty for changes.
+    /// The nodes that reported it. Empty for configuration changes.
     pub(crate) nodes: Vec<String>,
-    /// The resource that nodes saw it of; none for changes.
+    /// The resource that the nodes reported on. `None` for configuration changes.
     pub(crate) resource: Option<ResourceRef>,
-    /// The page that tells more.
+    /// The URL path of the page with the details.
     pub(crate) path: String,
 }
 
-/// What kind of thing it is.
+/// The kind of an event.
 ///
 /// Ordered by importance: a tick that groups several events takes the colour of the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum What {
-    /// A member came back.
+    /// A member recovered.
     Up,
     /// The configuration was changed.
     Changed,
-    /// Addresses moved to another node.
+    /// A traffic group failed over to another node.
     Moved,
     /// A member went down.
     Down,
@@ -75,7 +75,7 @@ impl Tick {
 }
 
 impl What {
-    /// The class of its ticks.
+    /// The CSS class of its ticks.
     pub(crate) fn class(self) -> &'static str {
         match self {
             Self::Changed => "chart-mark changed",
@@ -86,7 +86,7 @@ impl What {
     }
 }
 
-/// What happened, the newest first.
+/// Converts marks to events, newest first.
 pub(crate) fn happenings(marks: &[Mark]) -> Vec<Happening> {
     let mut found = Vec::<Happening>::new();
     for mark in marks {
@@ -95,7 +95,7 @@ pub(crate) fn happenings(marks: &[Mark]) -> Vec<Happening> {
             .iter_mut()
             .rev()
             .take_while(|it| next.at_ms.saturating_sub(it.at_ms) <= SAME_WITHIN_MS);
-        // A node that says it twice has seen it twice.
+        // Two reports from the same node are two separate events.
         let mut same = lately.filter(|it| it.what == next.what && it.text == next.text);
         match same.find(|it| next.nodes.iter().any(|node| !it.nodes.contains(node))) {
             Some(known) => known.nodes.extend(next.nodes),

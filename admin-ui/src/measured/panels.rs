@@ -1,6 +1,6 @@
-//! Measurements as charts: which there are, and which lines they have.
+//! Turns the metrics history into charts and their lines.
 //!
-//! Invariant: every line has a value or none for each step, so that all charts of a page share one axis.
+//! Invariant: every line has exactly one optional value per step, so that all charts on a page share one axis.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,17 +16,17 @@ use crate::plot::Scale;
 use crate::rates::Subject;
 use crate::virtual_server::answers::{NO_ANSWER, percent};
 
-/// Most reasons that have a line of their own; of more the most frequent.
+/// Maximum number of failure reasons that get their own line. The most frequent ones are chosen.
 const REASON_MAX_COUNT: usize = 4;
-/// From this share of errors on something is wrong, in percent.
+/// The error rate at which a warning is shown, in percent.
 const BAD_MIN_PERCENT: u64 = 1;
-/// From this share on clients are turned away, in percent.
+/// The error rate that counts as an outage, in percent.
 const GRAVE_MIN_PERCENT: u64 = 10;
-/// Fewer errors are no news.
+/// Minimum number of errors for a warning.
 const ERROR_MIN_COUNT: u64 = 5;
-/// What counts as now, in ms.
+/// The time window for recent errors, in ms.
 const LATELY_MS: u64 = 60_000;
-/// How lines look, the most important first: each differs from the others by more than its colour.
+/// Line styles, most important first. They differ in more than just colour.
 const LOOKS: [&str; 5] = [
     "line bad",
     "line warning dashed",
@@ -38,10 +38,10 @@ const LOOKS: [&str; 5] = [
 /// A chart.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Panel {
-    /// No other chart beside it has the same.
+    /// Unique among the charts on a page.
     pub(crate) title: &'static str,
     pub(crate) unit: Unit,
-    /// The most important first; the area under that one is filled where there is `has_area`.
+    /// The most important line comes first. With `has_area`, the area under it is filled.
     pub(crate) lines: Vec<Line>,
     pub(crate) has_area: bool,
 }
@@ -54,7 +54,7 @@ pub(crate) struct Line {
     pub(crate) values: Vec<Option<f64>>,
 }
 
-/// What values are.
+/// The unit of a chart's values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unit {
     BitsPerS,
@@ -64,18 +64,18 @@ pub(crate) enum Unit {
     Time,
 }
 
-/// A number about the whole time.
+/// A statistic over the whole time range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fact {
     pub(crate) name: &'static str,
     pub(crate) value: String,
-    /// What stands under it.
+    /// The caption below the value.
     pub(crate) note: String,
     pub(crate) is_bad: bool,
 }
 
 impl Unit {
-    /// A value for people.
+    /// Formats a value for display.
     pub(crate) fn show(self, value: f64) -> String {
         match self {
             Self::BitsPerS => format::bit_rate(value / 8.0),
@@ -84,7 +84,7 @@ impl Unit {
         }
     }
 
-    /// A value beside a chart: a plain number, without digits that say nothing.
+    /// Formats a label for the value axis, without insignificant digits.
     pub(crate) fn tick(self, value: f64) -> String {
         match (self, value as u64) {
             (Self::Time, us @ ..1_000) => format!("{us}\u{a0}µs"),
@@ -109,7 +109,7 @@ impl Panel {
         }
     }
 
-    /// The chart in a sentence, for screen readers.
+    /// A one-sentence summary of the chart, for screen readers.
     pub(crate) fn summary(&self) -> String {
         let told = self.lines.iter().filter_map(|line| {
             let most = line.values.iter().flatten().copied().fold(0.0, f64::max);
@@ -129,7 +129,7 @@ impl Line {
     }
 }
 
-/// The points of an answer, with one or none for each step.
+/// The data point of each step in a response, or `None` for a step without data.
 pub(crate) fn steps(measured: &Measurements) -> Vec<Option<&MeasuredPoint>> {
     let step_ms = measured.step_ms.max(1);
     let count =
@@ -139,7 +139,7 @@ pub(crate) fn steps(measured: &Measurements) -> Vec<Option<&MeasuredPoint>> {
     starts.map(|at_ms| points.next_if(|point| point.at_ms == at_ms)).collect()
 }
 
-/// The charts. `reason` puts why something failed into words.
+/// Builds all charts for a subject. `reason` returns the description of a failure reason code.
 pub(crate) fn panels(
     measured: &Measurements,
     of: &Subject,
@@ -164,7 +164,7 @@ pub(crate) fn panels(
     panels
 }
 
-/// The charts that tell whether all is well: requests, errors, and how long clients wait.
+/// The charts for a quick look at health: requests, errors and response time.
 pub(crate) fn vital_panels(measured: &Measurements) -> Vec<Panel> {
     let drawing = Drawing { steps: steps(measured) };
     let mut panels = vec![drawing.requests()];
@@ -195,7 +195,7 @@ impl Drawing<'_> {
         Panel { title, unit: Unit::PerS, lines: vec![line], has_area: true }
     }
 
-    /// Answers with an error, of members and of the node itself; none where answers have no status.
+    /// Error responses, from members and from the node itself. `None` if the traffic has no HTTP status.
     fn errors(&self) -> Option<Panel> {
         self.steps.iter().flatten().find(|point| has_status(point))?;
         let line = |class: &str, look| {
@@ -207,7 +207,7 @@ impl Drawing<'_> {
         Some(Panel { title, unit: Unit::PerS, lines, has_area: true })
     }
 
-    /// What failed here, by reason; none where nothing did.
+    /// Failures by reason. `None` if there were none.
     fn failures(&self, reason: &dyn Fn(&str) -> String) -> Option<Panel> {
         let mut sums = BTreeMap::<&str, u64>::new();
         for (code, count) in self.steps.iter().flatten().flat_map(|point| &point.failures) {
@@ -237,7 +237,7 @@ impl Drawing<'_> {
         self.times(either("Response time", "响应时间"), |point| point.latency)
     }
 
-    /// How long something took; none where nothing did.
+    /// The percentiles of a duration. `None` if it was never measured.
     fn times(
         &self,
         title: &'static str,
@@ -303,7 +303,7 @@ fn rate(count: u64, point: &MeasuredPoint) -> f64 {
     format::f64_of(count) * 1_000.0 / format::f64_of(point.known_ms.max(1))
 }
 
-/// The numbers that people look for first, about the whole time.
+/// The key statistics for the whole time range.
 pub(crate) fn facts(total: &MeasuredPoint) -> Vec<Fact> {
     let (errors, requests) = (error_count(total), total.requests);
     let share = percent(errors, requests);
@@ -321,7 +321,7 @@ pub(crate) fn facts(total: &MeasuredPoint) -> Vec<Fact> {
             is_bad: errors > 0 && errors * 100 >= requests * BAD_MIN_PERCENT,
         },
     ];
-    // Of pools and members only connecting is measured.
+    // For pools and members, only the connect time is measured.
     let (times, of_what) = match (total.latency, total.connect) {
         (Some(times), _) => (times, either("total response time", "总响应时间")),
         (None, Some(times)) => (times, either("member connect time", "连接成员耗时")),
@@ -334,16 +334,16 @@ pub(crate) fn facts(total: &MeasuredPoint) -> Vec<Fact> {
     facts
 }
 
-/// How many of the newest requests were answered with 5xx, if that is more than a few.
+/// The share of recent requests that got a 5xx response, if it is significant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ErrorsLately {
     /// In percent, as text.
     pub(crate) share: String,
-    /// So many that clients are turned away.
+    /// Whether the share is high enough to count as an outage.
     pub(crate) is_grave: bool,
 }
 
-/// Whether clients get errors now. Members that answer 503 may still be up for their monitors.
+/// Whether clients are currently getting errors. Members that respond with 503 may still pass their health checks.
 pub(crate) fn errors_lately(measured: &Measurements) -> Option<ErrorsLately> {
     let since_ms = measured.points.last()?.at_ms.saturating_sub(LATELY_MS);
     let lately = measured.points.iter().rev().take_while(|point| point.at_ms >= since_ms);
@@ -356,7 +356,7 @@ pub(crate) fn errors_lately(measured: &Measurements) -> Option<ErrorsLately> {
     is_told.then(|| ErrorsLately { share: percent(errors, requests), is_grave })
 }
 
-/// Answers with 5xx; where answers have no status, what failed.
+/// The number of 5xx responses, or of failures if the traffic has no HTTP status.
 fn error_count(point: &MeasuredPoint) -> u64 {
     match has_status(point) {
         true => point.responses.get("5xx").copied().unwrap_or_default(),
@@ -364,12 +364,12 @@ fn error_count(point: &MeasuredPoint) -> u64 {
     }
 }
 
-/// Whether anything was HTTP: connections of TCP end without a status.
+/// Whether any of the traffic was HTTP. TCP connections have no status.
 fn has_status(point: &MeasuredPoint) -> bool {
     point.responses.keys().any(|class| class != NO_ANSWER)
 }
 
-/// The charts as a file for a spreadsheet: a row for each step, of which `starts` says when it begins.
+/// Exports the charts as CSV, with one row per step. `starts` has the start time of each step.
 pub(crate) fn csv(panels: &[Panel], starts: &[String]) -> String {
     let lines = || panels.iter().flat_map(|panel| panel.lines.iter().map(move |it| (panel, it)));
     let mut text = "time".to_owned();

@@ -1,4 +1,4 @@
-//! What else can be looked at from here: the parts of what is shown, those with a fault first.
+//! Drill-down links to the components of the current subject, with failing ones first.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,21 +11,21 @@ use crate::rates::{Meter, Subject};
 use crate::summary::{Reports, unserved};
 use crate::virtual_server::problems::needed;
 
-/// Most parts that are offered.
+/// Maximum number of links.
 const PART_MAX_COUNT: usize = 10;
 
-/// A part of what is shown.
+/// A component of the current subject.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Part {
     pub(crate) of: Subject,
     pub(crate) name: String,
-    /// Something is wrong with it.
+    /// Whether it has a problem.
     pub(crate) is_bad: bool,
-    /// It is a virtual server that has had traffic.
+    /// Whether it is a virtual server that has had traffic.
     pub(crate) is_busy: bool,
 }
 
-/// The parts of `of`: of everything the busiest virtual servers, of these their pools, of pools their members.
+/// The components of `of`: the cluster's busiest virtual servers, a virtual server's pools, or a pool's members.
 pub(crate) fn parts(
     of: &Subject,
     index: &Index,
@@ -55,14 +55,14 @@ pub(crate) fn parts(
     parts
 }
 
-/// What is offered when `now` was found: links must not change places under the pointer because one virtual server gets a
-/// few more requests than another.
+/// Keeps the previous links unless `now` differs significantly. Links must not move under the pointer just because one
+/// virtual server gets a few more requests than another.
 pub(crate) fn settled(before: Option<&[Part]>, now: Vec<Part>) -> Vec<Part> {
     let of = |parts: &[Part], is_bad_only: bool| -> BTreeSet<String> {
         let wanted = parts.iter().filter(|part| part.is_bad || !is_bad_only);
         wanted.map(|part| part.name.clone()).collect()
     };
-    // Of more than there is room for, which ones are shown may wait.
+    // If the list is truncated, a change in which entries make the cut is not significant.
     let is_cut = now.len() >= PART_MAX_COUNT;
     let busy_count = |parts: &[Part]| parts.iter().filter(|part| part.is_busy).count();
     let same = before.filter(|before| {
@@ -88,7 +88,7 @@ fn members(pool: &str, nodes: &[&NodeStatus]) -> Vec<Part> {
     members.into_iter().map(part).collect()
 }
 
-/// Virtual servers that turn clients away, then those with the most failures, then those with the most requests.
+/// Virtual servers that cannot serve clients, then those with the most failures, then those with the most requests.
 fn busiest(index: &Index, status: Option<&ClusterStatus>, meter: &Meter) -> Vec<Part> {
     let unserved = status.map(unserved).unwrap_or_default();
     let reports = Reports::new(status);
@@ -99,9 +99,9 @@ fn busiest(index: &Index, status: Option<&ClusterStatus>, meter: &Meter) -> Vec<
             let of = Subject::VirtualServer(name.clone());
             let rates = meter.rates(&of).unwrap_or_default();
             let is_bad = unserved.contains_key(&name);
-            // In thousandths: whole numbers have an order.
+            // Convert to integer thousandths, because floats do not implement `Ord`.
             let busy = [rates.failures, rates.requests].map(|rate| (rate * 1e3) as u64);
-            // Rates need two samples; the counter is there at once.
+            // Rates need two samples, but the counter is available immediately.
             let total = reports.traffic(&name).requests_total;
             let is_busy = total > 0 || busy != [0, 0];
             (Reverse((is_bad, busy, total)), Part { of, name, is_bad, is_busy })
@@ -111,7 +111,7 @@ fn busiest(index: &Index, status: Option<&ClusterStatus>, meter: &Meter) -> Vec<
     shortlist(found.into_iter().map(|(_, part)| part).collect())
 }
 
-/// The first of `ranked`, in which faulty parts lead. Up to half of the places are kept for healthy, busy ones.
+/// Truncates `ranked`, in which failing entries come first. Up to half of the slots go to healthy, busy ones.
 pub(super) fn shortlist(ranked: Vec<Part>) -> Vec<Part> {
     let (mut parts, healthy): (Vec<_>, Vec<_>) = ranked.into_iter().partition(|part| part.is_bad);
     let busy_count = healthy.iter().filter(|part| part.is_busy).count();

@@ -79,7 +79,7 @@ fn nobody_is_led_to_where_nothing_is_kept() {
     let Some(Period::Between(since_ms, _)) = oldest.wider(NOW_MS) else { panic!() };
     assert_eq!(since_ms, NOW_MS - KEPT_MS);
     assert_eq!(Period::Last(5 * 60 * 1_000).closer(None, NOW_MS), None);
-    // Of then there are steps of 5 minutes only.
+    // Data this old only has 5-minute steps.
     let old = Period::Between(NOW_MS - 5 * DAY_MS, NOW_MS - 5 * DAY_MS + 3 * HOUR_MS);
     assert_eq!(old.closer(None, NOW_MS), None);
     let at_ms = NOW_MS - 5 * DAY_MS;
@@ -132,7 +132,7 @@ fn charts_show_rates_gaps_and_reasons() {
     let times = find(&panels, "Response time");
     assert_eq!(times.scale().ticks, [2_000.0, 5_000.0, 10_000.0]);
     assert_eq!(times.unit.tick(2_000.0), "2\u{a0}ms");
-    // Two charts of the same name would be taken for one.
+    // Charts are identified by title, so titles must be unique.
     let titles: std::collections::BTreeSet<_> = panels.iter().map(|panel| panel.title).collect();
     assert_eq!(titles.len(), panels.len());
 }

@@ -1,4 +1,4 @@
-//! Whose measurements of which time are shown. The address of the page says all of it, so that it can be passed on.
+//! The subject and time range of the metrics page. Both are encoded in the URL, so that a view can be shared.
 
 use std::fmt::Write;
 
@@ -10,32 +10,32 @@ const SECOND_MS: u64 = 1_000;
 const MINUTE_MS: u64 = 60 * SECOND_MS;
 pub(crate) const HOUR_MS: u64 = 60 * MINUTE_MS;
 const DAY_MS: u64 = 24 * HOUR_MS;
-/// Times until now that are offered.
+/// The preset time ranges, which end now.
 pub(crate) const LENGTHS_MS: [u64; 6] =
     [15 * MINUTE_MS, HOUR_MS, 6 * HOUR_MS, DAY_MS, 7 * DAY_MS, 30 * DAY_MS];
-/// Shortest time that is shown.
+/// The shortest time range.
 const LENGTH_MIN_MS: u64 = 5 * MINUTE_MS;
-/// The same where some of it is so long ago that there are long steps only.
+/// The shortest time range for data that is so old that it only has long steps.
 const OLD_LENGTH_MIN_MS: u64 = 2 * HOUR_MS;
 
-/// The last moment that browsers know, in ms since the Unix epoch.
+/// The latest time that a JavaScript `Date` can represent, in ms since the Unix epoch.
 const MOMENT_MAX_MS: u64 = 8_640_000_000_000_000;
 
 /// What the page shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct View {
     pub(crate) of: Subject,
-    /// As this node alone has measured; none: all together.
+    /// The node whose metrics are shown, or `None` for all nodes combined.
     pub(crate) node: Option<String>,
     pub(crate) period: Period,
 }
 
-/// Which time.
+/// A time range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Period {
-    /// From then until then, in ms since the Unix epoch.
+    /// A fixed start and end, in ms since the Unix epoch.
     Between(u64, u64),
-    /// So long until now, in ms.
+    /// A duration that ends now, in ms.
     Last(u64),
 }
 
@@ -45,7 +45,7 @@ impl View {
         Self { of, node: None, period: Period::Last(HOUR_MS) }
     }
 
-    /// What an address asks for, whose parameters `get` knows. What makes no sense is as if it were not there.
+    /// Parses a view from the URL query parameters that `get` returns. Invalid parameters are ignored.
     pub(crate) fn read(get: &dyn Fn(&str) -> Option<String>) -> Self {
         let given = |name: &str| get(name).filter(|value| !value.is_empty());
         let of = match (given("virtual_server"), given("pool"), given("member")) {
@@ -68,7 +68,7 @@ impl View {
         Self { of, node: given("node"), period }
     }
 
-    /// The address.
+    /// The URL path and query of this view.
     pub(crate) fn path(&self) -> String {
         let mut path = "/measurements".to_owned();
         let mut put = |name: &str, value: &str| {
@@ -101,24 +101,24 @@ impl View {
         path
     }
 
-    /// The same of something else.
+    /// The same view of another subject.
     pub(crate) fn of(&self, of: Subject) -> Self {
         Self { of, ..self.clone() }
     }
 
-    /// The same on one node, or on all.
+    /// The same view for one node, or for all nodes.
     pub(crate) fn on(&self, node: Option<String>) -> Self {
         Self { node, ..self.clone() }
     }
 
-    /// The same at another time.
+    /// The same view for another time range.
     pub(crate) fn at(&self, period: Period) -> Self {
         Self { period, ..self.clone() }
     }
 }
 
 impl Period {
-    /// From when until when, in ms since the Unix epoch.
+    /// The start and end, in ms since the Unix epoch.
     pub(crate) fn ends(self, now_ms: u64) -> (u64, u64) {
         match self {
             Self::Between(since_ms, until_ms) => (since_ms, until_ms),
@@ -126,7 +126,7 @@ impl Period {
         }
     }
 
-    /// Half of its length earlier; none where nothing is kept of that.
+    /// Shifts the range back by half its length. `None` if that would exceed the retention period.
     pub(crate) fn earlier(self, now_ms: u64) -> Option<Self> {
         let (since_ms, until_ms) = self.ends(now_ms);
         let by_ms = (until_ms - since_ms) / 2;
@@ -134,14 +134,14 @@ impl Period {
         is_kept.then(|| Self::Between(since_ms - by_ms, until_ms - by_ms))
     }
 
-    /// Half of its length later; none where it ends now.
+    /// Shifts the range forward by half its length. `None` if it already ends now.
     pub(crate) fn later(self, now_ms: u64) -> Option<Self> {
         let Self::Between(since_ms, until_ms) = self else { return None };
         let length_ms = until_ms - since_ms;
         Some(Self::around(since_ms + length_ms, length_ms, now_ms))
     }
 
-    /// Twice as much; none where that is more than there is.
+    /// Zooms out to twice the length. `None` if the range already covers the retention period.
     pub(crate) fn wider(self, now_ms: u64) -> Option<Self> {
         let (since_ms, until_ms) = self.ends(now_ms);
         let length_ms = until_ms - since_ms;
@@ -157,7 +157,7 @@ impl Period {
         })
     }
 
-    /// Half as much, around `moment_ms` where there is one; none where nothing more would show.
+    /// Zooms in to half the length, centered on `moment_ms` if given. `None` if that would show no more detail.
     pub(crate) fn closer(self, moment_ms: Option<u64>, now_ms: u64) -> Option<Self> {
         let (since_ms, until_ms) = self.ends(now_ms);
         let length_ms = (until_ms - since_ms) / 2;
@@ -172,19 +172,19 @@ impl Period {
         })
     }
 
-    /// What was chosen with the pointer, and as much around it as there must be.
+    /// The range that was selected by dragging, extended to the minimum length if necessary.
     pub(crate) fn chosen(since_ms: u64, until_ms: u64, now_ms: u64) -> Self {
         let length_ms = until_ms.abs_diff(since_ms).max(least_length_ms(since_ms, now_ms));
         Self::around(since_ms / 2 + until_ms / 2, length_ms, now_ms)
     }
 
-    /// So long, with `middle_ms` in its middle if that is long enough ago.
+    /// A range of `length_ms` centered on `middle_ms`, or ending now if it would extend into the future.
     fn around(middle_ms: u64, length_ms: u64, now_ms: u64) -> Self {
         let until_ms = middle_ms + length_ms / 2;
         if until_ms >= now_ms {
             return Self::Last(length_ms);
         }
-        // Nothing older is kept.
+        // Stay within the retention period.
         let since_ms = until_ms.saturating_sub(length_ms).max(now_ms.saturating_sub(KEPT_MS));
         Self::Between(since_ms, since_ms + length_ms)
     }
@@ -195,7 +195,7 @@ fn least_length_ms(since_ms: u64, now_ms: u64) -> u64 {
     if is_old { OLD_LENGTH_MIN_MS } else { LENGTH_MIN_MS }
 }
 
-/// A time as `15m`, `1h` or `7d`.
+/// Formats a duration as `15m`, `1h` or `7d`.
 fn length_text(length_ms: u64) -> String {
     let units = [(DAY_MS, 'd'), (HOUR_MS, 'h'), (MINUTE_MS, 'm')];
     let fitting = units.into_iter().find(|(unit_ms, _)| length_ms.is_multiple_of(*unit_ms));
@@ -214,7 +214,7 @@ fn length_ms(text: &str) -> Option<u64> {
     text[..text.len() - 1].parse::<u64>().ok()?.checked_mul(unit_ms)
 }
 
-/// Adds a value to an address, with all that has a meaning there written in another way.
+/// Appends a percent-encoded value to a URL.
 fn escape(path: &mut String, value: &str) {
     for byte in value.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._~:".contains(&byte) {

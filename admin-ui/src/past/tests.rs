@@ -155,7 +155,7 @@ fn addresses_of_changes_are_read_as_they_are_written() {
 
 #[test]
 fn every_deed_of_the_history_has_its_words() {
-    // Without any it would be told by the name of the API.
+    // An action without a description would fall back to its API name.
     for action in [
         "ask_for_certificate",
         "change_keys",

@@ -32,7 +32,7 @@ fn index(there: &[(Kind, &str)]) -> Index {
     Index::new(ResourceIndex { index: 1, items: there.iter().map(item).collect() })
 }
 
-/// What the model makes of it.
+/// The site's configuration, parsed by the model.
 fn declared(site: &Site, index: &Index) -> Declaration {
     serde_json::from_value(site.declaration(index, None)).unwrap()
 }

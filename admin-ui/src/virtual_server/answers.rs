@@ -1,31 +1,31 @@
-//! What clients got in a while: answers by class, failures by reason, since when it goes wrong, and what may be why.
+//! Response statistics for a time range: status classes, failure reasons, when errors began, and possible causes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use ballast_model::measurements::{Mark, MeasuredPoint, Measurements, MissingPart};
 
-/// How measurements name requests without an answer.
+/// The status class that metrics use for requests without a response.
 pub(crate) const NO_ANSWER: &str = "none";
-/// From this share of failures on it goes wrong, in percent.
+/// The failure rate at which a step counts as bad, in percent.
 const BAD_MIN_PERCENT: u64 = 10;
-/// How long something may have happened before it goes wrong, to be told as what may be why, in ms.
+/// How long before the errors began an event may have happened to count as a possible cause, in ms.
 const BEFORE_MAX_MS: u64 = 60_000;
 
-/// All that clients got.
+/// The totals of all responses to clients.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Answers {
     pub(crate) requests: u64,
     pub(crate) failed: u64,
-    /// By class of their status, such as `2xx`.
+    /// Counts by status class, such as `2xx`.
     pub(crate) classes: Vec<(String, u64)>,
-    /// By reason, the most frequent first.
+    /// Failure counts by reason, most frequent first.
     pub(crate) reasons: Vec<(String, u64)>,
-    /// Since when it goes wrong, where it went well before, in ms since the Unix epoch.
+    /// When the current errors began, if a healthy period preceded them, in ms since the Unix epoch.
     pub(crate) wrong_since_ms: Option<u64>,
-    /// What happened shortly before.
+    /// The events shortly before the errors began.
     pub(crate) causes: Vec<Mark>,
-    /// Nodes whose part is missing in all this.
+    /// The nodes whose data is missing from these totals.
     pub(crate) missing: Vec<MissingPart>,
 }
 
@@ -56,7 +56,7 @@ impl Answers {
         }
     }
 
-    /// How many answers are of a class.
+    /// The number of responses in a status class.
     pub(crate) fn of_class(&self, class: &str) -> u64 {
         self.classes.iter().find(|(name, _)| name == class).map_or(0, |(_, count)| *count)
     }
@@ -68,7 +68,7 @@ fn add(sums: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
     }
 }
 
-/// When the last good step ended; none where the newest one is good, or none was.
+/// The start of the current run of bad steps. `None` if the newest step is good, or if no step was.
 fn wrong_since_ms(points: &[MeasuredPoint]) -> Option<u64> {
     let mut since_ms = None;
     for point in points.iter().rev().filter(|point| point.requests > 0) {
@@ -80,13 +80,13 @@ fn wrong_since_ms(points: &[MeasuredPoint]) -> Option<u64> {
     None
 }
 
-/// What a member answers with an error is no failure of its connection, and one for the client all the same.
+/// A 5xx response from a member is not a connection failure, but it is still an error for the client.
 fn is_bad(point: &MeasuredPoint) -> bool {
     let errors = point.responses.get("5xx").copied().unwrap_or_default();
     errors.max(point.failed) * 100 >= point.requests * BAD_MIN_PERCENT
 }
 
-/// A part of a whole in percent, as people read it: never 0 or 100 where that is not all.
+/// Formats a share as a percentage. It is never rounded to 0 or 100.
 pub(crate) fn percent(part: u64, whole: u64) -> String {
     match (part, part * 1_000 / whole.max(1)) {
         (0, _) => "0 %".to_owned(),

@@ -1,4 +1,4 @@
-//! A request as an operator types it, and in a sentence what would become of it.
+//! The request tester: parses the request that an operator enters, and describes what would happen to it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -7,25 +7,25 @@ use ballast_model::explain::{ExplainReport, ExplainRequest};
 
 use crate::i18n::{either, say};
 
-/// What was typed.
+/// The input of the request test form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Asked {
     pub(crate) method: String,
-    /// An address as browsers have it, or a path alone.
+    /// A URL, or only a path.
     pub(crate) address: String,
-    /// `Name: value`, one a line.
+    /// One `Name: value` per line.
     pub(crate) headers: String,
-    /// The client's address; empty: that of the node itself.
+    /// The client's address. If empty, the request comes from the node itself.
     pub(crate) source: String,
-    /// The virtual server's port; empty: its first.
+    /// The virtual server's port. If empty, its first port is used.
     pub(crate) port: String,
-    /// The TLS server name; empty: the host.
+    /// The TLS server name. If empty, the host is used.
     pub(crate) sni: String,
     /// The client certificate in PEM format, if any.
     pub(crate) certificate: String,
 }
 
-/// What is wrong with what was typed.
+/// The validation errors of the form, by field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Faults {
     pub(crate) headers: Option<String>,
@@ -34,7 +34,7 @@ pub(crate) struct Faults {
 }
 
 impl Asked {
-    /// The request that is meant.
+    /// Builds the API request.
     pub(crate) fn request(&self, virtual_server: &str) -> Result<ExplainRequest, Faults> {
         let (host, path) = host_and_path(&self.address);
         let mut request = ExplainRequest::new(virtual_server, host, &path);
@@ -49,7 +49,7 @@ impl Asked {
             }
         }
         if !self.method.trim().is_empty() {
-            // As browsers send it.
+            // Browsers send the method in uppercase.
             request.method = self.method.trim().to_uppercase();
         }
         match self.source.trim() {
@@ -76,7 +76,7 @@ impl Asked {
     }
 }
 
-/// `https://shop.example/cart?id=1#top`, `shop.example/cart` or `/cart`, with the path as clients send it.
+/// Splits `https://shop.example/cart?id=1#top`, `shop.example/cart` or `/cart` into host and percent-encoded path.
 fn host_and_path(address: &str) -> (&str, String) {
     let address = address.trim();
     let is_scheme = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric());
@@ -98,7 +98,7 @@ fn host_and_path(address: &str) -> (&str, String) {
     (host, sent)
 }
 
-/// The fields by name; the first line that is none otherwise.
+/// Parses the headers, or returns the first line that is not a valid header.
 fn headers(text: &str) -> Result<BTreeMap<String, String>, String> {
     let mut headers = BTreeMap::<String, String>::new();
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
@@ -107,7 +107,7 @@ fn headers(text: &str) -> Result<BTreeMap<String, String>, String> {
         let (name, value) = (name.trim(), value.trim());
         let known = headers.iter_mut().find(|(known, _)| known.eq_ignore_ascii_case(name));
         match known {
-            // A field that comes several times is a list (RFC 9110 §5.3); cookies have a separator of their own.
+            // A repeated header is a list (RFC 9110 §5.3). Cookies use a different separator.
             Some((_, list)) => {
                 list.push_str(if name.eq_ignore_ascii_case("cookie") { "; " } else { ", " });
                 list.push_str(value);
@@ -120,7 +120,7 @@ fn headers(text: &str) -> Result<BTreeMap<String, String>, String> {
     Ok(headers)
 }
 
-/// Who would answer the request, and with what.
+/// Describes what would respond to the request, and how.
 pub(crate) fn outcome(report: &ExplainReport) -> String {
     match (report.status, &report.member, &report.pool) {
         (Some(status), ..) if report.reason.is_some() => {

@@ -1,6 +1,6 @@
-//! Where the requests of a virtual server end up, as its document and those of its policies say.
+//! The destinations of a virtual server's requests, derived from its document and those of its policies.
 //!
-//! Invariant: branches are in the order in which the rules are tried, so only neighbours are merged.
+//! Invariant: branches are in the order in which rules are evaluated, so only adjacent ones are merged.
 
 use ballast_model::Condition;
 use ballast_model::spec::policy::reach::{Analysis, Outline};
@@ -9,23 +9,23 @@ use serde_json::Value;
 use crate::forms::rules::{authenticates, is_final};
 use crate::i18n::either;
 
-/// Most rules that are told of one place.
+/// Maximum number of rules to show for one branch.
 const RULE_MAX_COUNT: usize = 3;
 /// Beyond this many branches, rules are only counted, unless they lead to a pool that is not shown yet.
 const BRANCH_MAX_COUNT: usize = 40;
 /// The same for rules that are never reached.
 const UNREACHABLE_BRANCH_MAX_COUNT: usize = 60;
-/// Longest condition that is told, in characters.
+/// Maximum length of a displayed condition, in characters.
 const CONDITION_MAX_CHARS: usize = 90;
 
-/// Where requests end up.
+/// The destination of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
-    /// At a member of that pool.
+    /// A member of the branch's pool.
     Pool,
-    /// That pool gets copies, and its answers are thrown away.
+    /// Requests are mirrored to the branch's pool, and its responses are discarded.
     Copies,
-    /// The node answers by itself, with that status.
+    /// The node responds directly, with this status.
     Answer(u64),
     /// The node serves static files.
     Files,
@@ -47,36 +47,36 @@ pub(crate) enum End {
     Omitted,
 }
 
-/// A place where requests end up, and what sends them there.
+/// A destination, and the rules that send requests there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Branch {
     pub(crate) end: End,
-    /// Empty where a member has no part in it.
+    /// Empty if the destination is not a pool.
     pub(crate) pool: String,
-    /// The first of the rules that send requests there.
+    /// The first few rules that send requests there.
     pub(crate) rules: Vec<Rule>,
-    /// How many there are besides.
+    /// The number of rules that are not listed.
     pub(crate) more_count: usize,
-    /// Whether it gets what no rule decides.
+    /// Whether it receives the requests that no rule decides.
     pub(crate) is_rest: bool,
     /// Whether its rules are never reached.
     pub(crate) is_unreachable: bool,
 }
 
-/// Something that sends requests somewhere.
+/// A policy rule or a setting that routes requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rule {
-    /// `policy/rule` as logs have it, or the name of a setting.
+    /// `policy/rule`, as in the logs, or the name of a setting.
     pub(crate) name: String,
-    /// Which requests, in few words; empty: all.
+    /// A summary of its condition. Empty if it matches all requests.
     pub(crate) when: String,
-    /// The share of them that it sends there, in percent.
+    /// The share of matching requests that it sends to this destination, in percent.
     pub(crate) percent: Option<u64>,
     /// The earlier rule that decides all its requests, so that it is never reached.
     pub(crate) covered_by: Option<String>,
 }
 
-/// Every place where requests of `server` end up, in the order of the rules. `policies` are its own, in their order.
+/// All destinations of the requests to `server`, in rule order. `policies` are the server's policies, in order.
 pub(crate) fn branches(server: &Value, policies: &[Value]) -> Vec<Branch> {
     let spec = &server["spec"];
     let mut found = Found::default();
@@ -147,7 +147,7 @@ impl Found {
         last.is_some_and(|it| (it.end, &*it.pool, it.is_unreachable) == (end, pool, is_unreachable))
     }
 
-    /// A policy may have thousands of rules: those that are not told are not put into words.
+    /// A policy may have thousands of rules, so `rule` is called only for those that are shown.
     fn add(&mut self, end: End, pool: &str, is_unreachable: bool, rule: impl FnOnce() -> Rule) {
         let max_count =
             if is_unreachable { UNREACHABLE_BRANCH_MAX_COUNT } else { BRANCH_MAX_COUNT };
@@ -166,7 +166,7 @@ impl Found {
         }
     }
 
-    /// Whether they decide every request.
+    /// Adds the rules of the policies, and returns whether they decide every request.
     fn add_policies(&mut self, policies: &[Value]) -> bool {
         let rules = policies.iter().flat_map(|policy| {
             entries(&policy["spec"]["rules"]).iter().map(|rule| (text(&policy["name"]), rule))
@@ -205,7 +205,7 @@ impl Found {
     }
 }
 
-/// The checks of a rule that turn some of its requests away, in the order in which they run.
+/// The checks of a rule that reject some of its requests, in the order in which they run.
 fn checks(rule: &Value) -> Vec<End> {
     let address = (!entries(&rule["allow_sources"]).is_empty()).then_some(End::DeniedAddress);
     let region = (!entries(&rule["deny_regions"]).is_empty()).then_some(End::DeniedRegion);
@@ -218,7 +218,7 @@ fn checks(rule: &Value) -> Vec<End> {
     address.into_iter().chain(region).chain(token).chain(limits).chain(login).collect()
 }
 
-/// Where a rule sends requests: the end, its pool, and the share in percent.
+/// Where a rule sends requests: the destination, its pool, and the share in percent.
 fn ends(rule: &Value) -> Vec<(End, &str, Option<u64>)> {
     let mut ends: Vec<_> = checks(rule).into_iter().map(|check| (check, "", None)).collect();
     let (mirror, action) = (&rule["mirror"], &rule["action"]);
@@ -254,7 +254,7 @@ fn setting(name: &str, when: &str) -> Rule {
     Rule { name: name.to_owned(), when: shortened(when), percent: None, covered_by: None }
 }
 
-/// Which requests a condition means, in few words: `shop.example · /api… · GET`.
+/// A short summary of a condition, such as `shop.example · /api… · GET`.
 fn condition(value: &Value) -> String {
     let Some((name, value)) = value.as_object().and_then(|fields| fields.iter().next()) else {
         return String::new();
@@ -279,7 +279,7 @@ fn condition(value: &Value) -> String {
     }
 }
 
-/// What a text must be: itself, something that begins so, or something in which an expression is found.
+/// A short summary of a string match: an exact value, a prefix or a regular expression.
 fn matched(before: &str, value: &Value) -> String {
     let of = |name: &str| value[name].as_str();
     let begins = of("prefix").or_else(|| of("prefix_ignore_case"));

@@ -1,4 +1,4 @@
-//! What is wrong with a virtual server, or with anything that it needs.
+//! The problems of a virtual server and of the resources that it depends on.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,11 @@ use serde_json::Value;
 
 use crate::index::{Index, reference};
 
-/// Those of `all` problems that are about it; what turns clients away comes first.
+/// The problems in `all` that affect the virtual server, with critical ones first.
 pub(crate) fn about(index: &Index, server: &str, all: Vec<Diagnostic>) -> Vec<Diagnostic> {
     let needed = needed(index, server);
     let is_about = |diagnostic: &Diagnostic| {
-        // A fault of a pool names whom it keeps from serving: others that use the pool may have another one besides.
+        // A pool's problem lists the virtual servers that it takes down. Others that use the pool may have a fallback.
         let named = diagnostic.parameters.get("virtual_servers").and_then(Value::as_array);
         if let Some(named) = named {
             return named.iter().any(|name| name == server);
@@ -29,7 +29,7 @@ pub(crate) fn about(index: &Index, server: &str, all: Vec<Diagnostic>) -> Vec<Di
     found
 }
 
-/// The virtual server, all that it names, and so on.
+/// The virtual server and all resources that it references, transitively.
 pub(crate) fn needed(index: &Index, server: &str) -> BTreeSet<ResourceRef> {
     let mut open = vec![reference(Kind::VirtualServer, server)];
     let mut needed = BTreeSet::new();

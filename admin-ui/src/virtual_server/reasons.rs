@@ -1,14 +1,14 @@
-//! Why requests fail, and what to do about it, in words: `assets/reasons.txt`, which is read when it is needed.
+//! Descriptions and advice for request failure reasons, from `assets/reasons.txt`, which is loaded on demand.
 
 use std::collections::BTreeMap;
 
 use crate::forms::Both;
 
-/// What is said of each reason, by its code.
+/// The texts for each reason code.
 #[derive(Debug, Default)]
 pub(crate) struct Reasons(BTreeMap<String, Reason>);
 
-/// A reason.
+/// The texts for one failure reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reason {
     /// What happened.
@@ -18,7 +18,7 @@ pub(crate) struct Reason {
 }
 
 impl Reasons {
-    /// Lines that are not understood say nothing; a test finds them.
+    /// Ignores malformed lines. A test checks that there are none.
     pub(crate) fn read(text: &str) -> Self {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         let reason = |line: &str| {
@@ -30,7 +30,7 @@ impl Reasons {
         Self(lines.filter_map(reason).collect())
     }
 
-    /// What is said of a reason; its code where that is of a later version.
+    /// Looks up a reason. An unknown code from a newer version is used as its own description.
     pub(crate) fn find(&self, code: &str) -> Reason {
         let unknown = || Reason { text: Both::new(code, code), advice: Both::default() };
         self.0.get(code).cloned().unwrap_or_else(unknown)

@@ -1,4 +1,4 @@
-//! Requests as they are served: which are wanted, the last of them, and what those that fail have in common.
+//! The live request log: its filter, the most recent requests, and what the failed ones have in common.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -11,16 +11,16 @@ use serde_json::{Map, Value};
 use crate::format;
 use crate::i18n::either;
 
-/// Most requests that are kept.
+/// Maximum number of requests to keep.
 pub(crate) const KEPT_MAX_COUNT: usize = 200;
-/// Most requests of each node in a second: more than anybody can read.
+/// Maximum number of requests per second from each node. This is already more than anyone can read.
 const RATE_MAX_PER_S: u32 = 50;
-/// From how many failures on it is told what they have in common.
+/// Minimum number of failures before their common attributes are reported.
 const COMMON_MIN_COUNT: usize = 5;
 
-/// Fields of the access log that the page shows anyway.
+/// The access log fields that are already visible without expanding a row.
 const IN_ROW: [&str; 5] = ["method", "status", "total_us", "uri", "virtual_server"];
-/// Other fields in the order in which they are told: why, by whom, how long, who.
+/// The other fields, in display order: the reason, what handled the request, timings, and the client.
 const FIELDS: [(&str, &str, &str); 26] = [
     ("reason", "Reason", "原因"),
     ("detail", "Detail", "详情"),
@@ -50,7 +50,7 @@ const FIELDS: [(&str, &str, &str); 26] = [
     ("trace_id", "Trace ID", "追踪 ID"),
 ];
 
-/// What requests are chosen by.
+/// An attribute by which requests can be filtered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum By {
     Status,
@@ -58,11 +58,11 @@ pub(crate) enum By {
     Member,
     Path,
     Client,
-    /// How long they took at least, in ms.
+    /// The minimum duration, in ms.
     Duration,
 }
 
-/// What was typed of each.
+/// The input for each filter attribute.
 pub(crate) type Typed = BTreeMap<By, String>;
 
 impl By {
@@ -92,7 +92,7 @@ impl By {
     }
 }
 
-/// The filter that was typed, or what is wrong with it.
+/// Parses the filter, or returns an error message for each invalid attribute.
 pub(crate) fn filter(virtual_server: &str, typed: &Typed) -> Result<TailFilter, Typed> {
     let text = |by| typed.get(&by).map(|text| text.trim()).filter(|text| !text.is_empty());
     let mut faults = Typed::new();
@@ -137,7 +137,7 @@ pub(crate) fn filter(virtual_server: &str, typed: &Typed) -> Result<TailFilter, 
 /// A request that was served. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Served {
-    /// Which it is of those that came.
+    /// The sequence number of the request in this log.
     pub(crate) key: u64,
     record: Arc<Map<String, Value>>,
 }
@@ -149,7 +149,7 @@ impl PartialEq for Served {
 }
 
 impl Served {
-    /// A field of the access log; empty where it has none.
+    /// A string field of the access log record. Empty if the field is absent.
     pub(crate) fn text(&self, field: &str) -> &str {
         self.record.get(field).and_then(Value::as_str).unwrap_or_default()
     }
@@ -158,7 +158,7 @@ impl Served {
         self.record.get(field).and_then(Value::as_u64)
     }
 
-    /// The status of its answer; 0 where there was none.
+    /// The response status, or 0 if there was no response.
     pub(crate) fn status(&self) -> u64 {
         self.number("status").unwrap_or_default()
     }
@@ -170,12 +170,12 @@ impl Served {
         address.unwrap_or_else(|_| client.to_owned())
     }
 
-    /// Whether the client did not get what it asked for.
+    /// Whether the request failed or got an error response.
     pub(crate) fn has_failed(&self) -> bool {
         self.status() >= 400 || !self.text("reason").is_empty()
     }
 
-    /// What it is to a filter; empty where it has none of that.
+    /// The request's value for a filter attribute. Empty if it has none.
     fn value(&self, by: By) -> String {
         match by {
             By::Client => self.client(),
@@ -190,7 +190,7 @@ impl Served {
         }
     }
 
-    /// All that is known of it besides what its row shows, each with its name.
+    /// The label and value of every field that the request's row does not show.
     pub(crate) fn facts(&self) -> Vec<(String, String)> {
         let known = FIELDS.iter().filter_map(|(field, english, chinese)| {
             let value = self.record.get(*field)?;
@@ -204,7 +204,7 @@ impl Served {
     }
 }
 
-/// A value of the access log as people read it.
+/// Formats an access log value for display.
 fn told(field: &str, value: &Value) -> String {
     match (value, value.as_u64()) {
         (Value::String(text), _) => text.clone(),
@@ -214,20 +214,20 @@ fn told(field: &str, value: &Value) -> String {
     }
 }
 
-/// The last requests, the newest first, and what is not among them.
+/// The most recent requests, newest first, and what is missing from them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log {
     pub(crate) served: VecDeque<Served>,
-    /// How many more there were than are told.
+    /// The number of requests that the nodes omitted.
     pub(crate) left_out_count: u64,
-    /// Nodes of whose requests nothing is told, and why.
+    /// The nodes that are not reporting requests, each with the reason.
     pub(crate) silent: BTreeMap<String, String>,
     next: u64,
 }
 
 impl Log {
     pub(crate) fn push(&mut self, record: Map<String, Value>) {
-        // The node answers, so it is not silent.
+        // A record from a node shows that it is reporting again.
         if let Some(node) = record.get("node").and_then(Value::as_str) {
             self.silent.remove(node);
         }
@@ -236,7 +236,7 @@ impl Log {
         self.next += 1;
     }
 
-    /// Takes over what came since, and leaves nothing there.
+    /// Moves the requests of `newer` into this log.
     pub(crate) fn append(&mut self, newer: &mut Self) {
         for served in newer.served.drain(..).rev() {
             self.served.push_front(served);
@@ -246,15 +246,15 @@ impl Log {
         self.silent.clone_from(&newer.silent);
     }
 
-    /// Forgets all that came.
+    /// Removes all requests.
     pub(crate) fn clear(&mut self) {
         self.served.clear();
         self.silent.clear();
         self.left_out_count = 0;
     }
 
-    /// What most of the requests that failed have in common besides what was asked for, each with how many have it; and
-    /// how many failed.
+    /// The number of failed requests, and the attribute values that most of them share, each with its count. Values
+    /// that are already in the filter are left out.
     pub(crate) fn in_common(&self, typed: &Typed) -> (usize, Vec<(By, String, usize)>) {
         let failed: Vec<_> = self.served.iter().filter(|served| served.has_failed()).collect();
         if failed.len() < COMMON_MIN_COUNT {

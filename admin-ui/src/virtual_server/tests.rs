@@ -308,7 +308,7 @@ fn a_filter_says_what_is_wrong_with_it() {
     assert_eq!(faults.keys().collect::<Vec<_>>(), [&By::Status, &By::Client, &By::Duration]);
 }
 
-/// A new reason is shown by its code without any line; this asks for its texts.
+/// A new reason is displayed as its bare code by default. This test ensures that it gets proper texts.
 #[test]
 fn every_reason_has_its_texts() {
     let texts = include_str!("../../assets/reasons.txt");

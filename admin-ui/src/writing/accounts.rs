@@ -1,4 +1,4 @@
-//! What administrators do to the accounts of others.
+//! Administrative actions on other users' accounts.
 
 use ballast_client::{Method, Request, WriteOptions};
 use ballast_model::api::AccountRules;
@@ -10,7 +10,7 @@ use crate::i18n::{either, say};
 use crate::session::{explain, explain_write};
 
 impl Writer {
-    /// Ends all sessions of these users, and says whether that was possible.
+    /// Ends all sessions of these users, and reports the outcome.
     pub(crate) async fn end_sessions(self, users: Vec<String>) {
         let client = self.session.client();
         for user in &users {
@@ -28,10 +28,10 @@ impl Writer {
         self.toasts.good(say!("{names}: all sessions ended", "{names}：所有会话已结束"));
     }
 
-    /// Takes the second factors of these users away, one after the other, up to the first that can't be.
+    /// Resets two-factor authentication (2FA) for these users one at a time, stopping at the first failure.
     pub(crate) async fn reset_factors(self, users: &[String]) -> Result<(), Problem> {
         let client = self.session.client();
-        // Since never: that takes it away.
+        // An enrollment time of 0 removes the second factor.
         let patch = json!({ "spec": { "second_factor": { "enrolled_at_ms": 0 } } });
         for user in users {
             let path = [Kind::User.plural(), user.as_str()];
@@ -48,7 +48,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Asks a second factor of everybody with `role` or a greater one; of nobody in particular without it.
+    /// Requires 2FA for `role` and all higher roles. `None` removes the requirement.
     pub(crate) async fn require_factor(self, role: Option<Role>) -> Result<(), Problem> {
         let rules = AccountRules { second_factor_role: role };
         let set = self.session.client().set_account_rules(&rules).await;

@@ -1,4 +1,4 @@
-//! Taking members out of their pools, and putting them back.
+//! Takes pool members out of service and puts them back.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::i18n::{say, texts};
 use crate::outlook::Outlook;
 use crate::session::{explain_write, may_be_done};
 
-/// What is done to a member, and the way back.
+/// An action on a member, and the action that undoes it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Step {
     pub(crate) member: String,
@@ -30,7 +30,7 @@ pub(crate) struct Refused {
 }
 
 impl Step {
-    /// On a member that is in `state`.
+    /// A step for a member that is currently in `state`.
     pub(crate) fn new(member: String, action: MemberAction, state: AdminState) -> Self {
         let before = match state {
             AdminState::Disabled => MemberAction::Disable,
@@ -47,7 +47,7 @@ impl Step {
 }
 
 impl Writer {
-    /// What that would lead to, as far as it can be known. Nothing is done.
+    /// The impact of these steps, as far as it can be determined. Nothing is changed.
     pub(crate) async fn plan_members(self, pool: &str, steps: &[Step]) -> Outlook {
         let Ok(mut document) = self.session.client().get_value(Kind::Pool, pool).await else {
             return Outlook::default();
@@ -63,8 +63,8 @@ impl Writer {
         self.plan(Kind::Pool, &document).await.unwrap_or_default()
     }
 
-    /// Does it, one member after the other up to the first that can't be changed, and says what came of it.
-    /// Returns the steps that need `force`, for the caller to ask about.
+    /// Applies the steps one at a time, stopping at the first failure, and reports the outcome.
+    /// Returns the steps that need `force`, so that the caller can ask for confirmation.
     pub(crate) async fn set_members(
         self,
         pool: String,
@@ -79,7 +79,7 @@ impl Writer {
         let (mut done, mut not_applied, mut failed) = (Vec::new(), Vec::new(), None);
         let last = steps.len().saturating_sub(1);
         for (i, step) in steps.iter().cloned().enumerate() {
-            // A node that has carried out the last one has carried out those before it.
+            // Only wait for the last step: a node that has applied it has also applied the earlier ones.
             let options = WriteOptions::new();
             let options = if i == last { options.wait_applied() } else { options };
             let Step { member, action, .. } = &step;
@@ -138,7 +138,7 @@ impl Writer {
     }
 }
 
-/// What was done, such as "web-1: disabled".
+/// Summarizes the completed steps, such as "web-1: disabled".
 fn done_text(done: &[Step]) -> String {
     let count = done.len();
     let Some(first) = done.first() else { return String::new() };
@@ -153,7 +153,7 @@ fn done_text(done: &[Step]) -> String {
     }
 }
 
-/// What a member is after that.
+/// The administrative state that results from an action.
 fn state_after(action: MemberAction) -> AdminState {
     match action {
         MemberAction::Disable => AdminState::Disabled,

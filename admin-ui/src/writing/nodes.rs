@@ -1,4 +1,4 @@
-//! Changing what the cluster is made of: leave for machines to join, roles of nodes, and the cluster's keys.
+//! Changes to cluster membership: join tokens, node roles and the cluster keys.
 
 use ballast_model::api::JoinTokenInfo;
 use ballast_model::{NodeRole, Problem};
@@ -8,7 +8,7 @@ use crate::i18n::{either, say};
 use crate::session::{explain, explain_write};
 
 impl Writer {
-    /// Leave for one machine to join: as a new node, or in the place of the dead one `replaced`.
+    /// Creates a token for one machine to join, either as a new node or in place of the failed node `replaced`.
     pub(crate) async fn join_token(
         self,
         role: NodeRole,
@@ -35,7 +35,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Drops all other nodes; `cluster_name` is what the user has typed to confirm.
+    /// Removes all other nodes from the cluster. `cluster_name` is what the user typed to confirm.
     pub(crate) async fn continue_alone(self, cluster_name: &str) -> Result<(), Problem> {
         let report = self.session.client().continue_alone(cluster_name).await;
         self.live.refresh();
@@ -44,7 +44,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Begins to replace the cluster's keys.
+    /// Starts rotating the cluster keys.
     pub(crate) async fn change_keys(self) -> Result<(), Problem> {
         let begun = self.session.client().change_cluster_keys().await;
         self.live.refresh();

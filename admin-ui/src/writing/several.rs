@@ -1,4 +1,4 @@
-//! Making several new resources at once: all of them or none, and one way back.
+//! Creates several resources atomically, with a single undo action.
 
 use ballast_client::{ApplyOptions, Client, WriteOptions, Written};
 use ballast_model::api::ApplyReport;
@@ -13,19 +13,19 @@ use crate::kind;
 use crate::outlook::Outlook;
 use crate::session::{explain, explain_write};
 
-/// How often it is tried where others change the configuration at the same time.
+/// Maximum number of attempts if the configuration is changed concurrently.
 const TRY_MAX_COUNT: usize = 5;
 
 impl Writer {
-    /// What making all of `declaration` would lead to, and every fault of it. Nothing is written.
+    /// Does a dry run of applying `declaration`. Returns the impact, or all errors.
     pub(crate) async fn plan_all(self, declaration: &Value) -> Result<Outlook, Problem> {
         let plan = self.session.client().plan(declaration, &PlanOptions::default()).await;
         plan.map(|plan| Outlook::new(&plan)).map_err(|error| explain(&error))
     }
 
-    /// Makes all of `declaration`, unless any of it is there already. `title` says so. The only existing resources
-    /// that it may change are those in `updated`, and only while they still have the given revisions. Returns the index
-    /// of the change.
+    /// Creates all resources in `declaration`, or fails if any already exists. `title` is the success message. The only
+    /// existing resources that it may change are those in `updated`, and only while they still have the given
+    /// revisions. Returns the index of the change.
     pub(crate) async fn create_all(
         self,
         declaration: &Value,
@@ -47,7 +47,7 @@ impl Writer {
         Ok(made.value.index)
     }
 
-    /// What applying `declaration` with pruning would lead to. Fails unless it changes only `intended` resources.
+    /// The impact of applying `declaration` with pruning. Fails unless it changes only `intended` resources.
     pub(crate) async fn plan_pruning(
         self,
         declaration: &Value,

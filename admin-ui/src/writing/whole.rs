@@ -1,6 +1,6 @@
-//! Changes of many resources at once: what they would do, making them, and the way back.
+//! Changes to many resources at once: previewing, applying and undoing them.
 //!
-//! Invariant: what is made is what was shown, or nothing.
+//! Invariant: either exactly the previewed change is applied, or nothing is.
 
 use std::sync::Arc;
 
@@ -24,36 +24,36 @@ use crate::kind;
 use crate::past::{self, Line};
 use crate::session::{explain, explain_write, may_be_done};
 
-/// How many changes are looked through for later ones of the same resources; the most that one answer has.
+/// How many history entries are searched for later changes to the same resources. This is the API's maximum page size.
 const LATER_MAX_COUNT: u32 = 500;
 
-/// A change of many resources that somebody wants to make.
+/// A requested change to many resources.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Wanted {
-    /// What is declared is to be as it was after the change `to`: these resources, or all where none is named.
+    /// Roll `resources` back to their state after the change `to`. An empty list rolls back everything.
     Back { to: u64, resources: Vec<ResourceRef> },
-    /// What a backup holds is to be restored.
+    /// Restore a backup.
     Backup { file: Arc<BackupFile>, options: RestoreOptions },
-    /// What a declaration in a file says is to be made.
+    /// Apply a configuration file.
     Declaration(Arc<Value>),
-    /// What is drafted is to be made.
+    /// Apply the drafts.
     Drafts,
-    /// What a change did is to be undone.
+    /// Undo one change.
     Undo { change: u64 },
 }
 
-/// What it would do.
+/// The preview of a change.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Preview {
     pub(crate) plan: Plan,
-    /// Later changes that would be lost with it.
+    /// The later changes that it would overwrite.
     pub(crate) later: Vec<Line>,
-    /// What others did meanwhile, in sentences.
+    /// Messages about concurrent changes by other users.
     pub(crate) news: Vec<String>,
     sent: Sent,
 }
 
-/// What is sent to make it.
+/// The request that applies a previewed change.
 #[derive(Clone, Debug, Default)]
 enum Sent {
     Backup(Arc<BackupFile>, RestoreOptions),
@@ -64,12 +64,12 @@ enum Sent {
 }
 
 impl Wanted {
-    /// Whether one resource can be had alone that is among several.
+    /// Whether the change can be narrowed down to one of its resources.
     pub(crate) fn has_parts(&self) -> bool {
         matches!(self, Self::Backup { options, .. } if options.only.is_empty())
     }
 
-    /// The same for one resource alone, where that can be.
+    /// Narrows the change down to one resource, if that is possible.
     #[must_use]
     pub(crate) fn only(mut self, resource: ResourceRef) -> Self {
         if let Self::Backup { options, .. } = &mut self {
@@ -80,14 +80,14 @@ impl Wanted {
 }
 
 impl Preview {
-    /// Whether it can be made so that it undoes itself unless somebody confirms it.
+    /// Whether it can be applied as a confirmed commit, which rolls back automatically unless it is confirmed.
     pub(crate) fn can_wait(&self) -> bool {
         !matches!(self.sent, Sent::Backup(..))
     }
 }
 
 impl Writer {
-    /// What `wanted` would do. Nothing is written.
+    /// Previews `wanted`. Nothing is written.
     pub(crate) async fn preview(self, wanted: &Wanted, drafts: Drafts) -> Result<Preview, Problem> {
         let client = self.session.client();
         let found = match wanted {
@@ -112,7 +112,7 @@ impl Writer {
         found.map_err(|error| explain(&error))
     }
 
-    /// Makes what was shown. With `confirm_within_ms` it is undone unless somebody confirms it by then.
+    /// Applies a previewed change. With `confirm_within_ms`, it is rolled back unless it is confirmed in that time.
     pub(crate) async fn make(
         self,
         preview: &Preview,
@@ -124,13 +124,13 @@ impl Writer {
         let made = made.map_err(|error| explain_write(&error))?;
         let (index, changed) = (made.value.index, changed(&preview.plan));
         let count = changed.len();
-        // The history leads back to what was declared, not to who could sign in.
+        // The history can restore the declarative configuration, but not accounts.
         let declared: Vec<_> = changed.into_iter().filter(|it| it.kind.is_declarable()).collect();
         let title = match count {
             1 => either("1 resource changed", "已更改 1 项资源").to_owned(),
             _ => say!("{count} resources changed", "已更改 {count} 项资源"),
         };
-        // A way back that names nothing would lead back with everything.
+        // A rollback with an empty resource list would roll back everything.
         if confirm_within_ms.is_none() && made.value.applied && !declared.is_empty() {
             let undo = self.way_back(index, declared);
             self.toasts.undoable(title, &made.not_applied, undo);
@@ -140,12 +140,12 @@ impl Writer {
         Ok(())
     }
 
-    /// Changes that wait to be confirmed.
+    /// The changes that are awaiting confirmation.
     pub(crate) async fn unconfirmed(self) -> Result<Vec<UnconfirmedChange>, ClientError> {
         self.session.client().unconfirmed().await
     }
 
-    /// Lets a change stay that waits to be confirmed, or undoes it at once.
+    /// Confirms a change that is awaiting confirmation, or rolls it back immediately.
     pub(crate) async fn decide(self, change: u64, stays: bool) {
         let client = self.session.client();
         let decided = match stays {
@@ -172,7 +172,7 @@ impl Writer {
         }
     }
 
-    /// The way back from a change of these resources, unless somebody has changed them since.
+    /// The undo action for a change to these resources. It fails if they have been changed since.
     pub(super) fn way_back(self, change: u64, resources: Vec<ResourceRef>) -> Undo {
         Arc::new(move || {
             let resources = resources.clone();
@@ -220,7 +220,7 @@ impl Writer {
     }
 }
 
-/// What would change in all.
+/// The resources that a plan would change.
 pub(super) fn changed(plan: &Plan) -> Vec<ResourceRef> {
     let items = plan.items.iter().filter(|item| item.action != PlanAction::Unchanged);
     items.map(|item| item.resource.clone()).collect()
@@ -254,7 +254,7 @@ async fn recent(client: &Client, change: u64) -> Result<Vec<HistoryEntry>, Clien
     Ok(entries)
 }
 
-/// What a change did to what is declared, and later changes of the same.
+/// The declarative resources that a change touched, and the later changes to the same resources.
 async fn touched(
     client: &Client,
     change: u64,
@@ -289,7 +289,7 @@ async fn backup(
     Ok(Preview { plan, sent, ..Preview::default() })
 }
 
-/// Puts the drafts over what is there by now, and asks what making them would do.
+/// Rebases the drafts on the current configuration, and previews applying them.
 async fn of_drafts(client: &Client, drafts: Drafts) -> Result<Preview, Problem> {
     let forms = forms(client).await.map_err(|error| explain(&error))?;
     let (mut all, mut news) = (drafts.all(), Vec::new());

@@ -1,4 +1,4 @@
-//! What the charts of a page share: their axis, what happened meanwhile, and the moment whose values they tell.
+//! State shared by the charts on a page: the time axis, the event markers and the selected step.
 
 use leptos::prelude::*;
 use leptos_router::NavigateOptions;
@@ -13,36 +13,36 @@ use crate::measured::panels::steps;
 use crate::measured::view::{Period, View};
 use crate::plot::{gaps, moments};
 
-/// Most moments that stand below a chart.
+/// Maximum number of labels on the time axis.
 const MOMENT_MAX_COUNT: i64 = 7;
 
-/// The frame of all charts of a page.
+/// The state that all charts on a page share.
 #[derive(Clone, Copy)]
 pub(crate) struct Frame {
     pub(crate) past: Past,
     pub(crate) axis: Memo<Axis>,
-    /// The step that the pointer is at.
+    /// The step under the pointer.
     pub(super) hovered: RwSignal<Option<usize>>,
-    /// The moment that was chosen to stay, in ms since the Unix epoch.
+    /// The pinned time, in ms since the Unix epoch.
     pub(crate) pinned: RwSignal<Option<u64>>,
-    /// The steps over which the pointer is being drawn: where it began, and where it is.
+    /// The steps at which the current drag started and at which the pointer is now.
     pub(super) drawn: RwSignal<Option<(usize, usize)>>,
     /// Whether charts show event markers.
     pub(super) shows_marks: RwSignal<bool>,
     go: Callback<String>,
 }
 
-/// The steps of charts, with all that is drawn the same way in each.
+/// The time axis, and everything else that is drawn identically in each chart.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Axis {
     pub(crate) since_ms: u64,
     pub(crate) step_ms: u64,
     pub(crate) count: usize,
-    /// Steps that nobody has measured.
+    /// The SVG path that covers the steps without data.
     pub(super) gaps: String,
     /// Event markers.
     pub(super) marks: Vec<Tick>,
-    /// What stands below, and how far from the left, in percent.
+    /// The axis labels, each with its offset from the left in percent.
     pub(super) times: Vec<(f64, String)>,
 }
 
@@ -52,7 +52,7 @@ impl Axis {
         self.since_ms + step as u64 * self.step_ms
     }
 
-    /// The step in which a moment lies.
+    /// The step that contains `at_ms`.
     pub(crate) fn step(&self, at_ms: u64) -> Option<usize> {
         let step = at_ms.checked_sub(self.since_ms)?.checked_div(self.step_ms)?;
         usize::try_from(step).ok().filter(|step| *step < self.count)
@@ -60,7 +60,7 @@ impl Axis {
 }
 
 impl Frame {
-    /// The frame for charts of these measurements.
+    /// Creates the shared state for charts of these metrics.
     pub(crate) fn new(past: Past) -> Self {
         let navigate = use_navigate();
         let go = Callback::new(move |path: String| {
@@ -77,35 +77,35 @@ impl Frame {
         }
     }
 
-    /// Shows something else.
+    /// Navigates to another view.
     pub(crate) fn show(self, view: &View) {
         self.go.run(view.path());
     }
 
-    /// The step whose values are told; none: the newest.
+    /// The step whose values the legends show. `None` means the newest.
     pub(crate) fn step(self) -> Option<usize> {
         let pinned = || self.axis.with(|axis| axis.step(self.pinned.get()?));
         self.hovered.get().or_else(pinned)
     }
 
-    /// Whether a moment lies in the step whose values are told.
+    /// Whether `at_ms` is within the selected step.
     pub(crate) fn is_at(self, at_ms: u64) -> bool {
         let step = self.step();
         step.is_some() && self.axis.with(|axis| axis.step(at_ms)) == step
     }
 
-    /// Keeps telling the values of a step.
+    /// Pins a step, so that the legends keep showing its values.
     pub(crate) fn hold(self, step: usize) {
         self.pinned.set(Some(self.axis.with_untracked(|axis| axis.at_ms(step))));
     }
 
-    /// The same; a second time, it lets go of the step.
+    /// Pins a step, or unpins it if it is already pinned.
     pub(super) fn pin(self, step: usize) {
         let at_ms = self.axis.with_untracked(|axis| axis.at_ms(step));
         self.pinned.update(|pinned| *pinned = (*pinned != Some(at_ms)).then_some(at_ms));
     }
 
-    /// Shows these steps alone, larger.
+    /// Zooms in on these steps.
     pub(super) fn zoom(self, first: usize, last: usize) {
         let (since_ms, until_ms) =
             self.axis.with_untracked(|axis| (axis.at_ms(first), axis.at_ms(last + 1)));
@@ -137,13 +137,13 @@ fn axis(past: Past) -> Option<Axis> {
     })
 }
 
-/// How much later it is here than in UTC, in ms.
+/// The offset of local time from UTC, in ms.
 fn offset_ms(at_ms: u64) -> i64 {
     let minutes = Date::new(&f64_of(at_ms).into()).get_timezone_offset();
     -(minutes as i64) * 60 * 1_000
 }
 
-/// A moment as it stands below a chart: midnight is a new day.
+/// Formats an axis label: the date at midnight, otherwise the time of day.
 fn short_time(at_ms: u64, is_midnight: bool) -> String {
     let at = Date::new(&f64_of(at_ms).into());
     if is_midnight {
@@ -153,7 +153,7 @@ fn short_time(at_ms: u64, is_midnight: bool) -> String {
     }
 }
 
-/// A moment to the second, with the date where that is not today's.
+/// Formats a time to the second, with the date unless it is today.
 pub(crate) fn clock_to_s(at_ms: u64) -> String {
     clock(at_ms / 1_000 * 1_000).trim_end_matches(".000").to_owned()
 }

@@ -1,4 +1,4 @@
-//! What may explain charts, in words, with links to what tells more.
+//! The list of events that may explain the charts, with links to their details.
 
 use leptos::prelude::*;
 use leptos_router::components::A;
@@ -9,7 +9,7 @@ use crate::i18n::{say, texts, words};
 use crate::measured::marks::{Happening, What, happenings};
 
 words! {
-    /// What stands around the list.
+    /// Labels of the event list.
     Words {
         none: "No configuration changes, member failures or failovers.", "没有配置更改、成员故障或故障切换。";
         on_charts: "Mark on charts", "在图表上标记";
@@ -17,7 +17,7 @@ words! {
     }
 }
 
-/// The newest `max_count` of what happened in the time that charts show; the others can be asked for.
+/// Lists the newest `max_count` events in the charts' time range. A button shows the rest.
 #[component]
 pub(crate) fn Happened(frame: Frame, max_count: usize) -> impl IntoView {
     let words = Words::chosen();

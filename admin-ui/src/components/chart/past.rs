@@ -1,4 +1,4 @@
-//! Measurements as pages show them: read when something else is wanted, and again whenever there may be something new.
+//! Loads the metrics history for a page, and reloads it when the view changes or new data may be available.
 
 use ballast_client::MeasurementsQuery;
 use ballast_model::Problem;
@@ -12,25 +12,25 @@ use crate::measured::view::{Period, View};
 use crate::rates::Subject;
 use crate::session::{Session, explain};
 
-/// How long after the end of a step its point can be read, in ms.
+/// Delay between the end of a step and the availability of its data point, in ms.
 const LATE_MS: u64 = 1_000;
-/// Longest time between two reads, in ms.
+/// Maximum interval between reloads, in ms.
 const REFRESH_MAX_MS: u64 = 5 * 60 * 1_000;
 
-/// Measurements of one view after another.
+/// The metrics history for the current view.
 #[derive(Clone, Copy)]
 pub(crate) struct Past {
     pub(crate) view: Signal<View>,
-    /// What was read last, and what for.
+    /// The last response, and the view that it was requested for.
     read: RwSignal<Option<(View, Measurements)>>,
-    /// Why nothing newer could be read.
+    /// The error of the last request, if it failed.
     pub(crate) problem: RwSignal<Option<Problem>>,
     pub(super) live: Live,
     session: Session,
 }
 
 impl Past {
-    /// Reads what `view` asks for.
+    /// Loads the metrics for `view` and keeps them up to date.
     pub(crate) fn follow(view: Signal<View>) -> Self {
         let past = Self {
             view,
@@ -43,7 +43,7 @@ impl Past {
             let now_ms = past.live.now_ms.get();
             match view.get().period {
                 Period::Between(..) => 0,
-                // Nobody looks; the first look asks for all that is new.
+                // Do not poll while the tab is hidden. It catches up once it is visible again.
                 Period::Last(_) if document().hidden() && before.is_some() => {
                     before.copied().unwrap_or_default()
                 }
@@ -65,7 +65,7 @@ impl Past {
         let client = self.session.client();
         spawn_local(async move {
             let answer = client.measurements(&query).await;
-            // Something else was chosen meanwhile, or the page is gone.
+            // The view changed during the request, or the page was closed.
             if self.view.try_get_untracked().as_ref() != Some(&wanted) {
                 return;
             }
@@ -80,18 +80,18 @@ impl Past {
         });
     }
 
-    /// Works out something of the measurements; none while there are none of what is wanted.
+    /// Computes a value from the metrics. `None` until those of the current subject and node have loaded.
     pub(crate) fn with<T>(self, work_out: impl FnOnce(&Measurements) -> T) -> Option<T> {
         self.read.with(|read| {
             let (view, measured) = read.as_ref()?;
-            // Those of another time stay until the new ones are there.
+            // Keep showing the previous time range until the new one has loaded.
             let is_of_it =
                 self.view.with(|wanted| wanted.of == view.of && wanted.node == view.node);
             is_of_it.then(|| work_out(measured))
         })
     }
 
-    /// Whether what is there is of another time than is wanted.
+    /// Whether the loaded metrics still belong to a previous view.
     pub(crate) fn is_late(self) -> bool {
         self.read.with(|read| {
             read.as_ref().is_some_and(|(view, _)| self.view.with(|wanted| wanted != view))

@@ -1,7 +1,7 @@
-//! A chart over time. The pointer shows the values of a moment in all charts of the page; drawn over a time it shows that
-//! time alone.
+//! A time series chart. Hovering shows the values at that time in every chart on the page, and dragging across a time
+//! range zooms in on it.
 //!
-//! Values stand in words beside each line, and the whole in a sentence: nothing needs the picture or its colours.
+//! For accessibility, the legend gives each value as text, and the chart has a one-sentence summary.
 
 use leptos::ev::PointerEvent;
 use leptos::prelude::*;
@@ -12,20 +12,20 @@ use crate::measured::marks::Tick;
 use crate::measured::panels::Panel;
 use crate::plot::{HEIGHT, grid, line};
 
-/// Fewer steps are no time that is meant: the pointer has slipped.
+/// Minimum length of a drag that zooms, in steps. A shorter one counts as a click.
 const DRAWN_MIN_COUNT: usize = 2;
 
-/// What browsers call a finger.
+/// The `pointerType` of touch input.
 const TOUCH: &str = "touch";
 
-/// What is drawn of a chart.
+/// The SVG paths and labels of a chart.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Picture {
     summary: String,
     grid: String,
-    /// How far from the top, in percent, and what stands there.
+    /// The value axis labels, each with its offset from the top in percent.
     ticks: Vec<(f64, String)>,
-    /// Class and path, the most important last: it lies above the others.
+    /// CSS class and path of each line. The most important one comes last, so that it is drawn on top.
     lines: Vec<(&'static str, String)>,
     area: Option<(&'static str, String)>,
 }
@@ -79,7 +79,7 @@ fn marks(frame: Frame) -> Option<AnyView> {
     frame.shows_marks.get().then(all)
 }
 
-/// Each line with its value at the moment that is looked at.
+/// The legend: each line with its value at the selected step.
 fn legend(frame: Frame, panel: Memo<Option<Panel>>) -> AnyView {
     let step = frame.step();
     panel.with(|panel| {
@@ -120,7 +120,7 @@ fn picture(panel: &Panel) -> Picture {
     }
 }
 
-/// The picture, and what the pointer does on it.
+/// The SVG element and its pointer handlers.
 fn drawing(frame: Frame, picture: Memo<Picture>) -> AnyView {
     let count = Memo::new(move |_| frame.axis.with(|axis| axis.count));
     let lines = move || {
@@ -165,7 +165,7 @@ fn drawing(frame: Frame, picture: Memo<Picture>) -> AnyView {
     .into_any()
 }
 
-/// The step that the pointer is at.
+/// The step under the pointer.
 fn step_at(frame: Frame, event: &PointerEvent) -> Option<(Element, usize)> {
     let plot = event_target::<Element>(event).closest("svg").ok().flatten()?;
     let area = plot.get_bounding_client_rect();
@@ -193,11 +193,11 @@ fn moved(frame: Frame, event: &PointerEvent) {
 fn pressed(frame: Frame, event: &PointerEvent) {
     let Some((plot, step)) = step_at(frame, event) else { return };
     frame.hovered.set(Some(step));
-    // A finger scrolls the page too: it chooses a moment, never a time.
+    // Touch also scrolls the page, so it only pins a step and never selects a range.
     if event.pointer_type() == TOUCH {
         frame.hold(step);
     } else if event.button() == 0 {
-        // Fails for pointers that are gone; the others are followed beyond the edge.
+        // Capture the pointer to follow it outside the chart. This fails only if the pointer no longer exists.
         let _ = plot.set_pointer_capture(event.pointer_id());
         frame.drawn.set(Some((step, step)));
     }

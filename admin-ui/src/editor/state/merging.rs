@@ -15,17 +15,17 @@ use crate::outlook::Outlook;
 use crate::past::who;
 use crate::session::explain;
 
-/// What became of others' changes.
+/// The result of merging with other users' changes.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::editor) enum Merged {
     /// The edits are now based on the newest version.
     Over {
         author: Option<String>,
-        /// The fields, other than rules, that both changed. They keep the own values.
+        /// The fields, other than rules, that both sides changed. They keep the local values.
         both: Vec<String>,
-        /// What the others did to the rules.
+        /// The other users' changes to the rules.
         rule_changes: Vec<String>,
-        /// Old and new names of own rules whose name was taken.
+        /// The old and new names of local rules that were renamed because their name was taken.
         renamed: Vec<(String, String)>,
     },
     /// Somebody deleted the resource.

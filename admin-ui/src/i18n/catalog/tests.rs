@@ -142,7 +142,7 @@ fn literals(source: &str) -> Vec<String> {
                 while let Some(c) = chars.next().filter(|c| *c != '"') {
                     match c {
                         '\\' => match chars.next() {
-                            // The text goes on at the next word.
+                            // A line continuation skips the whitespace that follows it.
                             Some('\n') => while chars.next_if(|c| c.is_whitespace()).is_some() {},
                             escaped => text.extend(escaped),
                         },

@@ -1,4 +1,4 @@
-//! Certificates that the cluster gets by itself.
+//! Problems with automatic certificates (ACME).
 
 use ballast_model::diagnostic::IssuanceProblem;
 

@@ -1,4 +1,4 @@
-//! Packets that the kernel forwards.
+//! Problems with packet forwarding in the kernel.
 
 use ballast_model::Mode;
 use ballast_model::diagnostic::PacketProblem;

@@ -1,7 +1,7 @@
-//! Backups as files: JSON inside age, which anybody opens who has the key, with Ballast or without.
+//! The backup file format: JSON encrypted with age. Anyone who has the key can decrypt it, with or without Ballast.
 //!
-//! The files are armored (age-encryption.org/v1): the mark at their end tells one that was cut off from one that was
-//! altered. Invariant: what is inside is never written but into the encryption.
+//! The files are ASCII-armored (age-encryption.org/v1), so the end marker distinguishes a truncated file from a
+//! modified one. Invariant: the plaintext is only ever written to the encryptor.
 
 #![forbid(unsafe_code)]
 
@@ -14,70 +14,70 @@ use ballast_model::backup::{BackupError, BackupLock};
 use ballast_model::{Backup, Message, message};
 use serde_json::Value;
 
-/// Shortest passphrase, in characters.
+/// Minimum passphrase length, in characters.
 pub const PASSPHRASE_MIN_CHARS: usize = 12;
-/// Most recipients of a backup.
+/// Maximum number of recipients of a backup.
 pub const RECIPIENT_MAX_COUNT: usize = 32;
 
-/// What begins an armored file.
+/// The first line of an armored file.
 const BEGIN: &[u8] = b"-----BEGIN AGE ENCRYPTED FILE-----";
-/// What ends it.
+/// The last line of an armored file.
 const END: &[u8] = b"-----END AGE ENCRYPTED FILE-----";
-/// What begins a file without armor.
+/// The prefix of a binary (unarmored) file.
 const BEGIN_BINARY: &[u8] = b"age-encryption.org/";
-/// What scrypt costs a node that makes a backup, as a power of two: 64 MiB for a moment.
+/// The scrypt work factor for new backups, as a power of two. The node briefly needs 64 MiB.
 const WORK_FACTOR: u8 = 16;
-/// The most that it may cost to open one: 1 GiB.
+/// The highest work factor that is accepted when opening a backup. It needs 1 GiB.
 const WORK_FACTOR_MAX: u8 = 20;
 
-/// What opens a backup.
+/// The key that decrypts a backup.
 pub enum Key {
     /// The passphrase.
     Passphrase(String),
-    /// The text of a file of secret keys, as `age-keygen` writes it.
+    /// The contents of an identity file with secret keys, as written by `age-keygen`.
     Identities(String),
 }
 
-/// Why there is no backup.
+/// An error creating a backup.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.to_message())]
 #[non_exhaustive]
 pub enum SealError {
-    /// Who may open it is not said, or not in a way that can be used.
+    /// The passphrase or the recipients are missing or invalid.
     Lock(Message),
-    /// It can't be written.
+    /// Writing the backup failed.
     Write(#[from] io::Error),
 }
 
-/// Why a backup can't be opened.
+/// An error opening a backup.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.to_message())]
 #[non_exhaustive]
 pub enum OpenError {
-    /// Its content is not what was written.
+    /// The file is corrupt or was modified.
     Altered,
-    /// Its passphrase was made to cost more than may be spent on it.
+    /// The scrypt work factor of the file exceeds the limit.
     Costly,
-    /// It is open, but can't be used.
+    /// The file was decrypted, but its content is not a usable backup.
     Content(#[from] BackupError),
-    /// It is something else.
+    /// The file is not an age file.
     Foreign,
-    /// A secret key can't be read.
+    /// The given line of the identity file is not a valid secret key.
     Identity(usize),
-    /// It is for recipients.
+    /// The file is encrypted to recipients, but a passphrase was given.
     NeedsIdentity,
-    /// It has a passphrase.
+    /// The file is encrypted with a passphrase, but secret keys were given.
     NeedsPassphrase,
-    /// Its end is missing.
+    /// The file is truncated.
     Truncated,
-    /// No key that was given opens it.
+    /// None of the given keys decrypts the file.
     WrongIdentity,
     /// The passphrase is wrong.
     WrongPassphrase,
 }
 
 impl SealError {
-    /// The error with its key.
+    /// Returns the error as a translatable message.
     pub fn to_message(&self) -> Message {
         match self {
             Self::Lock(message) => message.clone(),
@@ -87,7 +87,7 @@ impl SealError {
 }
 
 impl OpenError {
-    /// The error with its key.
+    /// Returns the error as a translatable message.
     pub fn to_message(&self) -> Message {
         match self {
             Self::Altered => message!(
@@ -131,10 +131,10 @@ impl OpenError {
     }
 }
 
-/// Checks that somebody could open what `lock` locks.
+/// Checks that `lock` has either an acceptable passphrase or valid recipients.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns [`SealError::Lock`] with the reason if it does not.
 pub fn check(lock: &BackupLock) -> Result<(), SealError> {
     match (&lock.passphrase, lock.recipients.as_slice()) {
         (None, []) => Err(SealError::Lock(message!(
@@ -157,10 +157,10 @@ pub fn check(lock: &BackupLock) -> Result<(), SealError> {
     }
 }
 
-/// The file that holds `backup`. Takes a moment and 64 MiB where there is a passphrase.
+/// Encrypts `backup` and returns the file. With a passphrase, this takes a moment and needs 64 MiB.
 ///
 /// # Errors
-/// Where nobody could open it.
+/// Fails if `lock` is invalid or the backup cannot be written.
 pub fn seal(backup: &Backup, lock: &BackupLock) -> Result<Vec<u8>, SealError> {
     check(lock)?;
     let recipients = match &lock.passphrase {
@@ -189,18 +189,18 @@ pub fn seal(backup: &Backup, lock: &BackupLock) -> Result<Vec<u8>, SealError> {
     Ok(file)
 }
 
-/// Whether a passphrase opens the file, rather than a key.
+/// Whether the file is encrypted with a passphrase rather than to recipients.
 ///
 /// # Errors
-/// Where the file is no backup, or was cut off.
+/// Fails if the file is not a backup or is truncated.
 pub fn has_passphrase(file: &[u8]) -> Result<bool, OpenError> {
     Ok(decryptor(file)?.is_scrypt())
 }
 
-/// The backup in a file.
+/// Decrypts and parses a backup file.
 ///
 /// # Errors
-/// Why it can't be opened; each reason has its own.
+/// Returns a separate [`OpenError`] variant for each cause.
 pub fn open(file: &[u8], key: &Key) -> Result<Backup, OpenError> {
     let content = decrypt(file, key, WORK_FACTOR_MAX)?;
     let document: Value = serde_json::from_slice(&content)
@@ -208,10 +208,10 @@ pub fn open(file: &[u8], key: &Key) -> Result<Backup, OpenError> {
     Ok(Backup::read(document)?)
 }
 
-/// The JSON text in a file. It takes no more memory than making a backup does, so that a node has it to spare.
+/// Decrypts a file to its JSON text. This needs no more memory than creating a backup, so a node can afford it.
 ///
 /// # Errors
-/// As [`open`], but for what is wrong with the text.
+/// Fails like [`open`], except that the text is not validated.
 pub fn content(file: &[u8], key: &Key) -> Result<Vec<u8>, OpenError> {
     decrypt(file, key, WORK_FACTOR)
 }
@@ -244,7 +244,7 @@ type Reader<'a> = ArmoredReader<io::BufReader<&'a [u8]>>;
 
 fn decryptor(file: &[u8]) -> Result<Decryptor<Reader<'_>>, OpenError> {
     let is_armored = file.trim_ascii().starts_with(BEGIN);
-    // A file without armor may end in any byte.
+    // A binary file may end in any byte, so it must not be trimmed.
     let file = if is_armored { file.trim_ascii() } else { file };
     if (is_armored && !file.ends_with(END)) || BEGIN.starts_with(file) {
         return Err(OpenError::Truncated);
@@ -291,7 +291,7 @@ fn recipients(texts: &[String]) -> Result<Vec<Box<dyn age::Recipient>>, SealErro
                 .parse::<age::x25519::Recipient>()
                 .map(|recipient| Box::new(recipient) as Box<dyn age::Recipient>),
         };
-        // It is not repeated: it may be a secret key.
+        // Do not echo the value, which could be a secret key.
         recipient.map_err(|_| {
             SealError::Lock(message!(
                 "backup_file.invalid_recipient",

@@ -7,14 +7,14 @@ use super::{
 };
 
 const PASSPHRASE: &str = "correct horse battery";
-/// A pair of keys of the kind that most people have.
+/// An X25519 key pair, the most common kind.
 const IDENTITY: &str = "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33";
 const RECIPIENT: &str = "age1t7rxyev2z3rw82stdlrrepyc39nvn86l5078zqkf5uasdy86jp6svpy7pa";
 
 fn backup() -> Backup {
     let origin = BackupOrigin { version: "1.0.0".to_owned(), node: "a".to_owned(), at_ms: 1 };
     let mut backup = Backup::new(&Snapshot::default(), origin, |_: &Sealed| None);
-    // More than one chunk of age.
+    // Large enough to span more than one age chunk.
     backup.missing = (0..10_000).map(|number| format!("marked secret {number}")).collect();
     backup
 }
@@ -42,7 +42,7 @@ fn a_passphrase_opens_it_and_another_does_not() {
     assert!(matches!(wrong, Err(OpenError::NeedsPassphrase)), "{wrong:?}");
 }
 
-/// A file says itself what checking its passphrase costs.
+/// The file's own header sets the scrypt work factor.
 #[test]
 fn a_passphrase_that_costs_too_much_is_not_tried() {
     let (salt, key, factor) = ("A".repeat(22), "A".repeat(43), WORK_FACTOR + 1);
@@ -83,7 +83,7 @@ fn what_is_cut_off_altered_or_something_else_is_told_apart() {
     }
     for place in [file.len() / 3, file.len() - END.len() - 70] {
         let mut altered = file.clone();
-        // Another letter of Base64, wherever that is: line breaks stay where they are.
+        // Replace the next Base64 letter, so that line breaks are not affected.
         let place = (place..).find(|place| altered[*place].is_ascii_lowercase()).unwrap();
         altered[place] = if altered[place] == b'a' { b'b' } else { b'a' };
         let opened = open(&altered, &key());

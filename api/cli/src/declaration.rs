@@ -1,7 +1,7 @@
-//! Declarations as people keep them: YAML and JSON, in several files, with values from outside.
+//! Reads configuration files: YAML or JSON, in one or more files, with external values from variables and other files.
 //!
-//! They become the one JSON document that the API takes. Invariant: every value of it is known by file and line, and
-//! what came from outside is never shown.
+//! The files are merged into the single JSON document that the API accepts. Invariant: every value can be traced to
+//! its file and line, and external values are never displayed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -31,29 +31,29 @@ use places::Places;
 pub(crate) use tagged::Tagged;
 use yaml::Document;
 
-/// Texts from outside that are shorter are not looked for: they are no secrets, and stand in other words.
+/// Shorter external values are not redacted from text: they are not secrets, and would match parts of other words.
 const SECRET_MIN_BYTES: usize = 6;
 /// Most skipped files that a warning names.
 const SKIPPED_MAX_COUNT: usize = 10;
-/// What stands where a text from outside would.
+/// The placeholder for a redacted external value.
 const HIDDEN: &str = "(not shown)";
 
-/// A declaration, made of all files that were named.
+/// The configuration merged from all given files.
 #[derive(Default)]
 pub(crate) struct Declaration {
-    /// What the API takes.
+    /// The document that is sent to the API.
     lists: Map<String, Value>,
     /// Where each entry of these lists comes from.
     origins: BTreeMap<String, Vec<Origin>>,
-    /// The resources that were declared, and where.
+    /// The declared resources and their locations.
     declared: BTreeMap<(String, String), String>,
-    /// What came from outside, by resource; its pointers begin at the resource.
+    /// External values, by resource. Their pointers are relative to the resource.
     taken: Vec<(Option<ResourceRef>, Taken)>,
-    /// The files, as people know them.
+    /// The display names of the files.
     names: Vec<String>,
-    /// Where placeholders stand for values that are absent on this machine: pointers into the lists.
+    /// Pointers into `lists`, to the placeholders for values that are not available on this machine.
     unresolved: BTreeSet<String>,
-    /// What the author should know, though it is no error.
+    /// Warnings for the author.
     notes: Vec<String>,
     /// Files that declare nothing, each with the reason.
     skipped: Vec<String>,
@@ -61,11 +61,11 @@ pub(crate) struct Declaration {
     false_spaces: Vec<(Place, String)>,
 }
 
-/// Where a part of the declaration comes from.
+/// The source location of a part of the declaration.
 struct Origin {
-    /// Which of the files.
+    /// Index into the file names.
     file: usize,
-    /// Where it stands in its document (RFC 6901).
+    /// JSON pointer to the part within its document (RFC 6901).
     pointer: String,
     places: Places,
 }
@@ -74,7 +74,7 @@ impl Declaration {
     /// Reads files, folders and standard input (`-`).
     ///
     /// # Errors
-    /// Where one can't be read, or could mean two things: nothing may be sent then.
+    /// Fails if a file cannot be read or is ambiguous. Nothing may be sent in that case.
     pub(crate) fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
         let mut skipped = Vec::new();
         let sources = files::read(paths, &mut skipped)?;
@@ -86,10 +86,10 @@ impl Declaration {
         Ok(declaration)
     }
 
-    /// The same for [`Declaration::check`] only: unset variables get placeholders, and so may missing files.
+    /// Reads files for [`Declaration::check`] only. Unset variables and, if allowed, missing files get placeholders.
     ///
     /// # Errors
-    /// As [`Declaration::read`].
+    /// Same as [`Declaration::read`].
     pub(crate) fn read_to_check(
         paths: &[PathBuf],
         allows_missing_files: bool,
@@ -109,7 +109,7 @@ impl Declaration {
         allowed: &[Absent],
     ) -> Result<Self, Failure> {
         let (mut declaration, mut errors) = (Self::default(), Vec::new());
-        // Nothing at all is what a failed command leaves, and stays an error.
+        // Completely empty input is still an error, because that is what a failed command produces.
         let has_content = !sources.iter().all(is_empty);
         for source in sources {
             let name = match source.is_standard_input() {
@@ -163,7 +163,7 @@ impl Declaration {
         Err(Failure::Files(errors))
     }
 
-    /// What the author should know before it is applied.
+    /// Warnings to show before the declaration is applied.
     pub(crate) fn notes(&self) -> &[String] {
         &self.notes
     }
@@ -209,7 +209,7 @@ impl Declaration {
                     )
                 });
             }
-            // All of it is a comment.
+            // The document contains only comments.
             Value::Null => return Ok(()),
             _ => {
                 let why = "a configuration file must contain an object with lists of resources, or a resource with a kind";
@@ -223,7 +223,7 @@ impl Declaration {
                 self.add_other(key, value, Origin { file, pointer, places: place })?;
                 continue;
             };
-            // A kind is named by an empty list, too: --prune goes by that.
+            // Keep empty lists too: --prune applies to every kind that is listed.
             let known = self.lists.entry(key.clone()).or_insert_with(|| Value::Array(Vec::new()));
             if !known.is_array() {
                 let why = format!(
@@ -241,7 +241,7 @@ impl Declaration {
         Ok(())
     }
 
-    /// Adds a resource that is in no list of its kind.
+    /// Adds a standalone resource, one that is not in a list of its kind.
     fn add_single(
         &mut self,
         mut resource: Value,
@@ -320,7 +320,7 @@ impl Declaration {
         Ok(())
     }
 
-    /// Adds what is no list: the server says what is wrong with it.
+    /// Adds a top-level value that is not a list. The server reports what is wrong with it.
     fn add_other(&mut self, key: String, value: Value, origin: Origin) -> Result<(), Failure> {
         if value.is_null() {
             return Ok(());
@@ -334,7 +334,7 @@ impl Declaration {
         Ok(())
     }
 
-    /// Where the first of a list stands.
+    /// Returns the file and line of the first entry under `key`.
     fn place(&self, key: &str) -> String {
         match self.origins.get(key).and_then(|origins| origins.first()) {
             Some(origin) => format!("{}:{}", self.names[origin.file], origin.places.line),
@@ -342,7 +342,7 @@ impl Declaration {
         }
     }
 
-    /// The same failure, with the file and line of each error, and with texts from outside hidden.
+    /// Adds the file and line to each error of `failure`, and redacts external values.
     pub(crate) fn explained(&self, failure: Failure) -> Failure {
         match failure {
             Failure::Client(ClientError::Problem(problem)) => {
@@ -381,7 +381,7 @@ impl Declaration {
         (problem, places)
     }
 
-    /// File and line of what `pointer` leads to, the pointer in its document, and what is to be known of the value.
+    /// Resolves `pointer` to its file and line, its pointer within that document, and a hint about the value.
     fn locate(&self, pointer: &str) -> Option<(Place, String, Option<&str>)> {
         let unescaped = |segment: &str| segment.replace("~1", "/").replace("~0", "~");
         let mut segments = pointer.strip_prefix('/')?.split('/');
@@ -402,8 +402,8 @@ impl Declaration {
         Some((Place { file, line: place.line }, pointer, place.hint.as_deref()))
     }
 
-    /// The report as it is shown: with the fields of new resources, without what came from outside, and without what
-    /// stood in its place before.
+    /// Prepares the report for display. Adds the fields of new resources, and redacts external values and the values
+    /// that they replace.
     pub(crate) fn shown(&self, mut report: ApplyReport) -> ApplyReport {
         let mut resources = BTreeMap::new();
         for (key, list) in &self.lists {
@@ -473,14 +473,14 @@ impl Declaration {
         Message::from_parts(self.hidden(&message.text), message.key)
     }
 
-    /// `text` without texts that came from outside.
+    /// Returns `text` with external values redacted.
     fn hidden(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for (_, taken) in &self.taken {
             if taken.text.len() < SECRET_MIN_BYTES {
                 continue;
             }
-            // As it is, and as Rust and JSON write it between quotes.
+            // Match both the raw value and its escaped form in Rust and JSON strings.
             let quoted = format!("{:?}", taken.text);
             for secret in [taken.text.as_str(), &quoted[1..quoted.len() - 1]] {
                 if text.contains(secret) {
@@ -492,14 +492,14 @@ impl Declaration {
     }
 }
 
-/// What the API takes.
+/// Serializes to the document that the API accepts.
 impl Serialize for Declaration {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.lists.serialize(serializer)
     }
 }
 
-/// Hides what a difference tells of the text at `pointer`.
+/// Redacts the old and new value at `pointer` in a field diff.
 fn hide_at(field: &mut FieldDiff, pointer: &str) {
     let Some(rest) = pointer.strip_prefix(&field.pointer) else { return };
     for value in [&mut field.before, &mut field.after].into_iter().flatten() {
@@ -536,13 +536,13 @@ pub(crate) fn only_names_kinds(path: &Path) -> bool {
     })
 }
 
-/// What a file holds, in JSON or YAML.
+/// Parses a file as JSON or YAML.
 fn documents(source: &Source) -> Result<Vec<Document>, json::JsonError> {
     let text = json::decode(&source.bytes)?;
     let extension = source.path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
     let start = text.trim_start();
     let is_json = match extension.as_str() {
-        // Some hold YAML all the same.
+        // Some `.json` files actually contain YAML.
         "json" => !start.starts_with(|c: char| c.is_alphabetic() || c == '-'),
         "yaml" | "yml" => false,
         _ => start.starts_with(['{', '[']),
@@ -554,7 +554,7 @@ fn documents(source: &Source) -> Result<Vec<Document>, json::JsonError> {
     }
 }
 
-/// The values of a text in YAML, for tests of what writes it.
+/// Parses YAML text into its documents, for tests of the YAML writer.
 #[cfg(test)]
 pub(crate) fn yaml_documents(text: &str) -> Result<Vec<Value>, json::JsonError> {
     Ok(yaml::parse(text)?.into_iter().map(|document| document.value).collect())

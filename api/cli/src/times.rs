@@ -1,4 +1,4 @@
-//! Points in time as people write them. All are in UTC, as this program prints them.
+//! Parses times given on the command line. Like the times that `ballastctl` prints, they are in UTC.
 
 use ballast_clock::now_ms;
 use chrono::{DateTime, NaiveDate, NaiveTime};
@@ -6,7 +6,7 @@ use chrono::{DateTime, NaiveDate, NaiveTime};
 const SECOND_MS: u64 = 1_000;
 const DAY_MS: u64 = 24 * 60 * 60 * SECOND_MS;
 
-/// A point in the past, in ms since the Unix epoch.
+/// Parses an absolute or relative time in the past into ms since the Unix epoch.
 pub(crate) fn past(text: &str) -> Result<u64, String> {
     read(text, now_ms()).ok_or_else(|| {
         "expected a time such as today, yesterday, 30m, 2h, 3d, 1w, 2026-12-01 or 2026-12-01T10:00:00Z".to_owned()
@@ -31,7 +31,7 @@ fn read(text: &str, now_ms: u64) -> Option<u64> {
     u64::try_from(at_ms).ok()
 }
 
-/// `30m`, `2h`.
+/// Parses a duration such as `30m` or `2h` into ms.
 pub(crate) fn duration_ms(text: &str) -> Option<u64> {
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let unit_ms = match unit {

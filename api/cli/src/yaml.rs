@@ -1,4 +1,4 @@
-//! Writes YAML. That it is read as the same is tested here, where YAML is read too.
+//! Writes YAML. The round-trip tests are in this crate because it contains the YAML reader.
 
 pub(crate) use ballast_model::yaml::write;
 

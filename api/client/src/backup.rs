@@ -1,4 +1,4 @@
-//! Backups, and what comes back from them.
+//! Backup and restore.
 
 use ballast_model::ResourceRef;
 use ballast_model::api::ApplyReport;
@@ -10,38 +10,38 @@ use crate::error::ClientError;
 use crate::options::{WriteOptions, Written};
 use crate::transport::{Client, Request};
 
-/// How a backup is to be restored.
+/// Options for restoring a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RestoreOptions {
-    /// These resources alone. Empty: all.
+    /// Restore only these resources. If empty, restore all of them.
     pub only: Vec<ResourceRef>,
-    /// Delete what can be declared and is not in the backup.
+    /// Delete resources of declarable kinds that are not in the backup.
     pub prune: bool,
     /// Restore users and tokens too.
     pub with_accounts: bool,
-    /// Only if nothing that can be declared has changed since this index, such as that of a preview.
+    /// Restore only if no declarable resource has changed since this index, such as the index of a preview.
     pub if_index: Option<u64>,
-    /// Why, for the history.
+    /// The reason for the change, which is recorded in the history.
     pub note: Option<String>,
-    /// How it is written.
+    /// General options for the write.
     pub write: WriteOptions,
 }
 
 impl Client {
-    /// A backup of the whole cluster, as the bytes of an encrypted file.
+    /// Creates a backup of the whole cluster and returns the encrypted file.
     ///
     /// # Errors
-    /// Where nobody could open it, or the call fails.
+    /// Fails if the passphrase or recipients are missing or invalid, or the request fails.
     pub async fn back_up(&self, lock: &BackupLock) -> Result<Vec<u8>, ClientError> {
         let request = Request::api(Method::POST, ["backup"]).json(lock)?;
         Ok(self.send(&request).await?.body)
     }
 
-    /// Restores a backup that has been opened, all of it or nothing. With a dry run it only tells what would change.
+    /// Atomically restores a decrypted backup. A dry run only reports what would change.
     ///
     /// # Errors
-    /// Where it can't be restored, or the call fails.
+    /// Fails if the backup cannot be restored, or the request fails.
     pub async fn restore(
         &self,
         backup: &Backup,
@@ -50,10 +50,10 @@ impl Client {
         self.restore_from(backup, options).await
     }
 
-    /// The same from a file that the node opens.
+    /// Like [`Client::restore`], but sends an encrypted file for the node to decrypt.
     ///
     /// # Errors
-    /// Where it can't be opened or restored, or the call fails.
+    /// Fails if the backup cannot be decrypted or restored, or the request fails.
     pub async fn restore_file(
         &self,
         file: &BackupFile,
@@ -62,10 +62,10 @@ impl Client {
         self.restore_from(file, options).await
     }
 
-    /// The backups that the nodes make by themselves.
+    /// Lists the nodes' automatic backups.
     ///
     /// # Errors
-    /// Where the call fails.
+    /// Fails if the request fails.
     pub async fn node_backups(&self) -> Result<BackupReport, ClientError> {
         self.send(&Request::api(Method::GET, ["backups"])).await?.json()
     }
@@ -95,10 +95,10 @@ impl Client {
         self.send(&request.options(&options.write).json(backup)?).await?.written()
     }
 
-    /// What support needs to know of all nodes, without secrets, as the bytes of a `.tar.gz` file.
+    /// Downloads a support bundle: a `.tar.gz` file with diagnostic data from all nodes, without secrets.
     ///
     /// # Errors
-    /// Where the call fails.
+    /// Fails if the request fails.
     pub async fn support_bundle(&self) -> Result<Vec<u8>, ClientError> {
         Ok(self.send(&Request::api(Method::GET, ["support-bundle"])).await?.body)
     }

@@ -1,4 +1,4 @@
-//! Certificates that the cluster gets from authorities by itself.
+//! Automatic (ACME) certificates.
 
 use ballast_model::Kind;
 use ballast_model::issuance::IssuanceReport;
@@ -9,16 +9,16 @@ use crate::options::{WriteOptions, Written};
 use crate::transport::{Client, Request};
 
 impl Client {
-    /// How far the cluster is with a certificate.
+    /// Returns the issuance status of a certificate.
     ///
     /// # Errors
-    /// Where there is no such certificate (`not_found`), others bring it (`not_by_acme`), or the call fails.
+    /// Fails if the certificate does not exist (`not_found`) or does not use ACME (`not_by_acme`), or the call fails.
     pub async fn issuance(&self, certificate: &str) -> Result<IssuanceReport, ClientError> {
         let path = [Kind::Certificate.plural(), certificate, "issuance"];
         self.send(&Request::api(Method::GET, path)).await?.json()
     }
 
-    /// Has the cluster order a certificate now, whatever time it has left. Does not wait for it.
+    /// Requests an immediate renewal, regardless of when the certificate expires. Does not wait for the result.
     ///
     /// # Errors
     /// As for [`Client::issuance`].

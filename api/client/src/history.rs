@@ -1,4 +1,4 @@
-//! Past changes, the way back, and the audit trail.
+//! Change history, rollback and the audit trail.
 
 use ballast_model::api::{ApplyReport, Page};
 use ballast_model::history::{
@@ -10,21 +10,21 @@ use crate::error::ClientError;
 use crate::options::{WriteOptions, Written};
 use crate::transport::{Client, Request};
 
-/// Which changes, or lines of the audit trail.
+/// Selects entries of the history or the audit trail.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HistoryQuery {
-    /// About how many in the answer, 1 to 500. Absent: 100.
+    /// Approximate page size, 1 to 500. Default: 100.
     pub limit: Option<u32>,
-    /// Where the page starts: the `next_cursor` of the page before.
+    /// Where the page starts: the `next_cursor` of the previous page.
     pub cursor: Option<String>,
-    /// Only those of this user, `token/NAME` or `node/NAME`.
+    /// Only entries by this user, `token/NAME` or `node/NAME`.
     pub actor: Option<String>,
-    /// Only those of this resource, such as `pools/web`.
+    /// Only entries for this resource, such as `pools/web`.
     pub resource: Option<String>,
-    /// Only since then, in ms since the Unix epoch.
+    /// Only entries since this time, in ms since the Unix epoch.
     pub since_ms: Option<u64>,
-    /// Only until then, in ms since the Unix epoch.
+    /// Only entries up to this time, in ms since the Unix epoch.
     pub until_ms: Option<u64>,
 }
 
@@ -42,28 +42,28 @@ impl HistoryQuery {
 }
 
 impl Client {
-    /// Changes of the configuration, the newest first.
+    /// Lists configuration changes, newest first.
     ///
     /// # Errors
-    /// Where the call fails.
+    /// Fails if the request fails.
     pub async fn history(&self, query: &HistoryQuery) -> Result<Page<HistoryEntry>, ClientError> {
         let request = Request::api(Method::GET, ["history"]).queries(query.pairs());
         self.send(&request).await?.json()
     }
 
-    /// One change with all that it did.
+    /// Returns the details of one change.
     ///
     /// # Errors
-    /// Where there is none of that index (`not_found`), it is no longer kept (`history_gone`), or the call fails.
+    /// Fails if the change does not exist (`not_found`) or is no longer kept (`history_gone`), or the request fails.
     pub async fn change(&self, index: u64) -> Result<HistoryDetail, ClientError> {
         let request = Request::api(Method::GET, ["history", &index.to_string()]);
         self.send(&request).await?.json()
     }
 
-    /// What differs between the configurations after two changes; without `to`, the present one is the later.
+    /// Compares the configuration after change `from` with that after change `to`, or with the current one.
     ///
     /// # Errors
-    /// Where the earlier one is no longer kept (`history_gone`), or the call fails.
+    /// Fails if the earlier configuration is no longer kept (`history_gone`), or the request fails.
     pub async fn diff(&self, from: u64, to: Option<u64>) -> Result<ConfigDiff, ClientError> {
         let mut request = Request::api(Method::GET, ["diff"]).query("from", from.to_string());
         if let Some(to) = to {
@@ -72,12 +72,12 @@ impl Client {
         self.send(&request).await?.json()
     }
 
-    /// Brings the configuration back to what it was after a change. With `if_index`, only if nothing has changed since
-    /// that index, such as that of a dry run.
+    /// Rolls the configuration back to its state after an earlier change. With `if_index`, it does so only if nothing
+    /// has changed since that index, such as the index of a dry run.
     ///
     /// # Errors
-    /// Where that is no longer kept (`history_gone`), something has changed (`configuration_changed`), or the call
-    /// fails.
+    /// Fails if that state is no longer kept (`history_gone`), the configuration has changed
+    /// (`configuration_changed`), or the request fails.
     pub async fn roll_back(
         &self,
         wanted: &RollbackRequest,
@@ -91,19 +91,19 @@ impl Client {
         self.send(&request.options(options)).await?.written()
     }
 
-    /// Changes and refused tries, the newest first.
+    /// Lists the audit trail of changes and refused requests, newest first.
     ///
     /// # Errors
-    /// Where the call fails.
+    /// Fails if the request fails.
     pub async fn audit(&self, query: &HistoryQuery) -> Result<Page<AuditEntry>, ClientError> {
         let request = Request::api(Method::GET, ["audit"]).queries(query.pairs());
         self.send(&request).await?.json()
     }
 
-    /// Whether the audit trail is whole, and the same on every node.
+    /// Verifies that the audit trail is intact and identical on every node.
     ///
     /// # Errors
-    /// Where the call fails.
+    /// Fails if the request fails.
     pub async fn verify_audit(&self) -> Result<AuditReport, ClientError> {
         self.send(&Request::api(Method::GET, ["audit", "verify"])).await?.json()
     }

@@ -1,4 +1,4 @@
-//! What nodes have measured over time.
+//! The metrics history.
 
 use ballast_model::measurements::Measurements;
 use http::Method;
@@ -6,7 +6,7 @@ use http::Method;
 use crate::error::ClientError;
 use crate::transport::{Client, Request};
 
-/// What is to be shown of the past. With neither virtual server nor pool: all virtual servers together.
+/// Selects a time series. Without a virtual server or pool, it covers all virtual servers combined.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MeasurementsQuery {
@@ -16,13 +16,13 @@ pub struct MeasurementsQuery {
     pub pool: Option<String>,
     /// This member of the pool.
     pub member: Option<String>,
-    /// As this node alone has measured. Absent: all traffic nodes together.
+    /// Only this node's metrics. Default: all traffic nodes combined.
     pub node: Option<String>,
-    /// From then on, in ms since the Unix epoch. Absent: an hour.
+    /// Start time, in ms since the Unix epoch. Default: the series covers one hour.
     pub since_ms: Option<u64>,
-    /// Until then, in ms since the Unix epoch. Absent: until now.
+    /// End time, in ms since the Unix epoch. Default: now.
     pub until_ms: Option<u64>,
-    /// Time between two points, in ms. Absent: so that there are up to 300.
+    /// Interval between data points, in ms. Default: an interval that gives at most 300 points.
     pub step_ms: Option<u64>,
 }
 
@@ -41,11 +41,11 @@ impl MeasurementsQuery {
 }
 
 impl Client {
-    /// What nodes have measured of a virtual server, a pool or a member, over time, and what may explain it.
+    /// Returns the metrics history of a virtual server, pool or member, with the events that may explain it.
     ///
     /// # Errors
-    /// Where there is no such thing (`not_found`), the steps don't suit the time (`invalid_parameter`), or the call
-    /// fails.
+    /// Fails if the resource does not exist (`not_found`), the step does not suit the time range
+    /// (`invalid_parameter`), or the request fails.
     pub async fn measurements(
         &self,
         query: &MeasurementsQuery,

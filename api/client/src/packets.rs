@@ -1,4 +1,4 @@
-//! Packets that the kernel of nodes forwards.
+//! Inspects packets and connections that the nodes forward in the kernel.
 
 use ballast_model::packets::connections::{ConnectionList, ConnectionState};
 use ballast_model::packets::{PacketQuestion, PacketReport};
@@ -8,18 +8,18 @@ use http::Method;
 use crate::error::ClientError;
 use crate::transport::{Client, Request};
 
-/// Which packets to copy, and how many.
+/// Which packets to capture, and how many.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CaptureQuery {
-    /// Most packets, 1 to 10,000. Absent: 100.
+    /// Maximum number of packets, 1 to 10,000. Default: 100.
     pub count: Option<u64>,
-    /// Of how many packets one is copied. Absent: all are.
+    /// Sample one in this many packets. Default: capture every packet.
     pub one_of: Option<u64>,
-    /// How long packets are waited for, in ms, at most 30,000. Absent: 10,000.
+    /// How long to wait for packets, in ms, at most 30,000. Default: 10,000.
     pub wait_ms: Option<u64>,
-    /// Only those that come to this node.
+    /// Capture on this node only.
     pub node: Option<String>,
-    /// Also what follows the headers; for administrators.
+    /// Include the payload. Requires the admin role.
     pub content: bool,
 }
 
@@ -83,11 +83,11 @@ impl Client {
         self.send(&request).await?.json()
     }
 
-    /// Which member a packet would get to on the node that is asked, and why. Nothing is counted or remembered by it.
+    /// Explains which member the responding node would forward a packet to, and why. Changes no counters or state.
     ///
     /// # Errors
-    /// Where there is no such virtual server (`invalid`), the node's kernel forwards no packets (`not_able`), or the call
-    /// fails.
+    /// Fails if the virtual server does not exist (`invalid`), the node's kernel does not forward packets
+    /// (`not_able`), or the request fails.
     pub async fn explain_packet(
         &self,
         question: &PacketQuestion,
@@ -96,11 +96,11 @@ impl Client {
         self.send(&request).await?.json()
     }
 
-    /// Copies of packets to a virtual server, as the bytes of a pcap file.
+    /// Captures packets sent to a virtual server and returns them as a pcap file.
     ///
     /// # Errors
-    /// Where there is no such virtual server (`not_found`), no node's kernel forwards its packets (`not_able`), or the call
-    /// fails.
+    /// Fails if the virtual server does not exist (`not_found`), no node forwards its packets in the kernel
+    /// (`not_able`), or the request fails.
     pub async fn capture_packets(
         &self,
         virtual_server: &str,

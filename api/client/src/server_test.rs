@@ -1,4 +1,4 @@
-//! Trying virtual servers out.
+//! Sends test requests to virtual servers.
 
 use ballast_model::Kind;
 use ballast_model::server_test::{ServerTestReport, ServerTestRequest};
@@ -8,10 +8,10 @@ use crate::error::ClientError;
 use crate::transport::{Client, Request};
 
 impl Client {
-    /// Has the node that is asked send a request to a virtual server as a client would, and answers what comes back.
+    /// Makes the responding node send a request to a virtual server as a client would, and returns the result.
     ///
     /// # Errors
-    /// Where there is no such virtual server (`not_found`), it serves no requests (`not_able`), or the call fails.
+    /// Fails if the virtual server does not exist (`not_found`) or serves no requests (`not_able`), or the call fails.
     pub async fn test_virtual_server(
         &self,
         name: &str,

@@ -11,27 +11,27 @@ use crate::error::ClientError;
 use crate::transport::{Client, Request};
 
 impl Client {
-    /// The identity providers that one can sign in with. Needs no session.
+    /// Lists the identity providers that are available for sign-in. Does not require a session.
     ///
     /// # Errors
-    /// Where the call fails.
+    /// Fails if the request fails.
     pub async fn sign_in_options(&self) -> Result<SignInOptions, ClientError> {
         self.send(&Request::api(Method::GET, ["sign-in"])).await?.json()
     }
 
-    /// Opens the session that a browser has signed in for.
+    /// Exchanges the ticket from a browser sign-in for a session.
     ///
     /// # Errors
-    /// Where the ticket is not good (`ticket_invalid`), or the call fails.
+    /// Fails if the ticket is invalid (`ticket_invalid`), or the request fails.
     pub async fn redeem_ticket(&self, ticket: &TicketRequest) -> Result<SessionInfo, ClientError> {
         let request = Request::api(Method::POST, ["sessions", "ticket"]);
         self.open_session(request.json(ticket)?).await
     }
 
-    /// Tries an identity provider out, step by step.
+    /// Tests an identity provider and reports the result of each step.
     ///
     /// # Errors
-    /// Where there is none of that name, or the call fails.
+    /// Fails if the identity provider does not exist, or the request fails.
     pub async fn test_identity_provider(
         &self,
         name: &str,
@@ -42,22 +42,22 @@ impl Client {
     }
 }
 
-/// What a program keeps to itself while a browser signs in for it.
+/// The verifier and challenge that bind a browser sign-in to the program that started it, as in PKCE.
 #[cfg(not(target_arch = "wasm32"))]
 #[derive(Clone)]
 pub struct SignInSecret {
-    /// Goes with the ticket.
+    /// The secret, which is sent only when the ticket is redeemed.
     pub verifier: String,
-    /// Goes with the browser.
+    /// The SHA-256 hash of the verifier, which is passed to the browser.
     pub challenge: String,
 }
 
 #[cfg(not(target_arch = "wasm32"))]
 impl SignInSecret {
-    /// A new one.
+    /// Generates a random secret.
     ///
     /// # Errors
-    /// The system has no randomness.
+    /// Fails if the system's random number generator fails.
     pub fn new() -> Result<Self, ClientError> {
         let mut random = [0; 32];
         aws_lc_rs::rand::fill(&mut random).map_err(|_| {

@@ -1,4 +1,4 @@
-//! Changes that wait to be confirmed.
+//! Changes that await confirmation.
 
 use ballast_model::api::{ApplyReport, UnconfirmedChange};
 use ballast_model::history::RollbackRequest;
@@ -10,18 +10,19 @@ use crate::options::{WriteOptions, Written};
 use crate::transport::{Client, Request};
 
 impl Client {
-    /// The changes that wait to be confirmed, the oldest first.
+    /// Lists the changes that await confirmation, oldest first.
     ///
     /// # Errors
-    /// Where the call fails.
+    /// Fails if the request fails.
     pub async fn unconfirmed(&self) -> Result<Vec<UnconfirmedChange>, ClientError> {
         self.send(&Request::api(Method::GET, ["unconfirmed"])).await?.json()
     }
 
-    /// Lets a change stay that waits to be confirmed.
+    /// Confirms a change, so that it is not rolled back.
     ///
     /// # Errors
-    /// Where it does not wait (`not_waiting`) or was undone (`change_undone`), or the call fails.
+    /// Fails if the change does not await confirmation (`not_waiting`) or was rolled back (`change_undone`), or the
+    /// request fails.
     pub async fn confirm(&self, change: u64) -> Result<Written<()>, ClientError> {
         let change = change.to_string();
         let request = Request::api(Method::POST, ["unconfirmed", &change, "confirm"]);
@@ -29,20 +30,21 @@ impl Client {
         Ok(self.send(&request).await?.written_as(()))
     }
 
-    /// Undoes a change that waits to be confirmed, at once.
+    /// Immediately rolls back a change that awaits confirmation.
     ///
     /// # Errors
-    /// Where it does not wait (`not_waiting`), was undone (`change_undone`) or can't be, or the call fails.
+    /// Fails if the change does not await confirmation (`not_waiting`), was already rolled back (`change_undone`) or
+    /// cannot be rolled back, or the request fails.
     pub async fn undo(&self, change: u64) -> Result<Written<UndoneChange>, ClientError> {
         let change = change.to_string();
         let request = Request::api(Method::POST, ["unconfirmed", &change, "undo"]);
         self.send(&request.options(&WriteOptions::new())).await?.written()
     }
 
-    /// Deletes a resource, which comes back unless somebody confirms that in time.
+    /// Deletes a resource. It is restored unless the deletion is confirmed in time.
     ///
     /// # Errors
-    /// As for [`Client::delete`]; `change_waits` where another change of it waits to be confirmed.
+    /// As for [`Client::delete`], and `change_waits` if another change to the resource awaits confirmation.
     pub async fn delete_provisionally(
         &self,
         kind: Kind,
@@ -55,10 +57,10 @@ impl Client {
         Ok(self.send(&request).await?.written_as(()))
     }
 
-    /// Brings the configuration back to what it was after a change, unless nobody confirms that in time.
+    /// Rolls the configuration back to its state after a change. The rollback is reverted unless confirmed in time.
     ///
     /// # Errors
-    /// As for [`Client::roll_back`]; `change_waits` where another change of a resource waits to be confirmed.
+    /// As for [`Client::roll_back`], and `change_waits` if another change to a resource awaits confirmation.
     pub async fn roll_back_provisionally(
         &self,
         wanted: &RollbackRequest,

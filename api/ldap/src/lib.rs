@@ -1,13 +1,13 @@
-//! Messages of LDAP (RFC 4511) in BER, as far as signing in needs them.
+//! BER encoding and decoding of the LDAP messages (RFC 4511) that sign-in needs.
 //!
-//! Written by hand: of the libraries there are, one panics on answers that are malformed and bounds no message, and
-//! the licence of the other one does not fit.
+//! No library is used. Of the existing ones, one panics on malformed responses and does not limit the message size,
+//! and the other has an incompatible license.
 //!
-//! Invariant: whatever a server answers, nothing panics, and nothing nests deeper than is written here.
+//! Invariant: no server response can cause a panic, and decoding never nests deeper than the fixed structure below.
 
 use ballast_model::spec::identity_provider::filter::{Comparison, Filter};
 
-/// What begins every message.
+/// The tag that starts every message.
 pub const SEQUENCE: u8 = 0x30;
 const BOOLEAN: u8 = 0x01;
 const INTEGER: u8 = 0x02;
@@ -21,35 +21,35 @@ const SEARCH_DONE: u8 = 0x65;
 const REFERENCE: u8 = 0x73;
 const EXTENDED_RESPONSE: u8 = 0x78;
 
-/// The name of StartTLS (RFC 4511 §4.14.1).
+/// The OID of the StartTLS operation (RFC 4511 §4.14.1).
 const START_TLS: &[u8] = b"1.3.6.1.4.1.1466.20037";
 
-/// Where a search looks.
+/// The scope of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// At the entry itself.
+    /// Only the base entry.
     Base = 0,
-    /// At the entry and everything below it.
+    /// The base entry and everything below it.
     Subtree = 2,
 }
 
-/// What a server says.
+/// A response from the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// One entry that was found.
+    /// A search result entry.
     Entry(Entry),
-    /// That more may be found elsewhere; it is not followed.
+    /// A search result reference to another server. It is not followed.
     Reference,
-    /// What became of a request.
+    /// The result of a request.
     Done {
         /// 0 is success (RFC 4511 §4.1.9).
         code: u32,
-        /// What the server says besides.
+        /// The server's diagnostic message.
         text: String,
     },
 }
 
-/// An entry that was found.
+/// A search result entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
     /// Its distinguished name.
@@ -58,9 +58,9 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// The values of an attribute, as far as they are text.
+    /// Returns the values of an attribute that are valid UTF-8.
     pub fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        // Active Directory writes `memberOf;range=0-1499` where there are more.
+        // Active Directory returns `memberOf;range=0-1499` if there are more values.
         let is_wanted = move |found: &str| {
             found.split(';').next().is_some_and(|found| found.eq_ignore_ascii_case(name))
         };
@@ -69,19 +69,19 @@ impl Entry {
     }
 }
 
-/// A request under a number.
+/// Wraps a request in an `LDAPMessage` with the given message ID.
 pub fn message(id: u32, request: &[u8]) -> Vec<u8> {
     element(SEQUENCE, &[integer(INTEGER, id), request.to_vec()].concat())
 }
 
-/// Asks to act as `dn` from now on (RFC 4511 §4.2).
+/// Encodes a simple bind request, which authenticates as `dn` (RFC 4511 §4.2).
 pub fn bind(dn: &str, password: &str) -> Vec<u8> {
     let parts =
         [integer(INTEGER, 3), element(OCTETS, dn.as_bytes()), element(0x80, password.as_bytes())];
     element(0x60, &parts.concat())
 }
 
-/// Asks for entries (RFC 4511 §4.5.1).
+/// Encodes a search request (RFC 4511 §4.5.1).
 pub fn search(
     base: &str,
     scope: Scope,
@@ -94,10 +94,10 @@ pub fn search(
     let parts = [
         element(OCTETS, base.as_bytes()),
         integer(ENUMERATED, scope as u32),
-        // Aliases are not followed.
+        // Never dereference aliases.
         integer(ENUMERATED, 0),
         integer(INTEGER, max_count),
-        // The time is bounded here.
+        // No server-side time limit, because the client has its own timeout.
         integer(INTEGER, 0),
         element(BOOLEAN, &[0]),
         written(filter),
@@ -106,21 +106,21 @@ pub fn search(
     element(0x63, &parts.concat())
 }
 
-/// Asks for TLS.
+/// Encodes a StartTLS request.
 pub fn start_tls() -> Vec<u8> {
     element(0x77, &element(0x80, START_TLS))
 }
 
-/// Says good-bye.
+/// Encodes an unbind request, which ends the session.
 pub fn unbind() -> Vec<u8> {
     element(0x42, &[])
 }
 
-/// A filter (RFC 4511 §4.5.1.7).
+/// Encodes a filter (RFC 4511 §4.5.1.7).
 fn written(filter: &Filter) -> Vec<u8> {
     let list = |filters: &[Filter]| filters.iter().map(written).collect::<Vec<_>>().concat();
     let octets = |text: &str| element(OCTETS, text.as_bytes());
-    // Whoever is not asked for is left out.
+    // Empty optional parts are omitted.
     let part = |tag: u8, text: &str| match text {
         "" => Vec::new(),
         text => element(tag, text.as_bytes()),
@@ -157,7 +157,7 @@ fn integer(tag: u8, number: u32) -> Vec<u8> {
     let octets = number.to_be_bytes();
     let zeros = octets.iter().take(3).take_while(|octet| **octet == 0).count();
     let mut content = octets[zeros..].to_vec();
-    // A first bit that is set would make it negative.
+    // If the high bit were set, the number would be negative.
     if content.first().is_some_and(|first| *first >= 0x80) {
         content.insert(0, 0);
     }
@@ -181,7 +181,7 @@ fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// What the content of a message says, and to which request. None: it can't be read.
+/// Decodes the content of a message into its message ID and response. Returns `None` if it is malformed.
 pub fn read(mut message: &[u8]) -> Option<(u32, Answer)> {
     let id = number(expected(&mut message, INTEGER)?)?;
     let (tag, mut content) = take(&mut message)?;
@@ -209,7 +209,7 @@ fn entry(mut content: &[u8]) -> Option<Entry> {
         let mut values = Vec::new();
         while !set.is_empty() {
             let value = expected(&mut set, OCTETS)?;
-            // Those that are no text name nobody.
+            // Skip binary values, which cannot be user or group names.
             values.extend(std::str::from_utf8(value).map(str::to_owned));
         }
         attributes.push((name, values));
@@ -217,7 +217,7 @@ fn entry(mut content: &[u8]) -> Option<Entry> {
     Some(Entry { dn, attributes })
 }
 
-/// A text for people.
+/// Decodes text for display, without control characters.
 fn text(octets: &[u8]) -> String {
     let text = String::from_utf8_lossy(octets);
     text.chars().filter(|c| !c.is_control()).collect()
@@ -228,12 +228,12 @@ fn number(octets: &[u8]) -> Option<u32> {
     fits.then(|| octets.iter().fold(0, |number, octet| (number << 8) | u32::from(*octet)))
 }
 
-/// Takes the next element off `bytes`, which must have this tag.
+/// Consumes the next element of `bytes`, which must have this tag, and returns its content.
 fn expected<'a>(bytes: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
     take(bytes).filter(|(found, _)| *found == tag).map(|(_, content)| content)
 }
 
-/// Takes the next element off `bytes`: its tag and its content.
+/// Consumes the next element of `bytes`, and returns its tag and content.
 fn take<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     let (tag, rest) = bytes.split_first()?;
     let (first, rest) = rest.split_first()?;
@@ -243,7 +243,7 @@ fn take<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     Some((*tag, content))
 }
 
-/// How many more octets say how long an element is, by the first one (X.690 §8.1.3). None: too many, or it does not say.
+/// Returns how many length octets follow `first` (X.690 §8.1.3), or `None` for an indefinite or oversized length.
 pub fn length_octets(first: u8) -> Option<usize> {
     match first {
         0..=0x7f => Some(0),
@@ -252,7 +252,7 @@ pub fn length_octets(first: u8) -> Option<usize> {
     }
 }
 
-/// How long an element is.
+/// Decodes the length of an element from its first and subsequent length octets.
 pub fn length(first: u8, more: &[u8]) -> usize {
     match more {
         [] => usize::from(first),

@@ -1,6 +1,6 @@
 use super::*;
 
-/// An entry as slapd sends it: number 2, its name, and one attribute with two values.
+/// An entry as slapd sends it: message ID 2, a DN, and one attribute with two values.
 fn entry_message() -> Vec<u8> {
     let values = [element(OCTETS, b"cn=a"), element(OCTETS, b"cn=b")].concat();
     let attribute = [element(OCTETS, b"memberOf;range=0-1"), element(SET, &values)].concat();

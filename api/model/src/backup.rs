@@ -1,7 +1,7 @@
-//! Backups: what one holds, and what restoring it would make of a cluster.
+//! The contents of a backup, and the changes that restoring it makes to a cluster.
 //!
-//! Invariant: whatever is sealed with a cluster's key stands openly in a backup, since another cluster can't open it. A
-//! backup therefore never leaves the memory but encrypted.
+//! Invariant: secrets that are encrypted with the cluster key are stored as plaintext in a backup, because another
+//! cluster could not decrypt them. A backup must therefore be encrypted before it leaves memory.
 
 use std::collections::BTreeSet;
 
@@ -23,19 +23,19 @@ use crate::state::Snapshot;
 
 /// The format of backups that this version writes, and the newest one that it reads.
 pub const BACKUP_FORMAT: u32 = 1;
-/// The one field of an object that stands for a secret that was sealed.
+/// The only key of an object that holds a decrypted secret.
 const OPENED: &str = "opened_base64";
 
-/// Everything that it takes to make a cluster again.
+/// Everything needed to rebuild a cluster.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Backup {
     /// The format, see [`BACKUP_FORMAT`].
     pub ballast_backup: u32,
-    /// The version of Ballast that made it.
+    /// The version of Ballast that created the backup.
     pub version: String,
-    /// The node that made it.
+    /// The node that created the backup.
     pub node: String,
-    /// When, in ms since the Unix epoch.
+    /// When it was created, in ms since the Unix epoch.
     pub made_at_ms: u64,
     /// The cluster's name.
     pub cluster_name: String,
@@ -51,33 +51,33 @@ pub struct Backup {
     /// The workloads and enrollment tokens of the mesh.
     #[serde(default, skip_serializing_if = "MeshRegistry::is_empty")]
     pub mesh: MeshRegistry,
-    /// The changes that led there, for people to read.
+    /// The change history, for reference only.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<Value>,
-    /// What could not be saved, in sentences.
+    /// Human-readable descriptions of anything that could not be backed up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
 }
 
-/// Who can open a backup: whoever knows the passphrase, or has the key of a recipient.
+/// How a backup is encrypted: with a passphrase, or to the public keys of recipients.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BackupLock {
     /// A passphrase.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub passphrase: Option<String>,
-    /// Public keys of age, such as `age1…`.
+    /// The recipients' age public keys, such as `age1…`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub recipients: Vec<String>,
 }
 
-/// A backup as it is in its file, which a node is to open: `POST /restore`.
+/// A backup file for a node to open: `POST /restore`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BackupFile {
-    /// The text of the file: encrypted, or as it was decrypted.
+    /// The contents of the file, either encrypted or already decrypted.
     pub file: String,
-    /// What opens it, where it is encrypted.
+    /// The passphrase, if the file is encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passphrase: Option<String>,
 }
@@ -119,7 +119,7 @@ pub struct KeptBackups {
     pub fault: Option<String>,
 }
 
-/// Who makes a backup, and when.
+/// Which node creates a backup, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupOrigin {
     /// The version of Ballast.
@@ -130,47 +130,47 @@ pub struct BackupOrigin {
     pub at_ms: u64,
 }
 
-/// Why a document can't be restored.
+/// Why a document cannot be restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// It is something else.
+    /// The document is not a backup.
     Foreign(String),
-    /// It has no such resource.
+    /// The backup does not contain a requested resource.
     Missing(ResourceRef),
-    /// This version can't read it.
+    /// The backup's format is too new for this version.
     Newer {
-        /// The version that made it.
+        /// The version that created the backup.
         version: String,
     },
-    /// A resource can't be read.
+    /// A resource cannot be parsed.
     Unreadable {
         /// The resource.
         resource: String,
-        /// The version that made it.
+        /// The version that created the backup.
         version: String,
         /// What is wrong with it.
         why: String,
     },
 }
 
-/// What of a backup is to be restored, and for whom.
+/// Which parts of a backup to restore, and who is restoring them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RestoreChoice {
-    /// These resources alone; empty: all.
+    /// Restore only these resources. If empty, restore all of them.
     pub only: BTreeSet<ResourceRef>,
-    /// Whether users, tokens and whatever else says who may do what come back too.
+    /// Whether to also restore users, tokens and other access control settings.
     pub with_accounts: bool,
-    /// Who restores, as [`Origin`](crate::Origin) names them: their own account stays as it is.
+    /// The actor who runs the restore, as named in [`Origin`](crate::Origin). Their own account is not changed.
     pub actor: String,
 }
 
-/// What a backup declares for a cluster.
+/// The resources to apply to a cluster in order to restore a backup.
 #[derive(Clone, Debug, Default)]
 pub struct Restored {
-    /// Each resource, and whether its secrets were sealed again already.
+    /// Each resource, and whether its secrets have already been encrypted again.
     pub drafts: Vec<(AnyDraft, bool)>,
-    /// What is left out or restored differently, in sentences.
+    /// Human-readable notes on what is skipped or restored differently.
     pub notes: Vec<String>,
 }
 
@@ -248,7 +248,7 @@ impl std::fmt::Debug for BackupLock {
 }
 
 impl Backup {
-    /// Everything in `snapshot`. `open` opens what was sealed with the cluster's key.
+    /// Creates a backup of everything in `snapshot`. `open` decrypts a secret with the cluster key.
     pub fn new(
         snapshot: &Snapshot,
         origin: BackupOrigin,
@@ -263,7 +263,7 @@ impl Backup {
                 && draft.spec.acme.is_none()
                 && let Some(sealed) = draft.spec.private_key_sealed.take()
             {
-                // As people declare it, so that it is checked like theirs.
+                // Store the key in the field that users set, so that a restore validates it the same way.
                 let key = open(&sealed).and_then(|key| String::from_utf8(key).ok());
                 is_whole = key.is_some();
                 draft.spec.private_key_pem = key;
@@ -296,7 +296,7 @@ impl Backup {
     /// Reads a backup of this or an earlier version.
     ///
     /// # Errors
-    /// Where `document` is none, or a newer version made it.
+    /// Fails if `document` is not a backup, or has a newer format.
     pub fn read(document: Value) -> Result<Self, BackupError> {
         let Some(format) = document.get("ballast_backup").and_then(Value::as_u64) else {
             return Err(BackupError::Foreign("the format version is missing".to_owned()));
@@ -316,24 +316,24 @@ impl Backup {
         Ok(backup)
     }
 
-    /// What is in it, in its order.
+    /// Lists the resources in the backup, in order.
     ///
     /// # Errors
-    /// Where an entry is of an unknown kind.
+    /// Fails if an entry has an unknown kind.
     pub fn names(&self) -> Result<Vec<ResourceRef>, BackupError> {
         self.resources.iter().map(|document| self.name_of(document)).collect()
     }
 
-    /// Leaves only these resources in it.
+    /// Removes all resources from the backup except those in `only`.
     ///
     /// # Errors
-    /// Where it does not hold one of them.
+    /// Fails if the backup does not contain one of them.
     pub fn keep_only(&mut self, only: &BTreeSet<ResourceRef>) -> Result<(), BackupError> {
         let names = self.names()?;
         if let Some(absent) = only.iter().find(|resource| !names.contains(resource)) {
             return Err(BackupError::Missing(absent.clone()));
         }
-        // The rules go with the users as a whole, not with a single one.
+        // The account rules are restored only together with all users.
         if names.iter().any(|name| name.kind == Kind::User && !only.contains(name)) {
             self.account_rules = None;
         }
@@ -342,11 +342,11 @@ impl Backup {
         Ok(())
     }
 
-    /// What it declares for a cluster that has `config`. `seal` seals with that cluster's key; it is given what
-    /// stands in the same place now, to be kept where it is the same secret.
+    /// Returns the resources to apply to a cluster that has `config`. `seal` encrypts a secret with that cluster's key.
+    /// It also receives the current encrypted value of the field, so that it can keep it if the secret is unchanged.
     ///
     /// # Errors
-    /// Where a resource can't be read, or one that was chosen is not there.
+    /// Fails if a resource cannot be parsed, or a selected resource is not in the backup.
     pub fn restore(
         self,
         config: &Config,
@@ -433,14 +433,14 @@ impl Backup {
     }
 }
 
-/// The resource that `text` names as `kind/name`, such as `pool/web`.
+/// Parses a resource reference of the form `kind/name`, such as `pool/web`.
 pub fn resource_named(text: &str) -> Option<ResourceRef> {
     let (kind, name) = text.split_once('/')?;
     let kind = Kind::from_noun(kind).filter(|_| !name.is_empty())?;
     Some(ResourceRef { kind, name: name.to_owned() })
 }
 
-/// Whether resources of `kind` say who may do what.
+/// Whether resources of `kind` control access.
 fn is_account(kind: Kind) -> bool {
     !kind.is_declarable() && kind != Kind::Node
 }
@@ -453,7 +453,7 @@ fn is_own_account(resource: &ResourceRef, actor: &str) -> bool {
     }
 }
 
-/// What `draft` comes to in a cluster whose nodes and members are others; none where it has no place there.
+/// Adapts `draft` to a cluster that may have different nodes and members. Returns `None` if it must be skipped.
 fn fitted(mut draft: AnyDraft, config: &Config, notes: &mut Vec<Message>) -> Option<AnyDraft> {
     match &mut draft {
         AnyDraft::Node(draft) => {
@@ -465,7 +465,7 @@ fn fitted(mut draft: AnyDraft, config: &Config, notes: &mut Vec<Message>) -> Opt
                 ));
                 return None;
             };
-            // Who it is was set when it joined, and its devices are those of the machine that it is now.
+            // The node's identity was set when it joined, and its interfaces belong to the current machine.
             let interfaces = match node.spec.interfaces.is_empty() {
                 true => std::mem::take(&mut draft.spec.interfaces),
                 false => node.spec.interfaces.clone(),
@@ -474,7 +474,7 @@ fn fitted(mut draft: AnyDraft, config: &Config, notes: &mut Vec<Message>) -> Opt
             draft.spec = NodeSpec { capacity, interfaces, ..node.spec.clone() };
         }
         AnyDraft::Pool(draft) if config.pools.get(&draft.name).is_some() => {
-            // What operators want of members now is no older than the backup.
+            // Keep the members' current states, which are at least as recent as the backup.
             draft.spec.given_states = Some(GivenStates::default());
         }
         AnyDraft::TrafficGroup(draft) => {
@@ -507,7 +507,7 @@ fn fitted(mut draft: AnyDraft, config: &Config, notes: &mut Vec<Message>) -> Opt
     Some(draft)
 }
 
-/// Puts every sealed secret openly in its place; false where one can't be opened.
+/// Replaces every encrypted secret with its plaintext. Returns false if one cannot be decrypted.
 fn open_secrets(value: &mut Value, open: &mut impl FnMut(&Sealed) -> Option<Vec<u8>>) -> bool {
     if let Some(sealed) = sealed_in(value) {
         let opened = open(&sealed);
@@ -532,7 +532,7 @@ fn open_secrets(value: &mut Value, open: &mut impl FnMut(&Sealed) -> Option<Vec<
     is_whole
 }
 
-/// Seals what [`open_secrets`] opened; whether there was anything.
+/// Encrypts the secrets that [`open_secrets`] decrypted. Returns whether there were any.
 fn seal_secrets(
     value: &mut Value,
     present: Option<&Value>,
@@ -551,7 +551,7 @@ fn seal_secrets(
             }
         }
         Value::Object(fields) => {
-            // Labels are free text, which could look like it.
+            // Labels are free-form, and could be mistaken for a decrypted secret.
             for (name, inner) in fields.iter_mut().filter(|(name, _)| *name != "labels") {
                 is_any |= seal_secrets(inner, present.and_then(|it| it.get(name)), seal);
             }

@@ -1,7 +1,7 @@
-//! Declarations without what they need not say: fields that have their default.
+//! Shortens resource documents by omitting fields that have their default value.
 //!
-//! Invariant: what is left declares the same. Defaults are learned by reading a declaration without the field, so that no
-//! list of them has to be kept; what was shortened is read once more, and given out whole where it says something else.
+//! Invariant: the result is equivalent to the input. A default is discovered by parsing the document without the field,
+//! so no list of defaults is needed. The result is parsed again, and the full document is returned if they differ.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,23 @@ use serde_json::{Map, Value};
 
 use crate::config::{AnyDraft, Kind};
 
-/// What says something though it is the default: a member that gives no state keeps the one that it has.
+/// Fields that matter even when they have their default value: a member without a state keeps its current one.
 const ALWAYS_SAID: [&str; 2] = ["admin_state", "drain_until_ms"];
 
-/// The defaults of fields, as far as they were needed yet.
+/// A cache of the field defaults discovered so far.
 #[derive(Clone, Debug, Default)]
 pub struct Defaults {
-    /// By kind and place, without the numbers of list entries; none where a field must be given or has no default.
+    /// Keyed by kind and path, without list indexes. `None` if the field is required or has no default.
     known: BTreeMap<String, Option<Value>>,
 }
 
-/// A step on the way to a field.
+/// One segment of the path to a field.
 enum Step {
     Field(String),
     Item(usize),
 }
 
-/// What is shortened.
+/// The full document that is being shortened.
 #[derive(Clone, Copy)]
 struct Whole<'a> {
     kind: Kind,
@@ -33,7 +33,7 @@ struct Whole<'a> {
 }
 
 impl Defaults {
-    /// The same declaration of a `kind` without the fields of its `spec` that have their default.
+    /// Returns `document`, a resource of `kind`, without the `spec` fields that have their default value.
     pub fn leave_out(&mut self, kind: Kind, document: &Value) -> Value {
         let Some(meant) = read_again(kind, document.clone()) else { return document.clone() };
         let whole = Whole { kind, document };
@@ -41,7 +41,7 @@ impl Defaults {
         if read_again(kind, shorter.clone()).as_ref() == Some(&meant) {
             return shorter;
         }
-        // Some defaults depend on other fields: those of this very document are right.
+        // Some defaults depend on other fields, so discover them again from this document.
         let shorter = Self::default().shortened(whole);
         match read_again(kind, shorter.clone()).as_ref() == Some(&meant) {
             true => shorter,
@@ -58,11 +58,11 @@ impl Defaults {
         shorter
     }
 
-    /// Takes out of `value`, which stands at the end of `way`, what has its default.
+    /// Removes fields that have their default from `value`, which is located at `way`.
     fn shorten(&mut self, whole: Whole<'_>, value: &mut Value, way: &mut Vec<Step>, place: &str) {
         match value {
             Value::Object(fields) => {
-                // Fields of one name have other defaults in another variant.
+                // Fields with the same name can have different defaults in different variants.
                 let variant = fields.get("type").and_then(Value::as_str).unwrap_or_default();
                 let place = format!("{place}({variant})");
                 let names: Vec<String> = fields.keys().cloned().collect();
@@ -95,21 +95,21 @@ impl Defaults {
     }
 }
 
-/// What the field at the end of `way` is where it is left out.
+/// Returns the value that the field at `way` gets when it is omitted.
 fn learn(whole: Whole<'_>, way: &[Step]) -> Option<Value> {
     let read = read_again(whole.kind, without(whole.document, way))?;
     let mut value = &read;
     for step in way {
         value = match step {
             Step::Field(name) => value.get(name)?,
-            // The others were left out.
+            // `without` removed the other entries.
             Step::Item(_) => value.get(0)?,
         };
     }
     Some(value.clone())
 }
 
-/// `value` without the field at the end of `way`; lists on the way have only the entry that leads there.
+/// Returns `value` without the field at `way`. Lists along the path keep only the entry that leads to the field.
 fn without(value: &Value, way: &[Step]) -> Value {
     match (value, way) {
         (Value::Object(fields), [Step::Field(left_out), rest @ ..]) => {
@@ -130,7 +130,7 @@ fn without(value: &Value, way: &[Step]) -> Value {
     }
 }
 
-/// What a declaration says, as it is written in full; none where it can't be read.
+/// Parses a document and serializes it again with all defaults filled in. Returns `None` if it is invalid.
 fn read_again(kind: Kind, document: Value) -> Option<Value> {
     let draft = AnyDraft::from_value(kind, document).ok()?;
     serde_json::to_value(draft).ok()?.get_mut("draft").map(Value::take)

@@ -1,4 +1,4 @@
-//! What the API tells of past changes: who made them, what they changed, and what was refused.
+//! API types for the change history and the audit trail: who changed what, and which requests were refused.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,9 +9,9 @@ use crate::resource::ResourceRef;
 use crate::spec::user::Role;
 use crate::state::State;
 
-/// Most moves of traffic groups in one command: each group has a VRID of its own.
+/// Maximum number of traffic group moves in one command. Each group has its own VRID.
 pub const MOVE_MAX_COUNT: usize = 255;
-/// Moves that the history names of one command.
+/// Maximum number of moves that the history lists for one command.
 const MOVES_TOLD_MAX_COUNT: usize = 8;
 /// The action of a record that holds [`Access`]es. Each of them is an audit entry with an action of its own.
 pub const ACCESSED: &str = "accessed";
@@ -179,15 +179,15 @@ pub struct Refusal {
     pub last_at_ms: u64,
 }
 
-/// A traffic group that somebody has moved to another node.
+/// A manual move of a traffic group to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMove {
     /// The group.
     pub group: String,
-    /// The node that had it, if one did.
+    /// The previous owner, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The node that has it now.
+    /// The new owner.
     pub to: String,
 }
 
@@ -255,8 +255,8 @@ impl State {
 }
 
 impl CommandBody {
-    /// What the history calls it, and what it is done with where that is no resource; none for what nodes do by
-    /// themselves to keep the cluster going.
+    /// Returns the command's action in the history, and its subject if that is not a resource. Returns `None` for the
+    /// housekeeping commands that nodes issue automatically.
     ///
     /// Every node hashes both into its audit chain, so they must not change for a released command.
     pub fn named(&self) -> Option<(&'static str, String)> {
@@ -307,7 +307,7 @@ impl CommandBody {
     }
 }
 
-/// Which groups were moved, and where; of many only the first.
+/// Describes which groups moved where. Long lists are truncated.
 fn moved(moves: &[GroupMove]) -> String {
     let told = moves.iter().take(MOVES_TOLD_MAX_COUNT).map(|it| match &it.from {
         Some(from) => format!("{} from {from} to {}", it.group, it.to),
@@ -320,7 +320,7 @@ fn moved(moves: &[GroupMove]) -> String {
     }
 }
 
-/// What operators did to members; of many only the first.
+/// Describes the first member state change, and counts the remaining edits.
 fn operations(edits: &[Edit]) -> String {
     let told = edits.iter().find_map(|edit| match &edit.action {
         EditAction::SetMember { member, state } => {

@@ -1,12 +1,12 @@
-//! How far the cluster is with certificates that it gets by ACME (RFC 8555): orders under way, what went wrong, when to
-//! renew. Replicated beside what is declared, so that every node can answer the authority and any node can go on.
+//! The issuance state of ACME (RFC 8555) certificates: orders in progress, failures and renewal times. It is replicated
+//! alongside the configuration, so that every node can respond to challenges and any node can resume an order.
 //!
 //! ```text
-//! due ──► Order (challenges stand here) ──► Order (with the certificate's key) ──► Obtained ──► due again
-//!                  └──────────────► Failed, with the next try ◄──────┘
+//! due ──► Order (holds the challenges) ──► Order (with the certificate's key) ──► Obtained ──► due again
+//!                  └──────────────► Failed, with the next try ◄─────┘
 //! ```
 //!
-//! Invariant: a step names the order that its proposer knew. One by a node that no longer leads changes nothing.
+//! Invariant: each step names the order that its proposer knew, so a stale step from a former leader has no effect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,64 +26,64 @@ mod report;
 pub use report::{IssuanceReport, IssuanceState, OrderReport};
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
-/// How far the clock of the node that noted a failure may be ahead of this one's.
+/// How far the clock of the node that recorded a failure may be ahead of this node's clock.
 const CLOCK_AHEAD_MAX_MS: u64 = HOUR_MS;
-/// How long a new certificate stays, whatever window its authority gives for the next one.
+/// The minimum time that a new certificate is kept, regardless of the renewal window that its CA suggests.
 const RENEWAL_PAUSE_MS: u64 = HOUR_MS;
 
-/// How far each certificate is, by its name.
+/// The issuance state of each certificate, by name.
 pub type Issuances = Arc<BTreeMap<String, Issuance>>;
 
-/// How far the cluster is with one certificate.
+/// The issuance state of one certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Issuance {
-    /// The order that is under way.
+    /// The order in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<Order>,
-    /// What went wrong since the last certificate came.
+    /// Failures since the last certificate was obtained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
-    /// The revisions of the certificate and its account when that was: where either changes, it is tried again at once.
+    /// The revisions of the certificate and its account at that failure. Changing either triggers an immediate retry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_revisions: Option<(u64, u64)>,
-    /// When the authority wants it renewed, where it says so.
+    /// The renewal window, if the CA suggests one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renewal: Option<Renewal>,
-    /// When somebody asked for a new one, in ms since the Unix epoch.
+    /// When a renewal was requested manually, in ms since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_at_ms: Option<u64>,
 }
 
-/// An order that stands at an authority (RFC 8555 §7.1.3).
+/// An open order at a CA (RFC 8555 §7.1.3).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
-    /// Its address, by which any node can go on with it.
+    /// The order's URL, which lets any node resume it.
     pub url: String,
-    /// What was ordered, and where.
+    /// What was ordered, and from which CA.
     pub ordered: Ordered,
-    /// When it was made, in ms since the Unix epoch.
+    /// When the order was created, in ms since the Unix epoch.
     pub begun_at_ms: u64,
-    /// How the authority looks whose the names are.
+    /// The challenge type that the CA uses to validate the names.
     pub challenge: ChallengeType,
-    /// What it is to be answered; empty where it knows already.
+    /// The pending challenges. Empty if the CA has already validated all names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub challenges: Vec<Challenge>,
-    /// The certificate's private key, once the authority was told its public one.
+    /// The certificate's private key, once its public key has been sent to the CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_key_sealed: Option<Sealed>,
 }
 
-/// What an authority asks about one name.
+/// The ACME challenge for one name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Challenge {
     /// The name, without `*.`.
     pub name: String,
-    /// The answer: token, a dot, and the thumbprint of the account's key (RFC 8555 §8.1).
+    /// The response: the token, a dot, and the thumbprint of the account key (RFC 8555 §8.1).
     pub key_authorization: String,
 }
 
 impl Challenge {
-    /// What the authority asks by.
+    /// The token that identifies the challenge in the CA's request.
     pub fn token(&self) -> &str {
         self.key_authorization.split('.').next().unwrap_or_default()
     }
@@ -130,44 +130,44 @@ pub struct Renewal {
     pub explanation_url: Option<String>,
 }
 
-/// What a node has done for a certificate.
+/// A step in the issuance of a certificate, as recorded by a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IssuanceStep {
-    /// Somebody wants a new one now.
+    /// An immediate renewal was requested.
     Ask,
-    /// An order was made, or is further.
+    /// An order was created or has progressed.
     Order(Box<Order>),
-    /// The authority said when to renew.
+    /// The CA suggested a renewal window.
     Schedule(Renewal),
-    /// Something went wrong.
+    /// An attempt failed.
     Fail {
-        /// Why, in the authority's words where they are its.
+        /// The error message. Errors from the CA are quoted as received.
         message: String,
         /// The key of `message`. Since format 6; see [`State::failure_step`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         message_key: Option<Box<MessageKey>>,
         /// When to try again, in ms since the Unix epoch.
         next_try_at_ms: u64,
-        /// Whether the order can be gone on with then.
+        /// Whether the next attempt can resume the order.
         keeps_order: bool,
     },
-    /// The certificate came.
+    /// The certificate was issued.
     Obtain(Box<NewCertificate>),
 }
 
-/// A certificate that came from an authority.
+/// A certificate that a CA has issued.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NewCertificate {
     /// The chain, leaf first, in PEM.
     pub chain_pem: String,
-    /// Its private key in PEM, sealed with the cluster's key.
+    /// Its private key in PEM, encrypted with the cluster key.
     pub private_key_sealed: Sealed,
     /// SHA-256 of the leaf, in hexadecimal.
     pub fingerprint_sha256: String,
-    /// From when on it is valid, in ms since the Unix epoch.
+    /// Start of its validity period, in ms since the Unix epoch.
     pub not_before_ms: u64,
-    /// Until when it is valid, in ms since the Unix epoch.
+    /// End of its validity period, in ms since the Unix epoch.
     pub not_after_ms: u64,
 }
 
@@ -180,11 +180,11 @@ pub struct IssuanceTask<'a> {
     pub account: &'a Resource<AcmeAccountSpec>,
     /// What to order.
     pub wanted: Ordered,
-    /// The order to go on with; none where a new one is to be made.
+    /// The order to resume, or `None` if a new one must be created.
     pub order: Option<&'a Order>,
-    /// The URL that the next step has to name as the order that was known: also that of one that is of no use any more.
+    /// The URL of the stored order, which the next step must name. It is set even if that order is obsolete.
     pub known_order_url: Option<&'a str>,
-    /// How often it has failed in turn.
+    /// Number of consecutive failures.
     pub failure_count: u32,
 }
 
@@ -194,7 +194,7 @@ impl IssuanceTask<'_> {
         (self.certificate.revision, self.account.revision)
     }
 
-    /// Whether there is a certificate for what is declared.
+    /// Whether the current certificate matches the configured names and CA.
     fn is_served(&self) -> bool {
         let obtained = self.certificate.spec.obtained.as_ref();
         obtained.is_some_and(|obtained| obtained.ordered == self.wanted)
@@ -202,13 +202,13 @@ impl IssuanceTask<'_> {
 }
 
 impl Issuance {
-    /// When a certificate is to be ordered, or its order gone on with, in ms since the Unix epoch; 0 for at once.
+    /// When to order the certificate or resume its order, in ms since the Unix epoch. 0 means immediately.
     fn due_at_ms(&self, task: &IssuanceTask<'_>, now_ms: u64) -> u64 {
         let needed_at_ms = self.needed_at_ms(task);
         let Some(failure) = &self.failure else { return needed_at_ms };
         let is_changed = self.failed_revisions != Some(task.revisions());
         let is_asked = self.asked_at_ms.is_some_and(|asked_at_ms| asked_at_ms > failure.last_at_ms);
-        // By a clock that was set back since, the next try may be years away.
+        // If the clock was set back after the failure, the next attempt could be years away.
         let is_ahead = failure.last_at_ms > now_ms.saturating_add(CLOCK_AHEAD_MAX_MS);
         match is_changed || is_asked || is_ahead {
             true => needed_at_ms,
@@ -227,19 +227,19 @@ impl Issuance {
         let earliest_ms = obtained.at_ms.saturating_add(RENEWAL_PAUSE_MS);
         let wanted_ms =
             self.renewal.as_ref().map_or(by_itself_ms, |renewal| renewal.at_ms.max(earliest_ms));
-        // Whatever the authority says, the next one has to be there before this one ends.
+        // Regardless of the CA's window, the new certificate must arrive before this one expires.
         wanted_ms.min(obtained.overdue_at_ms(by_itself_ms))
     }
 }
 
 impl State {
-    /// The orders that are under way, with the certificates' names: what nodes answer authorities from.
+    /// The orders in progress, with their certificate names. Nodes use them to respond to challenges.
     pub fn orders(&self) -> impl Iterator<Item = (&str, &Order)> {
         let orders = self.issuances.iter();
         orders.filter_map(|(name, issuance)| Some((name.as_str(), issuance.order.as_ref()?)))
     }
 
-    /// The certificates to order now, and the orders to go on with; orders that are under way come first.
+    /// The certificates to order now and the orders to resume. Orders in progress come first.
     pub fn issuance_tasks(&self, now_ms: u64) -> Vec<IssuanceTask<'_>> {
         let tasks = self.config.certificates.iter().filter_map(|it| self.issuance_task(&it.name));
         let mut due: Vec<_> =
@@ -265,14 +265,14 @@ impl State {
         server.enabled && server.protocol.ends_tls() && certificates.all(|it| it.spec.is_awaited())
     }
 
-    /// When a task is to be worked on, in ms since the Unix epoch; 0 for at once.
+    /// When a task is due, in ms since the Unix epoch. 0 means immediately.
     fn issuance_due_at_ms(&self, task: &IssuanceTask<'_>, now_ms: u64) -> u64 {
         let nothing = Issuance::default();
         let issuance = self.issuances.get(&task.certificate.name).unwrap_or(&nothing);
         issuance.due_at_ms(task, now_ms)
     }
 
-    /// What is to be done for one certificate, sooner or later; none where the cluster does not get it by itself.
+    /// The task for one certificate, whether or not it is due. Returns `None` if the certificate does not use ACME.
     pub fn issuance_task(&self, certificate: &str) -> Option<IssuanceTask<'_>> {
         let certificate = self.config.certificates.get(certificate)?;
         let source = certificate.spec.acme.as_ref()?;

@@ -1,11 +1,11 @@
-//! A change of the cluster's keys and of its authority, as after the theft of a node.
+//! Rotation of the cluster's keys and CA, for example after a node is stolen.
 //!
 //! ```text
-//! announce ──► know ──► use ──► forget        each begins when every node has ended the one before
+//! announce ──► know ──► use ──► forget        each step starts when every node has completed the previous one
 //! ```
 //!
-//! Invariant: whatever a node shows or signs, every other node accepts: nobody uses what somebody does not know, and
-//! nobody forgets what somebody uses.
+//! Invariant: every node accepts whatever another node presents or signs. No node uses a key before all nodes know it,
+//! and no node forgets a key that another still uses.
 
 use std::collections::BTreeMap;
 
@@ -30,52 +30,52 @@ pub enum KeyStep {
     Forget,
 }
 
-/// A change that is under way.
+/// A key rotation in progress.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct KeyChange {
     /// The new keys, once every node has announced a public key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<NewKeys>,
-    /// Public keys of nodes, by their numbers: base64 of X25519 (RFC 7748).
+    /// The nodes' X25519 public keys (RFC 7748) in base64, by node ID.
     pub public_keys: BTreeMap<u64, String>,
-    /// The last step that each node has ended, by its number.
+    /// The last step that each node has completed, by node ID.
     pub reached: BTreeMap<u64, KeyStep>,
 }
 
-/// Keys that are to replace those of the cluster.
+/// The keys that will replace the cluster's current keys.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NewKeys {
-    /// The number of the new cluster's key.
+    /// The ID of the new cluster key.
     pub key_id: u32,
-    /// The new authority, in PEM.
+    /// The new CA certificate, in PEM.
     pub ca_certificate_pem: String,
-    /// Its private key, sealed with the new cluster's key.
+    /// The CA's private key, encrypted with the new cluster key.
     pub ca_key_sealed: Sealed,
-    /// The new cluster's key for each node.
+    /// The new cluster key, encrypted separately for each node.
     pub envelopes: Vec<Envelope>,
 }
 
-/// A secret that one node alone can read.
+/// A secret that only one node can decrypt.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// The node's number.
+    /// The node's ID.
     pub node_id: u64,
-    /// The sender's public key, made for this envelope: base64 of X25519.
+    /// The sender's ephemeral X25519 public key, in base64.
     pub public_key: String,
-    /// The secret, sealed with what both keys agree on.
+    /// The secret, encrypted with the shared secret of the two keys.
     pub sealed: Sealed,
 }
 
-/// The secret of a resource, sealed anew.
+/// A resource's secret, re-encrypted with the new key.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Resealed {
     /// The resource's kind.
     pub kind: Kind,
     /// Its name.
     pub name: String,
-    /// The revision whose secret it is.
+    /// The revision of the resource that the secret belongs to.
     pub revision: u64,
-    /// The same secret under the new cluster's key.
+    /// The same secret, encrypted with the new cluster key.
     pub sealed: Sealed,
 }
 
@@ -95,7 +95,7 @@ impl State {
         self.config.nodes.iter().map(|node| node.spec.node_id)
     }
 
-    /// The step that nodes take now; none where no change is under way.
+    /// The current step, or `None` if no rotation is in progress.
     pub fn key_step(&self) -> Option<KeyStep> {
         let change = self.cluster.key_change.as_ref()?;
         match self.node_ids().map(|node_id| change.reached.get(&node_id)).min()?.copied() {
@@ -104,7 +104,7 @@ impl State {
         }
     }
 
-    /// The nodes that have not ended the present step, by name.
+    /// The names of the nodes that have not completed the current step.
     pub fn key_step_awaits(&self) -> Vec<String> {
         let (Some(change), Some(step)) = (&self.cluster.key_change, self.key_step()) else {
             return Vec::new();
@@ -114,8 +114,8 @@ impl State {
         awaited.map(|node| node.name.clone()).collect()
     }
 
-    /// The new keys, and the step that it is this node's turn to take with them: one node after the other, so that the
-    /// quorum lasts while they start again.
+    /// The new keys and the step to perform, if it is this node's turn. Nodes go one at a time, so that the cluster
+    /// keeps its quorum while they restart.
     pub fn key_step_of(&self, node_id: u64) -> Option<(&NewKeys, KeyStep)> {
         let change = self.cluster.key_change.as_ref()?;
         let (keys, step) = (change.keys.as_ref()?, self.key_step()?);
@@ -126,7 +126,7 @@ impl State {
         (awaited.min()? == node_id).then_some((keys, step))
     }
 
-    /// Whether secrets are in use that were sealed with another key than this one.
+    /// Whether any secret in use is encrypted with a key other than `key_id`.
     pub fn has_old_seals(&self, key_id: u32) -> bool {
         let is_old = |sealed: &Sealed| sealed.key_id != key_id;
         let mut has_old =

@@ -1,4 +1,4 @@
-//! What was measured over time, for charts: `GET /measurements`.
+//! The metrics history, as time series for charts: `GET /measurements`.
 
 use std::collections::BTreeMap;
 
@@ -9,27 +9,27 @@ use crate::ha::HaTransition;
 use crate::resource::ResourceRef;
 use crate::status::Health;
 
-/// Shortest step, in ms. All are multiples of it.
+/// The shortest step, in ms. Every step is a multiple of it.
 pub const STEP_MIN_MS: u64 = 10_000;
-/// For how long there are such short steps, in ms.
+/// How long data is retained at the shortest step, in ms.
 pub const SHORT_STEPS_KEPT_MS: u64 = 24 * 60 * 60 * 1_000;
-/// What steps are multiples of where some are older, in ms.
+/// The resolution of older data, in ms. A query that includes such data needs a multiple of this step.
 pub const LONG_STEP_MS: u64 = 5 * 60 * 1_000;
-/// For how long there is anything, in ms.
+/// The total retention period, in ms.
 pub const KEPT_MS: u64 = 30 * SHORT_STEPS_KEPT_MS;
-/// Most points of an answer.
+/// Maximum number of data points in a response.
 pub const POINT_MAX_COUNT: u64 = 2_000;
-/// About how many there are where no step is given.
+/// Approximate number of data points if no step is given.
 pub const POINT_DEFAULT_COUNT: u64 = 300;
-/// Most marks of an answer; of more the newest.
+/// Maximum number of marks in a response. The newest ones are returned.
 pub const MARK_MAX_COUNT: usize = 200;
 
-/// Steps that people can read off a chart, in s.
+/// Round step sizes that are easy to read on a chart, in s.
 const PLAIN_STEPS_S: [u64; 15] =
     [10, 20, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 10_800, 21_600, 43_200, 86_400];
 
-/// The shortest plain step with which `length_ms` has no more than `point_count` points, in ms. `is_old` says that
-/// there are long steps only.
+/// The shortest round step, in ms, that divides `length_ms` into at most `point_count` points. `is_old` means that
+/// only long steps are available.
 pub fn plain_step_ms(length_ms: u64, point_count: u64, is_old: bool) -> u64 {
     let shortest_ms = if is_old { LONG_STEP_MS } else { STEP_MIN_MS };
     let mut steps_ms = PLAIN_STEPS_S.iter().map(|step_s| step_s * 1_000);
@@ -203,7 +203,7 @@ pub enum MarkBody {
 }
 
 impl Mark {
-    /// That of a transition by which `node` has begun to own addresses.
+    /// The mark for a transition in which a node took over a traffic group's addresses.
     pub fn of_transition(transition: &HaTransition) -> Self {
         let HaTransition { at_ms, node, group, message, .. } = transition;
         let (node, group, reason) = (node.clone(), group.clone(), message.clone());
@@ -211,7 +211,7 @@ impl Mark {
         Self { at_ms: *at_ms, body: MarkBody::Ha { node, group, reason }, diagnostic }
     }
 
-    /// Leaves out why the configuration was changed.
+    /// Removes the note from a configuration change.
     pub fn forget_note(&mut self) {
         if let MarkBody::Config { note, .. } = &mut self.body {
             *note = None;

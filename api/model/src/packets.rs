@@ -1,5 +1,5 @@
-//! Single packets to virtual servers in the modes `nat`, `dr` and `tunnel`: what would become of one, why some are
-//! dropped, and copies of them to look at.
+//! Individual packets to virtual servers in the modes `nat`, `dr` and `tunnel`: how one would be handled, drop reasons,
+//! and packet captures.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -109,7 +109,7 @@ pub struct PacketVerdict {
 }
 
 impl PacketVerdict {
-    /// The packet is dropped.
+    /// The verdict for a dropped packet.
     pub fn dropped(virtual_server: String, reason: DropReason) -> Self {
         let (virtual_server, drop) = (Some(virtual_server), Some(reason.as_str().to_owned()));
         Self { fate: PacketFate::Dropped, virtual_server, drop, ..Self::default() }
@@ -132,22 +132,22 @@ pub enum PacketFate {
     Passed,
 }
 
-/// A copy of the beginning of a packet.
+/// The first bytes of a captured packet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PacketSample {
-    /// When it came, in µs since the Unix epoch.
+    /// When it arrived, in µs since the Unix epoch.
     pub at_us: u64,
-    /// How long it was, in bytes, from the Ethernet header on.
+    /// Its original length in bytes, including the Ethernet header.
     pub length_bytes: u32,
-    /// Its first bytes, from the Ethernet header on.
+    /// Its first bytes, starting with the Ethernet header.
     #[serde(with = "base64_text")]
     pub bytes: Vec<u8>,
 }
 
-/// Declares why packets are dropped, in the order in which the kernel counts.
+/// Declares the drop reasons, in the order of the kernel's counters.
 macro_rules! drop_reasons {
     ($( $Variant:ident, $name:literal, $meaning:literal; )*) => {
-        /// Why packets are dropped. Names are never changed.
+        /// Why packets are dropped. The names are stable.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum DropReason {
             $( #[doc = $meaning] $Variant, )*
@@ -162,7 +162,7 @@ macro_rules! drop_reasons {
                 match self { $( Self::$Variant => $name, )* }
             }
 
-            /// What it means, and what to do where something can be done.
+            /// What the reason means, and how to fix it if that is possible.
             pub fn meaning(self) -> &'static str {
                 match self { $( Self::$Variant => $meaning, )* }
             }
@@ -210,7 +210,7 @@ drop_reasons! {
 }
 
 impl DropReason {
-    /// The reason of that name; none where a newer version has it.
+    /// Looks up a reason by name. Returns `None` for an unknown name, such as one from a newer version.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|reason| reason.as_str() == name)
     }
@@ -222,7 +222,7 @@ impl fmt::Display for FiveTuple {
     }
 }
 
-/// In a sentence.
+/// Describes the verdict in a sentence.
 impl fmt::Display for PacketVerdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = |name: &Option<String>| name.clone().unwrap_or_else(|| "?".to_owned());
@@ -265,7 +265,7 @@ impl fmt::Display for PacketVerdict {
     }
 }
 
-/// Bytes as base64: shorter than a list of numbers.
+/// Serializes bytes as base64, which is shorter than a list of numbers.
 mod base64_text {
     use base64::Engine as _;
     use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! A real request to a virtual server, sent by a node as a client would send it, and what comes back.
+//! Test requests, which a node sends to a virtual server as a client would, and their results.
 
 use std::collections::BTreeMap;
 

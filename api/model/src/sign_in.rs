@@ -1,4 +1,4 @@
-//! What is asked and answered when people of identity providers sign in.
+//! Requests and responses for single sign-on (SSO) through identity providers.
 
 use std::fmt;
 

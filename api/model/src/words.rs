@@ -1,8 +1,8 @@
-//! Numbers in sentences.
+//! Formats counts for use in sentences.
 
 use std::fmt::Display;
 
-/// So many things: `1 address`, `2 addresses`.
+/// Formats a count with the singular or plural noun: `1 address`, `2 addresses`.
 pub fn counted<N: Copy + Display + PartialEq + From<u8>>(
     count: N,
     one: &str,

@@ -1,13 +1,13 @@
-//! Writes YAML that every reader takes for the same, those of YAML 1.1 too.
+//! Writes YAML that all parsers read the same way, including YAML 1.1 parsers.
 //!
-//! Invariant: a text stands without quotes only where nobody takes it for something else, and no character that could
-//! drive a terminal is written as it is.
+//! Invariant: a string is unquoted only if no parser can read it as another type, and characters that could control a
+//! terminal are always escaped.
 
 use std::fmt::Write;
 
 use serde_json::Value;
 
-/// The document, with a line break at its end.
+/// Writes `value` as a YAML document that ends with a newline.
 pub fn write(value: &Value) -> String {
     let mut text = String::new();
     match value {
@@ -43,7 +43,7 @@ fn write_list(text: &mut String, list: &[Value], indent: usize) {
     }
 }
 
-/// The fields of an object, the first behind what stands in its line already where `is_begun`.
+/// Writes the fields of an object. If `is_begun`, the first field continues the current line.
 fn write_fields(
     text: &mut String,
     fields: &serde_json::Map<String, Value>,
@@ -85,7 +85,7 @@ fn push_indent(text: &mut String, indent: usize) {
     text.extend(std::iter::repeat_n(' ', indent));
 }
 
-/// A value that holds no other; texts of several lines as a block, which is what certificates are read best in.
+/// Writes a scalar. Multi-line strings become literal blocks, which keeps certificates readable.
 fn write_scalar(text: &mut String, value: &Value, indent: usize) {
     let Value::String(string) = value else {
         let _infallible = write!(text, "{value}");
@@ -105,10 +105,10 @@ fn write_scalar(text: &mut String, value: &Value, indent: usize) {
     }
 }
 
-/// The lines of a text that can stand as a literal block (YAML 1.2 §8.1.2), if it can.
+/// Returns the lines of `string` if it can be written as a literal block (YAML 1.2 §8.1.2).
 fn block(string: &str) -> Option<impl Iterator<Item = &str>> {
     let body = string.strip_suffix('\n').unwrap_or(string);
-    // What begins with white space needs an indicator, and what ends in several line breaks another.
+    // Leading whitespace would need an indentation indicator, and several trailing newlines a chomping indicator.
     let is_plain = body.contains('\n')
         && !body.starts_with([' ', '\n'])
         && !body.ends_with('\n')
@@ -116,7 +116,7 @@ fn block(string: &str) -> Option<impl Iterator<Item = &str>> {
     is_plain.then(|| body.split('\n'))
 }
 
-/// A text in one line, in quotes where it needs them.
+/// Writes a string on one line, quoted if necessary.
 fn write_line(text: &mut String, string: &str) {
     if is_plain(string) {
         text.push_str(string);
@@ -142,7 +142,7 @@ fn write_line(text: &mut String, string: &str) {
     text.push('"');
 }
 
-/// Control characters (C0, DEL, C1), line separators, and what changes the direction of text.
+/// Whether `c` is a control character (C0, DEL, C1), a line separator or a bidirectional text control.
 pub fn drives_terminal(c: char) -> bool {
     c.is_control()
         || matches!(
@@ -151,13 +151,13 @@ pub fn drives_terminal(c: char) -> bool {
         )
 }
 
-/// What YAML does not print as it is (§5.1), and what terminals act on.
+/// Whether `c` must be escaped, because it is not printable in YAML (§5.1) or could control a terminal.
 fn is_escaped(c: char) -> bool {
     drives_terminal(c) || matches!(c, '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
-/// Whether any reader takes a text without quotes for that text: it is made of letters and few signs, and is no word
-/// of YAML 1.1 or 1.2.
+/// Whether every parser reads `string` as a string without quotes. It must consist of letters, digits and a few
+/// symbols, and not be a keyword of YAML 1.1 or 1.2.
 fn is_plain(string: &str) -> bool {
     const WORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
     string.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/')

@@ -1,4 +1,4 @@
-//! `password`, `totp`: what people do with their own accounts.
+//! `password`, `totp`: self-service commands for a user's own account.
 
 use std::path::{Path, PathBuf};
 
@@ -134,7 +134,7 @@ fn present_password(file: Option<&Path>) -> Result<String, Failure> {
     }
 }
 
-/// Keeps the session that came in place of the one that `login` stored.
+/// Saves the new session in place of the one that `login` stored.
 fn keep_session(context: &Context, client: &Client, user: &str) -> Result<(), Failure> {
     let Some(path) = &context.environment.settings_path else { return Ok(()) };
     let Some(mut settings) = Settings::load(path)? else { return Ok(()) };

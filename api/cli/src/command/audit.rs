@@ -1,4 +1,4 @@
-//! `audit`: who did what, what was refused, and whether that list is whole.
+//! `audit`: lists actions and refused requests, and verifies the integrity of the audit trail.
 
 use ballast_client::HistoryQuery;
 use ballast_model::ResourceRef;
@@ -12,7 +12,7 @@ use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
 use crate::times;
 
-/// Most lines that are asked for at once.
+/// Maximum number of entries to request per page.
 const PAGE_MAX_COUNT: u32 = 500;
 
 /// Show the audit trail of changes, sign-ins, downloads and refused requests, newest first

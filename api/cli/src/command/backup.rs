@@ -15,7 +15,7 @@ use crate::output::{Table, note};
 use crate::prompt;
 use crate::text::safe;
 
-/// Largest backup that is read, in bytes.
+/// Maximum size of a backup file that can be read, in bytes.
 const FILE_MAX_BYTES: u64 = 512 * 1024 * 1024;
 
 /// Back up the whole cluster, including private keys, to an encrypted file (see also: restore)
@@ -47,7 +47,7 @@ pub(crate) struct Show {
     opening: Opening,
 }
 
-// What opens a backup. No comment for the help, where it would stand instead of the command's own.
+// Options for decrypting a backup. This is not a doc comment, because clap would show it as the command's help.
 #[derive(Debug, Args)]
 pub(super) struct Opening {
     /// Read the passphrase from a file (- for standard input) instead of prompting
@@ -119,7 +119,7 @@ impl Show {
 }
 
 impl Opening {
-    /// The backup in `file`.
+    /// Reads and decrypts the backup in `file`.
     pub(super) fn open(&self, file: &Path) -> Result<backup::Backup, Failure> {
         let bytes = read(file)?;
         let key = match (&self.identity, &self.passphrase_file) {
@@ -138,7 +138,7 @@ impl Opening {
     }
 }
 
-/// A passphrase for a new backup: from a file, or asked for twice.
+/// Reads the passphrase for a new backup from a file, or prompts for it twice.
 fn new_passphrase(file: Option<&Path>) -> Result<String, Failure> {
     if let Some(file) = file {
         return prompt::secret_of_file(file);
@@ -175,7 +175,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-/// Writes a file that only its owner may read; it is whole or not there.
+/// Atomically writes a file that only its owner can read.
 pub(super) fn write_privately(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let failed = |source| Failure::io(format!("cannot write {}", path.display()), source);
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());

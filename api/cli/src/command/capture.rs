@@ -1,4 +1,4 @@
-//! `capture`: copies of packets, for Wireshark and tcpdump.
+//! `capture`: packet captures for Wireshark and tcpdump.
 
 use ballast_client::CaptureQuery;
 use clap::Args;
@@ -8,7 +8,7 @@ use super::unconfirmed::duration_ms;
 use crate::failure::Failure;
 use crate::output::note;
 
-/// Length of a file that holds no packet, in bytes.
+/// Size of a pcap file with no packets, in bytes.
 const EMPTY_BYTES: usize = 24;
 
 /// Capture packets sent to a virtual server in a kernel mode: ballastctl capture dns > dns.pcap

@@ -1,4 +1,4 @@
-//! `certificate`: certificates that the cluster gets from authorities by itself.
+//! `certificate`: automatic (ACME) certificates.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use crate::failure::Failure;
 use crate::output::{Field, Table, Tone, note};
 use crate::text::{safe, utc};
 
-/// Time between two looks at a certificate that is waited for.
+/// Polling interval while waiting for a certificate.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
-/// Looks until it is given up: ten minutes.
+/// Maximum number of polls, which adds up to ten minutes.
 const LOOK_MAX_COUNT: usize = 300;
 
 /// Inspect and renew automatic (ACME) certificates
@@ -73,13 +73,13 @@ impl Renew {
     }
 }
 
-/// Waits for the certificate after `before`.
+/// Waits until a certificate newer than the one in `before` is issued.
 async fn renewed(client: &Client, before: &IssuanceReport) -> Result<IssuanceReport, Failure> {
     let name = &before.certificate;
     for _ in 0..LOOK_MAX_COUNT {
         tokio::time::sleep(LOOK_INTERVAL).await;
         let now = client.issuance(name).await?;
-        // Times may go back: other nodes have other clocks.
+        // The timestamp may go backward, because the nodes' clocks differ.
         if now.obtained_at_ms != before.obtained_at_ms {
             return Ok(now);
         }
@@ -97,10 +97,10 @@ async fn renewed(client: &Client, before: &IssuanceReport) -> Result<IssuanceRep
     Err(Failure::Unfinished(why))
 }
 
-/// What the status of a certificate says of its orders.
+/// The part of a certificate's status that describes its ACME orders.
 #[derive(Deserialize)]
 struct Observed {
-    /// Absent where others bring it.
+    /// Absent if the certificate is not managed by ACME.
     issuance: Option<IssuanceReport>,
 }
 
@@ -163,7 +163,7 @@ fn table(reports: &[IssuanceReport]) -> Table {
     table
 }
 
-/// What does not fit into a row.
+/// Renders the details that do not fit in a table row.
 fn details(report: &IssuanceReport) -> String {
     let mut lines = Vec::new();
     if let Some(order) = &report.order {

@@ -1,4 +1,4 @@
-//! `graph`: what was measured over time, as small charts, or as a table where no terminal shows it.
+//! `graph`: shows the metrics history as sparklines, or as a table if the output is not a terminal.
 
 mod render;
 
@@ -15,7 +15,7 @@ use crate::output::note;
 use crate::text::safe;
 use crate::times;
 
-/// Columns of a chart: with what stands beside it, it fits into 80.
+/// Width of a chart. Together with its labels, it fits in 80 columns.
 const CHART_WIDTH: u64 = 50;
 
 /// Chart the metrics history of a virtual server, pool or member
@@ -41,7 +41,7 @@ pub(crate) struct Graph {
     node: Option<String>,
 }
 
-/// What can be looked at.
+/// The kind of resource to chart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Subject {
     Member,

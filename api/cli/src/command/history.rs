@@ -1,4 +1,4 @@
-//! `history`, `diff`, `rollback`: what was changed, and the way back.
+//! `history`, `diff`, `rollback`: inspect and roll back configuration changes.
 
 use ballast_client::HistoryQuery;
 use ballast_clock::now_ms;
@@ -14,7 +14,7 @@ use crate::output::{Table, note};
 use crate::text::{safe, utc};
 use crate::{plan, prompt, times};
 
-/// Most resources of a change that are shown.
+/// Maximum number of resources to show per change.
 const SHOWN_MAX_COUNT: usize = 3;
 
 /// Show the change history with authors and notes, newest first
@@ -70,7 +70,7 @@ pub(crate) struct Rollback {
     wait: bool,
 }
 
-/// `pool/web`.
+/// Parses a resource reference such as `pool/web`.
 pub(super) fn resource(text: &str) -> Result<ResourceRef, String> {
     match text.split_once('/') {
         Some((noun, name)) if !name.is_empty() => {
@@ -147,7 +147,7 @@ pub(super) fn render(entries: &[HistoryEntry], colours: bool) -> String {
     table.render(colours)
 }
 
-/// What was done, in a few words.
+/// Summarizes an action in a few words.
 pub(super) fn what(action: &str, subject: &str, changed: &[String], count: usize) -> String {
     if action == "require_second_factor" && matches!(subject, "" | "off") {
         return "stop requiring 2FA".to_owned();
@@ -211,7 +211,7 @@ impl Rollback {
                     return Err(Failure::Usage(why.to_owned()));
                 }
             }
-            // A yes is for what was shown, not for what came since.
+            // The confirmation covers only the plan that was shown, not changes made since.
             if_index = Some(preview.plan.index);
         }
         options.dry_run = self.dry_run;

@@ -1,4 +1,4 @@
-//! `identity-provider`: sign-in services and directories.
+//! `identity-provider`: tests OIDC providers and LDAP directories.
 
 use std::path::PathBuf;
 

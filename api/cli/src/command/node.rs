@@ -1,4 +1,4 @@
-//! `node`: what becomes of single nodes.
+//! `node`: manages individual nodes.
 
 use ballast_model::{NodeRole, NodeSpec};
 use clap::{Args, Subcommand};

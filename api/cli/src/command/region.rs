@@ -1,4 +1,4 @@
-//! `region`: single networks of a region, without the rest of it.
+//! `region`: adds or removes individual networks without rewriting the rest of a region.
 
 use ballast_client::{Client, Written};
 use ballast_clock::now_ms;
@@ -11,7 +11,7 @@ use super::{Context, print_outcome, write_options};
 use crate::failure::Failure;
 use crate::text::utc;
 
-/// How often a change is tried while others change the region, too.
+/// Maximum number of attempts when the region is modified concurrently.
 const TRY_MAX_COUNT: usize = 20;
 
 /// Add or remove networks in a region (IP list), leaving its other entries unchanged
@@ -32,7 +32,7 @@ pub(crate) struct Add {
     for_ms: Option<u64>,
 }
 
-// What is changed. No comment for the help, where it would stand instead of the command's own.
+// The region and networks to change. This is not a doc comment, because clap would show it as the command's help.
 #[derive(Debug, Args)]
 pub(crate) struct Change {
     /// Region name
@@ -83,7 +83,7 @@ struct Made {
 }
 
 impl Change {
-    /// Changes the region as it is, and starts again after a concurrent change. `change` returns whether it had an effect.
+    /// Applies `change` to the current region and retries on a conflict. `change` returns whether it had an effect.
     async fn make(
         &self,
         client: &Client,
@@ -112,7 +112,7 @@ impl Change {
     }
 }
 
-/// Removes a network, and returns whether it was listed. One that a larger network contains would stay in the region.
+/// Removes a network and returns whether it was listed. Fails if a larger network in the region still contains it.
 fn take_out(region: &mut RegionSpec, network: Cidr) -> Result<bool, String> {
     let was_listed = region.remove(network);
     match region.networks(now_ms()).find(|larger| larger.covers(network)) {
@@ -124,7 +124,7 @@ fn take_out(region: &mut RegionSpec, network: Cidr) -> Result<bool, String> {
     }
 }
 
-/// The lists that differ: the others need not be sent.
+/// Builds a patch that contains only the lists that changed.
 fn patch(before: &RegionSpec, after: &RegionSpec) -> Value {
     let mut spec = json!({});
     if before.cidrs != after.cidrs {

@@ -1,4 +1,4 @@
-//! `restore`: what a backup holds, made again.
+//! `restore`: restores the resources in a backup.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -44,14 +44,14 @@ pub(crate) struct Restore {
     wait: bool,
 }
 
-/// What of a backup is to be restored.
+/// A part of a backup to restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     All(Kind),
     One(ResourceRef),
 }
 
-/// `pools` or `pool/web`.
+/// Parses a kind (`pools`) or a resource (`pool/web`).
 fn part(text: &str) -> Result<Part, String> {
     match text.contains('/') {
         true => resource(text).map(Part::One),
@@ -59,7 +59,7 @@ fn part(text: &str) -> Result<Part, String> {
     }
 }
 
-/// Leaves only these parts in a backup, so that one that is too large for a request can be restored bit by bit.
+/// Reduces a backup to `parts`, so that a backup too large for one request can be restored in pieces.
 fn keep(backup: &mut Backup, parts: &[Part]) -> Result<(), BackupError> {
     let mut only = BTreeSet::new();
     for part in parts {
@@ -85,7 +85,7 @@ impl Restore {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client()?;
         let mut backup = self.opening.open(&self.file)?;
-        // It is for people, and may be longer than all the rest.
+        // The history is only for reference, and can be larger than the rest of the backup.
         backup.history.clear();
         if !self.only.is_empty() {
             let kept = keep(&mut backup, &self.only);
@@ -115,7 +115,7 @@ impl Restore {
                 return Ok(());
             }
         }
-        // A yes is for what was shown, not for what came since.
+        // The confirmation covers only the plan that was shown, not changes made since.
         options.if_index = Some(preview.index);
         options.write = write_options(self.wait);
         let written = client.restore(&backup, &options).await?;

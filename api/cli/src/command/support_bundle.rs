@@ -1,4 +1,4 @@
-//! `support-bundle`: what somebody needs to know who is asked for help.
+//! `support-bundle`: collects diagnostic data for a support request.
 
 use std::path::PathBuf;
 

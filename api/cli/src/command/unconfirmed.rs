@@ -1,4 +1,4 @@
-//! `confirm` and `undo`: what becomes of changes that wait to be confirmed.
+//! `confirm` and `undo`: confirm or roll back changes that await confirmation.
 
 use ballast_client::Client;
 use clap::Args;
@@ -54,7 +54,7 @@ impl Undo {
     }
 }
 
-/// The change that is meant: the one that was named, or the only one that waits.
+/// Returns the change that the user named, or else the only change that awaits confirmation.
 async fn waiting(client: &Client, named: Option<u64>) -> Result<u64, Failure> {
     if let Some(change) = named {
         return Ok(change);
@@ -76,13 +76,13 @@ async fn waiting(client: &Client, named: Option<u64>) -> Result<u64, Failure> {
     }
 }
 
-/// What to do so that a change stays, which is undone at `until_ms` otherwise.
+/// Tells the user how to confirm a change before it is rolled back at `until_ms`.
 pub(super) fn reminder(change: Option<u64>, until_ms: u64) -> String {
     let change = change.map(|change| format!(" {change}")).unwrap_or_default();
     format!("will be rolled back at {} unless you run: ballastctl confirm{change}", utc(until_ms))
 }
 
-/// A time with its unit, such as `90s`, `5m` or `1h`, in ms.
+/// Parses a duration such as `90s`, `5m` or `1h` into ms.
 pub(super) fn duration_ms(text: &str) -> Result<u64, String> {
     let ms = times::duration_ms(text);
     ms.ok_or_else(|| "expected a duration such as 90s, 5m or 1h".to_owned())

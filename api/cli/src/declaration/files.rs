@@ -1,4 +1,4 @@
-//! Which files a declaration is made of.
+//! Finds and reads the files that make up a declaration.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use crate::failure::Failure;
 
-/// Most files of one declaration.
+/// Maximum number of files in one declaration.
 const FILE_MAX_COUNT: usize = 10_000;
-/// Most that all of them hold, in bytes: twice what the API takes, for texts in UTF-16 and comments.
+/// Maximum total size of the files, in bytes. This is twice the API's limit, to allow for UTF-16 and comments.
 const TOTAL_MAX_BYTES: u64 = 64 * 1024 * 1024;
-/// What the names of files in folders end in.
+/// Extensions of the files that are read from folders.
 const EXTENSIONS: [&str; 3] = ["json", "yaml", "yml"];
 /// Files with these extensions belong beside configuration files, so skipping them is not worth a warning.
 const COMPANION_EXTENSIONS: [&str; 6] = ["cer", "crl", "crt", "key", "md", "pem"];
@@ -21,7 +21,7 @@ const COMPANION_EXTENSIONS: [&str; 6] = ["cer", "crl", "crt", "key", "md", "pem"
 pub(super) struct Source {
     /// Its path, or `-` for standard input.
     pub(super) path: PathBuf,
-    /// What it holds.
+    /// Its contents.
     pub(super) bytes: Vec<u8>,
 }
 
@@ -35,8 +35,8 @@ fn is_standard_input(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// Reads files, standard input (`-`) and all that folders hold, each once. Other files in the folders are added
-/// to `skipped`.
+/// Reads files, standard input (`-`) and the configuration files in folders, each only once. Other files in the
+/// folders are added to `skipped`.
 pub(super) fn read(given: &[PathBuf], skipped: &mut Vec<PathBuf>) -> Result<Vec<Source>, Failure> {
     let mut paths = Vec::new();
     for path in given {
@@ -64,7 +64,7 @@ pub(super) fn read(given: &[PathBuf], skipped: &mut Vec<PathBuf>) -> Result<Vec<
     paths.into_iter().map(|path| source(path, &mut left_bytes)).collect()
 }
 
-/// Reads what a folder holds, which may be nothing; it need not exist.
+/// Reads the configuration files in a folder, which may be empty or missing.
 pub(super) fn read_folder(path: &Path) -> Result<Vec<Source>, Failure> {
     let (mut paths, mut left_bytes) = (Vec::new(), TOTAL_MAX_BYTES);
     if path.is_dir() {
@@ -91,8 +91,8 @@ fn source(path: PathBuf, left_bytes: &mut u64) -> Result<Source, Failure> {
     Ok(Source { path, bytes })
 }
 
-/// Adds the declarations in a folder and those below, sorted by name. Hidden files are left out, and what editors
-/// leave behind, whose names end in something else. Links are followed, since Kubernetes mounts files as such.
+/// Recursively adds the configuration files in a folder, sorted by name. Skips hidden files and editor backups, which
+/// have other extensions. Follows symlinks, because Kubernetes mounts files as symlinks.
 fn folder(
     path: &Path,
     above: &mut Vec<PathBuf>,
@@ -102,7 +102,7 @@ fn folder(
     let unreadable = |error: io::Error| Failure::unreadable(path, &error);
     let real = fs::canonicalize(path).map_err(unreadable)?;
     if above.contains(&real) {
-        // A link to a folder around it.
+        // A symlink to an ancestor folder.
         return Ok(());
     }
     let mut entries = Vec::new();

@@ -1,7 +1,7 @@
-//! Values that a declaration takes from the environment and from files, so that it can be kept without secrets.
+//! Resolves external values from environment variables and files, so that configuration files need not hold secrets.
 //!
-//! Invariant: only what the author marks is replaced. Texts of policies have `${…}` of their own, and labels may be
-//! called `env`: neither is touched.
+//! Invariant: only values that the author marks as references are replaced. Strings in policies have their own `${…}`
+//! syntax, and a label may be named `env`. Neither is touched.
 
 use std::fs::File;
 use std::io::Read;
@@ -15,47 +15,47 @@ use super::places::Places;
 use super::yaml;
 use crate::rule_files;
 
-/// Largest file that is a value, in bytes: no field takes as much.
+/// Maximum size of a file that is used as a value, in bytes. No field accepts this much.
 const FILE_MAX_BYTES: u64 = 1024 * 1024;
 
-/// Where values come from.
+/// The sources of external values.
 #[derive(Clone, Copy)]
 pub(super) struct Outside<'a> {
-    /// The value of a variable; none where it is not set.
+    /// Looks up a variable. Returns `None` if it is not set.
     pub(super) variable: &'a dyn Fn(&str) -> Option<String>,
-    /// What paths are relative to.
+    /// The base directory for relative paths.
     pub(super) directory: &'a Path,
 }
 
-/// A value that came from outside.
+/// A resolved external value.
 pub(super) struct Taken {
-    /// Where it stands in the document (RFC 6901).
+    /// JSON pointer to the value in the document (RFC 6901).
     pub(super) pointer: String,
     /// The value.
     pub(super) text: String,
 }
 
-/// Why a value can't be had.
+/// A reference that could not be resolved.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Missing {
-    /// The line that asks for it.
+    /// The line of the reference.
     pub(super) line: usize,
-    /// What is wrong and what would be right.
+    /// The error message, including how to fix it.
     pub(super) why: String,
-    /// Where it is asked for (RFC 6901).
+    /// JSON pointer to the reference (RFC 6901).
     pub(super) pointer: String,
-    /// What is absent; none where the request itself is wrong.
+    /// What is absent, or `None` if the reference itself is invalid.
     pub(super) absent: Option<Absent>,
 }
 
-/// What does not exist on this machine, and may on another.
+/// Something that does not exist on this machine, but may exist on another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Absent {
     Variable,
     File,
 }
 
-/// What a document asked for.
+/// The resolved and unresolved references of a document.
 #[derive(Default)]
 pub(super) struct Asked {
     pub(super) taken: Vec<Taken>,
@@ -64,7 +64,7 @@ pub(super) struct Asked {
 }
 
 impl Outside<'_> {
-    /// Puts values where `value` asks for them, and notes them in `all`.
+    /// Replaces the references in `value` with their values, and records them in `all`.
     pub(super) fn fill(
         self,
         value: &mut Value,
@@ -84,7 +84,7 @@ impl Outside<'_> {
                 ENV => self.text(argument).map(Value::from),
                 _ => self.text(argument).and_then(|text| match yaml::plain(&text) {
                     Ok((value, _)) => Ok(value),
-                    // What it says would show the value.
+                    // The parser's error message would reveal the value.
                     Err(_) => Err(format!(
                         "the value of {argument:?} is an ambiguous or out-of-range number"
                     )),
@@ -130,7 +130,7 @@ impl Outside<'_> {
         (self.text(argument).is_err() && all_set.text(argument).is_ok()).then_some(Absent::Variable)
     }
 
-    /// A variable, or a text with variables.
+    /// Expands a variable name, or a string that contains variables.
     fn text(self, argument: &str) -> Result<String, String> {
         if is_name(argument) {
             return self.variable(argument).ok_or_else(|| not_set(argument));
@@ -168,8 +168,8 @@ impl Outside<'_> {
         Ok(text)
     }
 
-    /// What a variable holds. One that is set to nothing counts as not set, as a CI system sets secrets that it does
-    /// not have.
+    /// Returns the value of a variable. An empty variable counts as unset, because CI systems set missing secrets to
+    /// the empty string.
     fn variable(self, name: &str) -> Option<String> {
         let value = (self.variable)(name)?;
         let value = without_line_end(&value);
@@ -196,7 +196,7 @@ impl Outside<'_> {
     }
 }
 
-/// What a reference asks for. An object that only looks like one is data.
+/// Returns the key and argument of a reference. An object that only looks like a reference is data.
 fn asked<'v>(value: &'v Value, places: &Places) -> Option<(&'static str, &'v str)> {
     let fields = value.as_object().filter(|fields| places.is_reference && fields.len() == 1)?;
     let (key, argument) = fields.iter().next()?;
@@ -204,7 +204,7 @@ fn asked<'v>(value: &'v Value, places: &Places) -> Option<(&'static str, &'v str
     Some((key, argument.as_str()?))
 }
 
-/// A text of one line without the end of the line, which editors and `echo` add and no password has.
+/// Strips the trailing newline from single-line text. Editors and `echo` add one, but no password ends in one.
 fn without_line_end(text: &str) -> &str {
     let line = text.strip_suffix('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
     line.filter(|line| !line.contains('\n')).unwrap_or(text)
@@ -214,7 +214,7 @@ fn not_set(name: &str) -> String {
     format!("the variable {name} is not set; set it, or give a default with ${{{name}:-default}}")
 }
 
-/// POSIX.1-2017 §8.1, with small letters.
+/// Whether `text` is a valid variable name: POSIX.1-2017 §8.1, plus lowercase letters.
 fn is_name(text: &str) -> bool {
     !text.starts_with(|c: char| c.is_ascii_digit())
         && !text.is_empty()

@@ -1,41 +1,41 @@
-//! Where each value of a text stands, so that a fault can be shown as `site.yaml:12:`.
+//! The source location of each value in a file, so that an error can be reported as `site.yaml:12:`.
 
 use std::collections::BTreeMap;
 
 use ballast_model::json::references::KEYS;
 
-/// Where a value stands, and what it holds.
+/// The location of a value and of its children.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Places {
-    /// The line, from 1: that of its key, where it has one.
+    /// The 1-based line number. For a value with a key, this is the line of the key.
     pub(super) line: usize,
-    /// What its author may not know of how it is read.
+    /// A hint about how the value was parsed, which may surprise the author.
     pub(super) hint: Option<Box<str>>,
     /// Whether the author wrote it as a reference to a variable or file: with a tag in YAML, or a literal key in JSON.
     pub(super) is_reference: bool,
-    /// What it holds.
+    /// The locations of its children.
     pub(super) within: Within,
 }
 
-/// The places of what a value holds.
+/// The locations of a value's children.
 #[derive(Clone, Debug, Default)]
 pub(super) enum Within {
-    /// Of an object.
+    /// The fields of an object.
     Fields(BTreeMap<String, Places>),
-    /// Of a list.
+    /// The elements of a list.
     List(Vec<Places>),
-    /// It holds no other value.
+    /// A scalar has no children.
     #[default]
     Nothing,
 }
 
 impl Places {
-    /// The place of a value that holds no other.
+    /// The location of a scalar on `line`.
     pub(super) fn of_line(line: usize) -> Self {
         Self { line, ..Self::default() }
     }
 
-    /// The place of what `segment` names in this value.
+    /// Returns the location of the child that `segment` names.
     pub(super) fn within(&self, segment: &str) -> Option<&Self> {
         match &self.within {
             Within::Fields(fields) => fields.get(segment),
@@ -54,7 +54,7 @@ impl Places {
             }
     }
 
-    /// The place of the value that the segments lead to, or of the last one on the way that there is.
+    /// Returns the location of the value at the path `segments`, or of its nearest existing ancestor.
     pub(super) fn nearest<'a>(&self, segments: impl Iterator<Item = &'a str>) -> &Self {
         let mut place = self;
         for segment in segments {
@@ -67,12 +67,12 @@ impl Places {
     }
 }
 
-/// The places in a text that was read as JSON.
+/// Finds the locations of the values in text that was already parsed as JSON.
 pub(super) fn of_json(text: &str) -> Places {
     Walker { text, at: 0, line: 1 }.value()
 }
 
-/// Goes over a JSON text without a fault.
+/// Scans JSON text that is known to be valid.
 struct Walker<'a> {
     text: &'a str,
     at: usize,
@@ -80,7 +80,7 @@ struct Walker<'a> {
 }
 
 impl Walker<'_> {
-    /// The next byte that is no white space.
+    /// Skips whitespace and returns the next byte.
     fn next(&mut self) -> Option<u8> {
         while let Some(byte) = self.text.as_bytes().get(self.at).copied() {
             match byte {
@@ -111,7 +111,7 @@ impl Walker<'_> {
                 Within::Nothing
             }
             _ => {
-                // Always one byte, so that this ends whatever the text is.
+                // Always advance by at least one byte, so that this terminates on any input.
                 self.at += 1;
                 let rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
                 let is_end = |byte: &u8| b",]} \t\r\n".contains(byte);
@@ -157,7 +157,7 @@ impl Walker<'_> {
         Within::List(list)
     }
 
-    /// The string that begins here.
+    /// Reads the string that starts at the current position.
     fn string(&mut self) -> String {
         let start = self.at;
         let mut is_escaped = false;

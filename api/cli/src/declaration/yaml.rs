@@ -1,7 +1,7 @@
-//! Reads YAML 1.2 with its core schema: `no`, `on` and `22:22` are texts, `1.20` is a number.
+//! Reads YAML 1.2 with its core schema: `no`, `on` and `22:22` are strings, and `1.20` is a number.
 //!
-//! Invariant: what is read means one thing only, and a small text never becomes a large value. A key that stands twice
-//! is refused, as is a number that readers of YAML 1.1 take for another; what aliases repeat is bounded.
+//! Invariant: accepted input is unambiguous, and a small input never expands to a large value. Duplicate keys are
+//! rejected, as are numbers that YAML 1.1 parsers read differently. Alias expansion is bounded.
 
 use std::collections::BTreeMap;
 
@@ -13,23 +13,23 @@ use serde_json::{Map, Number, Value};
 use super::places::{Places, Within};
 use super::strings::takes_string;
 
-/// Deepest nesting of lists and objects; JSON is read as deep by the server.
+/// Maximum nesting depth of lists and objects. The server reads JSON to the same depth.
 const DEPTH_MAX: usize = 100;
-/// Most that anchors and aliases may repeat, in bytes.
+/// Maximum amount of data that anchors and aliases may copy, in bytes.
 const REPEATED_MAX_BYTES: usize = 64 * 1024 * 1024;
-/// About what a value takes besides its text, in bytes.
+/// Approximate memory overhead of a value, excluding its text, in bytes.
 const VALUE_BYTES: usize = 128;
 
-/// A document of a text.
+/// One document in a file.
 #[derive(Clone, Debug)]
 pub(super) struct Document {
-    /// What it says.
+    /// The document's content.
     pub(super) value: Value,
-    /// Where it says it.
+    /// The source locations of its values.
     pub(super) places: Places,
 }
 
-/// Reads every document of a text.
+/// Parses every document in `text`.
 pub(super) fn parse(text: &str) -> Result<Vec<Document>, JsonError> {
     let parser = Parser::new_from_str(text);
     let mut reader =
@@ -48,18 +48,18 @@ pub(super) fn parse(text: &str) -> Result<Vec<Document>, JsonError> {
     }
 }
 
-/// A value that was read.
+/// A parsed value.
 #[derive(Clone)]
 struct Read {
     value: Value,
     places: Places,
-    /// About how much memory it takes.
+    /// Its approximate size in memory.
     bytes: usize,
 }
 
 struct Reader<'a> {
     parser: Parser<'a, StrInput<'a>>,
-    /// What aliases can repeat, by the parser's number.
+    /// Anchored values, by the parser's anchor ID.
     anchors: BTreeMap<usize, Read>,
     repeated_bytes: usize,
     /// The keys that lead to the value being read.
@@ -115,7 +115,7 @@ impl<'a> Reader<'a> {
         Ok(read)
     }
 
-    /// Counts what is there once more.
+    /// Counts a copy of a value against the expansion limit.
     fn repeat(&mut self, bytes: usize, span: Span) -> Result<(), JsonError> {
         self.repeated_bytes = self.repeated_bytes.saturating_add(bytes);
         if self.repeated_bytes > REPEATED_MAX_BYTES {
@@ -223,7 +223,7 @@ fn fault(span: Span, why: impl Into<String>) -> JsonError {
     JsonError { why: why.into(), line: start.line().max(1), column: start.col() + 1 }
 }
 
-/// Refuses tags that would make another value of a list or an object.
+/// Rejects any tag on a list or an object other than the default one.
 fn check_tag(tag: Option<&Tag>, usual: &str, span: Span) -> Result<(), JsonError> {
     match tag {
         Some(tag) if !(tag.is_yaml_core_schema() && tag.suffix == usual) => Err(unknown(tag, span)),
@@ -276,7 +276,7 @@ fn scalar(
             ("!", "env") => outside(ENV),
             ("!", "env-value") => outside(ENV_VALUE),
             ("!", "file") => outside(FILE),
-            // The non-specific tag makes a text of anything (YAML 1.2 §6.9.1).
+            // The non-specific tag makes any scalar a string (YAML 1.2 §6.9.1).
             ("", "!") | ("!", "") => (text.into(), None),
             _ => return Err(unknown(tag, span)),
         },
@@ -286,10 +286,10 @@ fn scalar(
     Ok(Read { value, places, bytes: VALUE_BYTES + text.len() })
 }
 
-/// What a text without quotes is (YAML 1.2 §10.3.2), and what its author may take it for.
+/// Resolves an unquoted scalar (YAML 1.2 §10.3.2). Also returns a hint in case the author meant another type.
 ///
 /// # Errors
-/// Where readers of YAML would disagree, or no JSON could say it.
+/// Fails if YAML parsers disagree on the value, or if JSON cannot represent it.
 pub(super) fn plain(text: &str) -> Result<(Value, Option<Box<str>>), String> {
     let value = match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
@@ -311,7 +311,7 @@ pub(super) fn plain(text: &str) -> Result<(Value, Option<Box<str>>), String> {
     Ok((value, hint.map(String::into_boxed_str)))
 }
 
-/// What older readers of YAML take for something else.
+/// Returns a hint for a string that YAML 1.1 parsers read as another type.
 fn hint_of_text(text: &str) -> Option<Box<str>> {
     let is_switch =
         ["y", "n", "yes", "no", "on", "off"].iter().any(|it| it.eq_ignore_ascii_case(text));

@@ -1,4 +1,4 @@
-//! The way to the server that the page came from: the browser's own `fetch`, which needs no code of ours.
+//! The browser transport. It calls the page's own server with the built-in `fetch`, so no HTTP client is bundled.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -18,17 +18,17 @@ pub(super) struct Http {
     clock: Mutex<Clock>,
 }
 
-/// Why there is no answer, as the browser says it.
+/// A `fetch` failure, with the browser's error message.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct FetchError(String);
 
 impl Client {
-    /// A client in the browser, of the server that the page came from: `origin` is
-    /// `window.location.origin`. The session's cookie goes along by itself.
+    /// Creates a client for the server that served the page. `origin` is `window.location.origin`.
+    /// The browser sends the session cookie automatically.
     ///
     /// # Errors
-    /// Where `origin` is none.
+    /// Fails if `origin` is not an HTTP or HTTPS URL.
     pub fn browser(origin: &str) -> Result<Self, ClientError> {
         if !origin.starts_with("http") {
             return Err(ClientError::Settings(format!("{origin:?} is not an HTTP or HTTPS URL")));
@@ -42,7 +42,7 @@ impl Client {
         &self.inner.http.origin
     }
 
-    /// How far the server's clock is ahead of the browser's, in ms; 0 until the server has answered.
+    /// How far the server's clock is ahead of the browser's, in ms. It is 0 until the first response.
     pub fn clock_ahead_ms(&self) -> i64 {
         self.inner.http.clock.lock().unwrap_or_else(PoisonError::into_inner).ahead_ms()
     }
@@ -75,7 +75,7 @@ impl Client {
             source: FetchError(said(&error)),
         })?;
         let header = response.headers();
-        // Only what the API answers is made at that moment; files may be the browser's own copies.
+        // Only API responses are sure to have a current `Date`. Files may come from the browser's cache.
         if let (Some(_), Some(date)) = (header.text("x-ballast-index"), header.text("date")) {
             let date_ms = Date::parse(&date);
             if date_ms.is_finite() {
@@ -110,14 +110,14 @@ impl Client {
     }
 }
 
-/// What came after the header.
+/// A response body.
 struct Body {
-    /// When the header was there, by the browser's clock.
+    /// When the response headers arrived, by the browser's clock.
     begun_ms: i64,
     bytes: Vec<u8>,
 }
 
-/// Ends the request once nobody waits for its answer: browsers have few connections to a server.
+/// Aborts the request when dropped, because browsers allow only a few connections per server.
 struct Fetching(AbortController);
 
 impl Drop for Fetching {
@@ -132,7 +132,7 @@ impl Header for Headers {
     }
 }
 
-/// What an exception says.
+/// Returns the message of a JavaScript exception.
 fn said(error: &JsValue) -> String {
     match error.dyn_ref::<Error>() {
         Some(error) => String::from(error.message()),

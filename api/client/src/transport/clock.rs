@@ -1,10 +1,10 @@
-//! The server's clock, as its answers tell it: to the second, at some moment between question and answer.
+//! Estimates the server's clock offset from `Date` headers, which give the second in which a response was generated.
 //!
-//! Each answer leaves a range of how far the two clocks are apart; where the ranges of several meet, it is narrow.
+//! Each response bounds the offset to a range. Intersecting the ranges of several responses narrows it.
 
-/// How long an answer's `Date` is true, in ms.
+/// The resolution of the `Date` header, in ms.
 const SECOND_MS: i64 = 1_000;
-/// How fast two clocks may drift apart: by 1 ms in so many.
+/// The maximum drift between two clocks is 1 ms in this many ms.
 const DRIFT_DIVISOR: i64 = 2_000;
 
 /// How far the server's clock is ahead of the browser's.
@@ -13,7 +13,7 @@ pub(super) struct Clock {
     known: Option<Range>,
 }
 
-/// From `least_ms` to `most_ms`, as known at `at_ms` of the browser's clock.
+/// Bounds on the offset, from `least_ms` to `most_ms`, as of `at_ms` on the browser's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Range {
     least_ms: i64,
@@ -22,7 +22,7 @@ struct Range {
 }
 
 impl Clock {
-    /// Takes what an answer said, which was asked for and came at these times of the browser's clock.
+    /// Records the `Date` of a response. `asked_ms` and `came_ms` are the browser's send and receive times.
     pub(super) fn hear(&mut self, date_ms: i64, asked_ms: i64, came_ms: i64) {
         let heard = Range {
             least_ms: date_ms - came_ms,
@@ -30,18 +30,18 @@ impl Clock {
             at_ms: came_ms,
         };
         let known = self.known.and_then(|known| known.until(came_ms).met(heard));
-        // Where they don't meet, somebody has set one of the clocks.
+        // If the ranges do not overlap, one of the clocks was set, so start over.
         self.known = Some(known.unwrap_or(heard));
     }
 
-    /// How far the server's clock is ahead; 0 before it was heard.
+    /// How far the server's clock is ahead, or 0 before the first response.
     pub(super) fn ahead_ms(self) -> i64 {
         self.known.map_or(0, |known| i64::midpoint(known.least_ms, known.most_ms))
     }
 }
 
 impl Range {
-    /// The same later on.
+    /// Widens the range by the drift that is possible until `at_ms`.
     fn until(self, at_ms: i64) -> Self {
         let drift_ms = (at_ms - self.at_ms).max(0) / DRIFT_DIVISOR;
         Self { least_ms: self.least_ms - drift_ms, most_ms: self.most_ms + drift_ms, at_ms }

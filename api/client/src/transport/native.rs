@@ -1,4 +1,4 @@
-//! The way to a server, natively: connections and TLS of our own.
+//! The native transport, which manages its own connections and TLS.
 
 use std::net::Ipv6Addr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,18 +12,18 @@ use super::{AUTHORIZATION, CSRF_TOKEN, Client, Credentials, Header, Request};
 use crate::error::ClientError;
 use crate::tls::{Trust, client_config};
 
-/// Longest wait for a connection.
+/// Timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest silence of an answer. Events send a comment every 15 s.
+/// Idle timeout for reading a response. Event streams send a comment every 15 s.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connections to the nodes of a cluster.
 #[derive(Debug)]
 pub(super) struct Http {
     client: reqwest::Client,
-    /// At least one.
+    /// The base URLs of the nodes. Never empty.
     bases: Vec<Url>,
-    /// Which of them is used.
+    /// Index of the URL in use.
     current: AtomicUsize,
 }
 
@@ -33,7 +33,7 @@ impl Http {
     }
 }
 
-/// How a [`Client`] is to be made.
+/// Configures and builds a [`Client`].
 #[derive(Debug)]
 pub struct ClientBuilder {
     urls: Vec<String>,
@@ -42,7 +42,7 @@ pub struct ClientBuilder {
 }
 
 impl Client {
-    /// A client of the server at `url`, such as `https://10.0.0.1:8443`.
+    /// Starts building a client for the server at `url`, such as `https://10.0.0.1:8443`.
     pub fn builder(url: impl Into<String>) -> ClientBuilder {
         ClientBuilder { urls: vec![url.into()], trust: Trust::System, bearer: None }
     }
@@ -132,7 +132,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Whom to believe. Default: the system's authorities.
+    /// Sets how the server's certificate is verified. Default: the system's CA certificates.
     #[must_use]
     pub fn trust(self, trust: Trust) -> Self {
         Self { trust, ..self }
@@ -144,10 +144,10 @@ impl ClientBuilder {
         Self { bearer: Some(bearer.into()), ..self }
     }
 
-    /// The client. Connects when it is used.
+    /// Builds the client. It connects on first use.
     ///
     /// # Errors
-    /// Where the address, the fingerprint or the certificate is malformed.
+    /// Fails if the address, the fingerprint or the certificate is malformed.
     pub fn build(self) -> Result<Client, ClientError> {
         let bases = self.urls.iter().map(|url| parse_base(url)).collect::<Result<_, _>>()?;
         let mut client = reqwest::Client::builder();

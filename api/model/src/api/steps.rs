@@ -1,4 +1,4 @@
-//! What is under way with the nodes of a cluster.
+//! Cluster operations that are in progress.
 
 use std::fmt;
 

@@ -74,7 +74,7 @@ fn of(config: Config) -> Backup {
     let snapshot = Snapshot { index: 7, state: State { config, ..State::default() } };
     let origin = BackupOrigin::of_tests();
     let made = Backup::new(&snapshot, origin, open);
-    // As it comes out of a file.
+    // Round-trip through JSON, as if read from a file.
     Backup::read(serde_json::to_value(&made).unwrap()).unwrap()
 }
 
@@ -111,7 +111,7 @@ fn what_names_nodes_fits_the_cluster_that_it_comes_to() {
     assert!(notes.contains("2 accounts are skipped"), "{notes}");
 }
 
-/// A certificate that a cluster got by itself, whose one byte makes the difference.
+/// A configuration with an ACME certificate. Different values of `byte` give different certificates.
 fn obtained(byte: char) -> Config {
     let spec = CertificateSpec {
         chain_pem: format!(

@@ -1,9 +1,9 @@
-//! Reads the body of a command as it comes.
+//! A streaming deserializer for command bodies.
 //!
-//! What serde derives for [`CommandBody`] keeps every field in a form in between until it knows which command it is. That
-//! takes several times as long for edits, which are the largest commands by far. As it is written, the type comes first.
+//! The derived deserializer for [`CommandBody`] buffers every field until it knows the variant. That is several times
+//! slower for edits, which are by far the largest commands. Ballast writes the type first, so buffering can be skipped.
 //!
-//! Invariant: what is read here is what the derived way reads, too.
+//! Invariant: this deserializer gives the same result as the derived one.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ use super::{CommandBody, Edit};
 
 const TYPE: &str = "type";
 
-/// For the field of a command.
+/// Deserializes the `body` field of a command.
 pub(super) fn body<'de, D: Deserializer<'de>>(deserializer: D) -> Result<CommandBody, D::Error> {
     deserializer.deserialize_map(Body)
 }
@@ -63,7 +63,7 @@ fn whole<'de, A: MapAccess<'de>>(fields: Whole<A>) -> Result<CommandBody, A::Err
     CommandBody::deserialize(MapAccessDeserializer::new(fields))
 }
 
-/// Fields with those that were read already.
+/// Replays the key and value that were already consumed, followed by the remaining fields.
 struct Whole<A> {
     key: Option<String>,
     value: Option<String>,
@@ -113,7 +113,7 @@ mod tests {
             let text = serde_json::to_string(&command).unwrap();
             let read: Command = serde_json::from_str(&text).unwrap();
             assert_eq!(serde_json::to_string(&read).unwrap(), text);
-            // Sorted by their names, in which the type comes late.
+            // `Value` sorts the keys, so `type` no longer comes first.
             let sorted: Value = serde_json::from_str(&text).unwrap();
             let read: Command = serde_json::from_value(sorted).unwrap();
             assert_eq!(serde_json::to_string(&read).unwrap(), text);

@@ -9,56 +9,56 @@ use crate::message::{Message, MessageKey};
 use crate::resource::ResourceRef;
 use crate::validate::FieldError;
 
-/// Why a command was not done.
+/// Why a command was rejected.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "code", rename_all = "snake_case")]
 pub enum Rejection {
-    /// `If-None-Match: *`, but it is there.
+    /// `If-None-Match: *` was given, but the resource exists.
     AlreadyExists {
         /// The resource.
         resource: ResourceRef,
         /// Its revision.
         revision: u64,
     },
-    /// The cluster has been made already.
+    /// The cluster is already initialized.
     AlreadyInitialized,
     /// The idempotency key was used for another request.
     IdempotencyKeyReused,
-    /// It was good once.
+    /// A single-use code was already used.
     AlreadyUsed,
-    /// Another change touched the resource and waits to be confirmed: only one of both could be undone.
+    /// Another change to the resource awaits confirmation. Only one of the two could be rolled back.
     ChangeWaits {
-        /// The entry that made the other change.
+        /// The log index of the other change.
         change: u64,
         /// The resource.
         resource: ResourceRef,
     },
-    /// Another node has gone on with the order meanwhile.
+    /// Another node has advanced the ACME order in the meantime.
     OrderChanged {
         /// The certificate.
         resource: ResourceRef,
     },
     /// [`Precondition::KindUnchanged`] does not hold: the proposer checks again.
     Outdated,
-    /// Another key was made meanwhile.
+    /// The session ticket key was rotated in the meantime.
     TicketKeyChanged,
-    /// The input breaks rules.
+    /// The input failed validation.
     Invalid {
-        /// Each fault.
+        /// The validation errors.
         errors: Vec<FieldError>,
     },
     /// The join token is unknown, used, expired, or its secret is wrong.
     JoinTicketInvalid,
-    /// The last administrator can't go.
+    /// The last administrator cannot be removed.
     LastAdministrator,
-    /// The last node can't go.
+    /// The last node cannot be removed.
     LastNode {
         /// The node.
         resource: ResourceRef,
     },
-    /// A member of the cluster could not read it.
+    /// The command uses fields that a node in the cluster does not support.
     NotUnderstood {
-        /// Each such field.
+        /// The unsupported fields.
         errors: Vec<FieldError>,
     },
     /// There is no such resource.
@@ -66,39 +66,39 @@ pub enum Rejection {
         /// The resource.
         resource: ResourceRef,
     },
-    /// It can't be deleted while others name it.
+    /// The resource cannot be deleted while other resources refer to it.
     Referenced {
         /// The resource.
         resource: ResourceRef,
-        /// Who names it.
+        /// The resources that refer to it.
         referrers: Vec<ResourceRef>,
     },
-    /// There is no such change that waits to be confirmed.
+    /// The given change is not awaiting confirmation.
     NotWaiting {
-        /// The entry that was named.
+        /// The log index that was given.
         change: u64,
-        /// The entry that undid it, where that is known.
+        /// The log index of its rollback, if known.
         undone_index: Option<u64>,
     },
     /// `If-Match` names another revision.
     RevisionMismatch {
         /// The resource.
         resource: ResourceRef,
-        /// The revision that the caller knew.
+        /// The revision that the caller expected.
         wanted: u64,
-        /// The revision that it has; none where it does not exist.
+        /// The current revision, or `None` if the resource does not exist.
         found: Option<u64>,
     },
     /// The setup code is wrong or used.
     SetupCodeInvalid,
-    /// Too many of something.
+    /// A count limit would be exceeded.
     TooMany {
-        /// Of what.
+        /// What is limited, as a plural noun.
         what: String,
         /// The key of `what`. Older leaders send none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         what_key: Option<Box<MessageKey>>,
-        /// The bound.
+        /// The limit.
         max: usize,
     },
 }

@@ -1,4 +1,4 @@
-//! Whether an account can show that the names of its certificates are yours.
+//! Checks that an ACME account's challenge type can validate the names of its certificates.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ impl Config {
         errors: &mut FieldErrors,
     ) {
         let Some(source) = &draft.spec.acme else { return };
-        // Of one that does not exist the references tell.
+        // A missing account is reported by the reference check.
         let Some(account) = self.acme_accounts.get(&source.account) else { return };
         let challenge = account.spec.challenge;
         for (i, name) in source.names.iter().enumerate() {
@@ -36,8 +36,8 @@ impl Config {
         }
     }
 
-    /// Checks the challenge of an account against the names of its certificates. Those that `edits` declare are
-    /// checked by themselves.
+    /// Checks the challenge of an account against the names of its certificates. Certificates that are part of `edits`
+    /// are checked separately.
     pub(super) fn check_acme_challenge(
         &self,
         draft: &Draft<AcmeAccountSpec>,

@@ -1,4 +1,4 @@
-//! Applies edits to a configuration, all or none, and checks the rules that span resources.
+//! Applies edits to a configuration atomically, and checks the rules that span resources.
 
 use super::table::Stamp;
 use super::{AnyDraft, Config, listeners, modes};
@@ -6,23 +6,23 @@ use crate::command::{Edit, EditAction, Precondition, Rejection};
 use crate::message;
 use crate::validate::{self, FieldErrors};
 
-/// What edits must keep to.
+/// Which rules edits are checked against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rules {
-    /// All rules of this version: for what is yet to enter the log.
+    /// All rules of this version. Used before an entry is appended to the log.
     Proposed,
-    /// What other edits may have changed since. The rest was judged by the version that let the
-    /// entry into the log; another one that judged it anew would come to another state.
+    /// Only the rules that intervening edits could have broken. The version that proposed the entry checked
+    /// the rest. If a different version checked them again, the nodes' states could diverge.
     Committed,
 }
 
 impl Config {
-    /// The configuration after `edits`, all or none, as Raft entry `index` of time `at_ms`.
+    /// Returns the configuration after applying `edits` atomically, as Raft entry `index` at time `at_ms`.
     ///
     /// Edits that change nothing leave their resource's revision as it was.
     ///
     /// # Errors
-    /// The reason why the edits can't be made; nothing changes then.
+    /// Returns the reason if the edits are rejected. Nothing changes in that case.
     pub fn edited(&self, edits: &[Edit], index: u64, at_ms: u64) -> Result<Self, Rejection> {
         self.edited_under(Rules::Proposed, edits, index, at_ms)
     }
@@ -77,7 +77,7 @@ impl Config {
         Ok(next)
     }
 
-    /// The configuration with nodes that joined; callers can't make nodes, see [`Config::edited`].
+    /// Returns the configuration with newly joined nodes added. [`Config::edited`] does not let callers create nodes.
     pub(crate) fn with_nodes(&self, edits: &[Edit], index: u64, at_ms: u64) -> Self {
         let mut next = self.clone();
         for edit in edits {
@@ -88,8 +88,8 @@ impl Config {
         next
     }
 
-    /// Preconditions speak of the configuration before the command, not of what its own earlier
-    /// edits made.
+    /// Preconditions refer to the configuration before the command, not to the result of earlier
+    /// edits in the same command.
     fn check_precondition(&self, edit: &Edit) -> Result<(), Rejection> {
         let revision = self.revision(edit.kind, &edit.name);
         let resource = edit.resource();
@@ -110,7 +110,7 @@ impl Config {
         }
     }
 
-    /// Nodes are made by joining, which sets who they are.
+    /// A node can only be created by joining, which sets its identity.
     fn check_node_edit(&self, draft: &AnyDraft, errors: &mut FieldErrors) {
         let AnyDraft::Node(draft) = draft else { return };
         match self.nodes.get(&draft.name) {
@@ -138,7 +138,7 @@ impl Config {
     }
 
     fn check_puts(&self, rules: Rules, before: &Self, edits: &[Edit], errors: &mut FieldErrors) {
-        // Older versions let into the log what breaks the rules for nodes' own addresses.
+        // Older versions accepted log entries that violate the rules for the nodes' own addresses.
         let is_proposed = rules == Rules::Proposed;
         let (mut owners, mut pool_users) = (None, None);
         for edit in edits {
@@ -154,7 +154,7 @@ impl Config {
                 }
                 self.check_mesh(before, draft, errors);
                 match draft.as_ref() {
-                    // Where both were changed at once, the status says why the order fails. Undoing must go on.
+                    // If both change concurrently, the status reports why the order fails. Rollbacks must not fail.
                     AnyDraft::AcmeAccount(draft) if is_proposed => {
                         self.check_acme_challenge(draft, edits, errors);
                     }

@@ -1,4 +1,4 @@
-//! What can't go because others name it.
+//! Finds resources that cannot be deleted because others refer to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ impl Config {
         found
     }
 
-    /// Refuses to delete what others still name.
+    /// Rejects the deletion of resources that are still referenced.
     pub(super) fn check_deleted(&self, deleted: &[ResourceRef]) -> Result<(), Rejection> {
         let gone: BTreeSet<_> =
             deleted.iter().filter(|r| self.revision(r.kind, &r.name).is_none()).collect();
@@ -41,8 +41,8 @@ impl Config {
         }
     }
 
-    /// Which of the resources that `edits` delete are named by others, directly or through one another, that these
-    /// edits leave as they are.
+    /// Returns the resources that `edits` delete, but that are still referenced by resources outside the edits, either
+    /// directly or through other deleted resources.
     pub(crate) fn used_by_others(&self, edits: &[Edit]) -> BTreeSet<ResourceRef> {
         let mut used = BTreeSet::new();
         let deletions = edits.iter().filter(|edit| matches!(edit.action, EditAction::Delete));
@@ -51,7 +51,7 @@ impl Config {
             return used;
         }
         let edited: BTreeSet<ResourceRef> = edits.iter().map(Edit::resource).collect();
-        // What deleted resources name among each other, and what others name of them.
+        // References among the deleted resources, and references to them from unedited resources.
         let mut inner = BTreeMap::<ResourceRef, Vec<ResourceRef>>::new();
         let mut open = Vec::new();
         self.visit_references(|kind, name, reference| {

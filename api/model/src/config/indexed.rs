@@ -1,4 +1,4 @@
-//! The index of everything that is declared: enough to search, and to see who uses what.
+//! An index of all resources, with enough detail to search them and to see which resource uses which.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,11 +7,11 @@ use crate::api::IndexedResource;
 use crate::resource::ResourceRef;
 
 impl Config {
-    /// Every resource with those that it names, by kind and name.
+    /// Lists every resource with the resources that it refers to, ordered by kind and name.
     pub fn indexed(&self) -> Vec<IndexedResource> {
         let mut named = BTreeMap::<ResourceRef, BTreeSet<ResourceRef>>::new();
         self.visit_references(|kind, name, reference| {
-            // What an account does not see is no part of its configuration, though others name it.
+            // A resource that an account cannot see is absent from its configuration, even if others refer to it.
             let ResourceRef { kind: of, name: target } = &reference.target;
             if self.resource(*of, target).is_some() {
                 let referrer = ResourceRef { kind, name: name.to_owned() };

@@ -1,14 +1,14 @@
-//! What holds of every configuration, to be checked as a whole.
+//! Invariants that hold for every configuration as a whole.
 
 use std::collections::BTreeMap;
 
 use super::Config;
 
 impl Config {
-    /// Checks every invariant of a whole configuration; what [`Config::edited`] upholds.
+    /// Checks all invariants of the configuration. [`Config::edited`] maintains them.
     ///
     /// # Errors
-    /// A sentence for each breach.
+    /// Returns a description of each violation.
     pub fn check_invariants(&self) -> Result<(), Vec<String>> {
         let mut broken = Vec::new();
         self.visit_references(|kind, name, reference| {

@@ -1,7 +1,7 @@
-//! What virtual servers whose packets the kernel forwards ask of pools, nodes and regions.
+//! The requirements that kernel-mode virtual servers place on pools, nodes and regions.
 //!
-//! Invariant: all this is checked before an entry is proposed, and never when it is applied: the kernel's tables take any
-//! pool, and what they can't keep is told by the status.
+//! Invariant: these checks run before an entry is proposed, never when it is applied. The kernel tables accept any
+//! pool, and the status reports any setting that they cannot honor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -20,10 +20,10 @@ use crate::spec::pool::{Algorithm, PoolSpec};
 use crate::spec::virtual_server::{Mode, Transport, VirtualServerSpec};
 use crate::validate::FieldErrors;
 
-/// Something of a pool that a mode can't keep: its field, and why in a sentence.
+/// A pool setting that a mode does not support: the field name and the reason.
 type Fault = (&'static str, Message);
 
-/// Virtual servers whose packets the kernel forwards, by their pools.
+/// Kernel-mode virtual servers, by the pools that they use.
 pub(super) type PoolUsers<'a> = BTreeMap<&'a str, Vec<&'a Resource<VirtualServerSpec>>>;
 
 impl Config {
@@ -34,7 +34,7 @@ impl Config {
             return;
         }
         for (pointer, name) in pools_of(spec) {
-            // Of one that does not exist the references tell.
+            // A missing pool is reported by the reference check.
             let Some(pool) = self.pools.get(name) else { continue };
             for (_, why) in faults(spec, &pool.spec) {
                 errors.at(&pointer, "mode_conflict", || {
@@ -122,7 +122,7 @@ impl Config {
         })
     }
 
-    /// Who uses which pool, without those that `edits` declare: they are checked by themselves.
+    /// Maps pools to the virtual servers that use them. Virtual servers in `edits` are omitted and checked separately.
     pub(super) fn pool_users(&self, edits: &[Edit]) -> PoolUsers<'_> {
         let declared = edits.iter().filter(|edit| edit.kind == Kind::VirtualServer);
         let declared: BTreeSet<&str> = declared.map(|edit| edit.name.as_str()).collect();
@@ -138,7 +138,7 @@ impl Config {
         users
     }
 
-    /// Packets that are forwarded never get to the machine itself: a node must not lose its own connections so.
+    /// Forwarded packets never reach the local network stack, so a virtual server must not take a node's own ports.
     fn check_nodes_keep_theirs(&self, spec: &VirtualServerSpec, errors: &mut FieldErrors) {
         let takes = |address: &SocketAddr| {
             let has_address = spec.addresses.contains(&address.ip().to_canonical());
@@ -179,7 +179,7 @@ impl Config {
         }
     }
 
-    /// Bounds the networks that a node's kernel has to know.
+    /// Limits the number of networks that are loaded into a node's kernel.
     pub(super) fn check_network_count(&self) -> Result<(), Rejection> {
         let mut lists = BTreeSet::new();
         for server in self.virtual_servers.iter() {
@@ -187,7 +187,7 @@ impl Config {
             let pools = packets.region_pools.iter();
             lists.insert((0, packets.deny_regions.iter().map(String::as_str).collect::<Vec<_>>()));
             lists.insert((1, packets.allow_regions.iter().map(String::as_str).collect()));
-            // What is looked up there is a pool, so that lists with others differ.
+            // This lookup yields a pool, so lists with the same regions but different pools count separately.
             lists
                 .insert((2, pools.flat_map(|it| [it.region.as_str(), it.pool.as_str()]).collect()));
         }
@@ -212,7 +212,7 @@ impl Config {
 
 /// Checks a pool against the virtual servers that use it.
 pub(super) fn check_pool(draft: &Draft<PoolSpec>, users: &PoolUsers<'_>, errors: &mut FieldErrors) {
-    // One of many that use it is enough.
+    // Report each field only once, even if many virtual servers use the pool.
     let mut told = BTreeSet::new();
     for server in users.get(draft.name.as_str()).into_iter().flatten() {
         for (field, why) in faults(&server.spec, &draft.spec) {
@@ -232,7 +232,7 @@ pub(super) fn check_pool(draft: &Draft<PoolSpec>, users: &PoolUsers<'_>, errors:
     }
 }
 
-/// What of a pool the mode of a virtual server can't keep.
+/// Returns the pool settings that the virtual server's mode does not support.
 fn faults(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Fault> {
     let mut faults = Vec::new();
     let algorithm = pool.algorithm;
@@ -312,7 +312,7 @@ fn faults(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Fault> {
     faults
 }
 
-/// The addresses of traffic nodes and traffic groups, with whose they are.
+/// The addresses of traffic nodes and traffic groups, with their owners.
 fn node_addresses(config: &Config) -> BTreeMap<IpAddr, (Kind, &String)> {
     let mut owners = BTreeMap::new();
     for node in config.nodes.iter().filter(|node| node.spec.role == NodeRole::Traffic) {
@@ -333,7 +333,7 @@ fn pools_of(spec: &VirtualServerSpec) -> impl Iterator<Item = (String, &String)>
     std::iter::once(("/spec/pool".to_owned(), &spec.pool)).chain(regions)
 }
 
-/// By `nat` and `dr` a packet stays one of its family.
+/// Modes `nat` and `dr` cannot change a packet's address family.
 fn family_fault(server: &VirtualServerSpec, pool: &PoolSpec) -> Option<Fault> {
     if server.mode == Mode::Tunnel || (pool.members.is_empty() && pool.dns_members.is_empty()) {
         return None;
@@ -361,7 +361,7 @@ fn family_fault(server: &VirtualServerSpec, pool: &PoolSpec) -> Option<Fault> {
     ))
 }
 
-/// Where ports stay as they are, a member that is declared with another one would get what it does not serve.
+/// In modes that cannot translate ports, a member with a different port would get traffic on a port it does not serve.
 fn port_fault(server: &VirtualServerSpec, pool: &PoolSpec) -> Option<Fault> {
     let port = server.port_numbers().next().filter(|_| server.translate_port)?;
     if !server.mode.answers_directly() {

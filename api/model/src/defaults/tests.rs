@@ -36,7 +36,7 @@ fn the_states_of_members_are_kept_where_they_are_told() {
     );
 }
 
-/// Fields that have their default or another value.
+/// Generates virtual server specs with a mix of default and non-default values.
 fn server() -> impl Strategy<Value = Value> {
     let http = (any::<bool>(), any::<bool>(), 1_000..70_000_u64, 8..200_u16);
     let persistence = prop_oneof![

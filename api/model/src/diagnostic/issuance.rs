@@ -1,4 +1,4 @@
-//! What is wrong with certificates that the cluster gets by itself.
+//! Problems with automatic (ACME) certificates.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use super::{Diagnosis, Subject, span};
 use crate::config::Kind;
 
 diagnoses! {
-    /// What is wrong with a certificate that the cluster gets by itself.
+    /// A problem with an automatic (ACME) certificate.
     IssuanceProblem {
         /// No certificate has been issued yet, and the CA rejects the order or is unreachable.
         NotObtained(Warning, "certificate_not_obtained") {

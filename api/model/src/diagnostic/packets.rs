@@ -1,4 +1,4 @@
-//! What keeps the kernel of nodes from forwarding packets as it should.
+//! Problems with packet forwarding in the nodes' kernels.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use crate::Mode;
 use crate::config::Kind;
 
 diagnoses! {
-    /// What keeps the kernel of nodes from forwarding packets as it should.
+    /// A problem with packet forwarding in a node's kernel.
     PacketProblem {
         /// Virtual servers are unreachable through a node because its kernel cannot forward their packets.
         NotForwarded(Critical, "packets_not_forwarded") {
@@ -80,7 +80,7 @@ impl Diagnosis for PacketProblem {
             | Self::ServedByWorkers { virtual_servers, nodes, .. } => {
                 match (virtual_servers.as_slice(), nodes.as_slice()) {
                     ([only], _) => Some(server(only)),
-                    // Several have the fault of one node.
+                    // Several virtual servers are affected by a fault on one node.
                     (_, [only]) => Some(Subject::new(Kind::Node, only)),
                     _ => None,
                 }

@@ -1,4 +1,4 @@
-//! What people and programs are told of certificates that the cluster gets by itself, and what is wrong with them.
+//! Status reports and problems for automatic (ACME) certificates.
 
 use serde::{Deserialize, Serialize};
 
@@ -97,7 +97,7 @@ impl From<&Order> for OrderReport {
 }
 
 impl State {
-    /// How far a certificate is at `now_ms`; none where the cluster does not get it by itself.
+    /// The issuance status of a certificate at `now_ms`. Returns `None` if the certificate does not use ACME.
     pub fn issuance_report(&self, certificate: &str, now_ms: u64) -> Option<IssuanceReport> {
         let task = self.issuance_task(certificate)?;
         let next_at_ms = self.issuance_due_at_ms(&task, now_ms);
@@ -108,7 +108,7 @@ impl State {
         let state = match (failure, task.order) {
             (Some(_), _) if next_at_ms > now_ms => IssuanceState::Failed,
             (_, Some(_)) => IssuanceState::Ordered,
-            // What no node could answer is tried again at once, and fails until somebody mends it.
+            // If no node could serve the challenge, the retry is immediate, and fails until the cause is fixed.
             (Some(_), None) if next_at_ms > 0 => IssuanceState::Failed,
             (_, None) if next_at_ms <= now_ms => IssuanceState::Due,
             (_, None) => IssuanceState::Current,
@@ -126,7 +126,7 @@ impl State {
         })
     }
 
-    /// What is wrong at `now_ms` with certificates that the cluster gets by itself.
+    /// The problems with ACME certificates at `now_ms`.
     pub fn issuance_problems(&self, now_ms: u64) -> Vec<IssuanceProblem> {
         let nothing = Issuance::default();
         let names = self.config.certificates.iter().map(|certificate| &certificate.name);
@@ -169,7 +169,7 @@ impl Issuance {
                 None => IssuanceProblem::Awaited { certificate },
             });
         };
-        // Who has just declared other names wants to hear at once that they can't be had.
+        // A user who has just changed the names needs to know immediately that they cannot be issued.
         let is_refused = error.is_some() && !task.is_served();
         if !is_refused && now_ms < self.overdue_at_ms(obtained) {
             return None;
@@ -182,10 +182,10 @@ impl Issuance {
         })
     }
 
-    /// From when on people are told that a certificate was not renewed.
+    /// When to start warning that the certificate was not renewed.
     fn overdue_at_ms(&self, obtained: &Obtained) -> u64 {
         let overdue_at_ms = obtained.overdue_at_ms(self.renew_at_ms(obtained));
-        // An authority that is about to revoke a certificate gives a window that is soon over.
+        // A CA that is about to revoke a certificate suggests a window that ends soon.
         let window_end_ms = self.renewal.as_ref().map(|renewal| renewal.window_end_ms);
         window_end_ms.map_or(overdue_at_ms, |end_ms| {
             overdue_at_ms.min(end_ms.saturating_add(DAY_MS)).max(self.renew_at_ms(obtained))

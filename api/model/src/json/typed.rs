@@ -10,23 +10,23 @@ use crate::message;
 use crate::spec::pool::member_states::GivenStates;
 use crate::validate::FieldError;
 
-/// Most type errors that are looked for in one resource; it is read once for each.
+/// Maximum number of type errors to report for one resource. The resource is parsed again for each one.
 const ERROR_MAX_COUNT: usize = 20;
 
 /// Reads a `T`.
 ///
 /// # Errors
-/// The first place where `value` is not one.
+/// Returns the first type error in `value`.
 pub fn read_as<T: DeserializeOwned>(value: Value) -> Result<T, FieldError> {
     serde_path_to_error::deserialize(Given(value))
         .map_err(|error| type_fault("", error.path(), &error.inner().to_string()))
 }
 
-/// Reads a declaration of `kind`; `pointer` is where `value` stands in the body. Members whose `admin_state` it leaves
-/// out will keep the one that they have.
+/// Reads a resource of `kind`. `pointer` is the location of `value` in the request body. Members without an
+/// `admin_state` will keep their current state.
 ///
 /// # Errors
-/// The fault, with its pointer.
+/// Returns the first error, with its pointer.
 pub fn read_draft(kind: Kind, value: Value, pointer: &str) -> Result<AnyDraft, FieldError> {
     let given_states = GivenStates::find(&value);
     let mut track = Track::new();
@@ -56,7 +56,7 @@ pub fn read_draft_fully(
     pointer: &str,
 ) -> Result<AnyDraft, Vec<FieldError>> {
     let mut errors = Vec::new();
-    // What was taken out: where it was in the original, and for list elements the list and position at that time.
+    // The original pointer of each removed value and, for list elements, the list and the position at removal.
     let (mut removed, mut shifts) = (Vec::<String>::new(), Vec::<(String, usize)>::new());
     for _ in 0..ERROR_MAX_COUNT {
         let error = match read_draft(kind, value.clone(), "") {
@@ -66,7 +66,7 @@ pub fn read_draft_fully(
         };
         let original = shifts.iter().rev().fold(error.pointer.clone(), shifted);
         let is_removed = remove(&mut value, &error.pointer, &mut shifts);
-        // An object that lacks what was taken out has no error of its own.
+        // Do not report an object as incomplete because of a field that was removed here.
         let inside = format!("{original}/");
         if !removed.iter().any(|it| it.starts_with(&inside)) {
             errors.push(FieldError { pointer: format!("{pointer}{original}"), ..error });
@@ -79,7 +79,7 @@ pub fn read_draft_fully(
     Err(errors)
 }
 
-/// Takes the value at `pointer` out; false where that is the whole document.
+/// Removes the value at `pointer`. Returns false if it cannot, such as when `pointer` is the whole document.
 fn remove(document: &mut Value, pointer: &str, shifts: &mut Vec<(String, usize)>) -> bool {
     let Some((parent, last)) = pointer.rsplit_once('/') else { return false };
     match (document.pointer_mut(parent), last.parse::<usize>()) {
@@ -95,7 +95,7 @@ fn remove(document: &mut Value, pointer: &str, shifts: &mut Vec<(String, usize)>
     }
 }
 
-/// `pointer` as it was before the element at `position` of `list` was taken out.
+/// Returns what `pointer` was before the element at `position` of `list` was removed.
 fn shifted(pointer: String, (list, position): &(String, usize)) -> String {
     let Some(rest) = pointer.strip_prefix(list) else { return pointer };
     let (index, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
@@ -105,7 +105,7 @@ fn shifted(pointer: String, (list, position): &(String, usize)) -> String {
     }
 }
 
-/// The pointer of a field that serde could not read, with what it said.
+/// Converts a serde error message and path into a field error with a JSON pointer.
 fn type_fault(prefix: &str, path: &Path, said: &str) -> FieldError {
     let mut pointer = prefix.to_owned();
     for segment in path {

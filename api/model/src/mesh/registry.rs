@@ -34,9 +34,9 @@ pub struct Workload {
     pub name: String,
     /// Its service.
     pub service: String,
-    /// What it enrolled with.
+    /// The credential that it enrolled with.
     pub credential: Credential,
-    /// What it last registered.
+    /// Its latest registration.
     pub registration: Registration,
     /// Whether an operator has drained it.
     pub drained: bool,
@@ -44,7 +44,7 @@ pub struct Workload {
     pub since_ms: u64,
 }
 
-/// What a workload enrolled with.
+/// The credential that a workload enrolled with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Credential {
@@ -54,10 +54,10 @@ pub enum Credential {
     Pod(String),
 }
 
-/// Where a workload serves, and whether it does.
+/// A workload's address and serving state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
-    /// Rises with each connection to the cluster, so that a stale connection cannot undo what a newer one registered.
+    /// Increases with each connection to the cluster, so that a stale connection cannot overwrite a newer registration.
     pub session: u64,
     /// Its state.
     pub state: WorkloadState,
@@ -67,7 +67,7 @@ pub struct Registration {
     pub address: Option<SocketAddr>,
     /// When its certificate expires, in seconds since the Unix epoch.
     pub certificate_expires_s: u64,
-    /// What the leader found wrong after its sidecar disconnected.
+    /// The fault that the leader detected after the sidecar disconnected.
     pub fault: Option<WorkloadFault>,
 }
 
@@ -108,11 +108,11 @@ pub struct EnrollmentToken {
     pub secret_hash: String,
     /// When it expires, in ms since the Unix epoch.
     pub expires_at_ms: u64,
-    /// Whether the first enrollment uses it up.
+    /// Whether the token is consumed by its first enrollment.
     pub single_use: bool,
 }
 
-/// A change of the registry.
+/// A change to the registry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -120,9 +120,9 @@ pub struct EnrollmentToken {
 pub enum MeshChange {
     /// Adds an enrollment token.
     CreateToken { id: String, token: EnrollmentToken },
-    /// Deletes one. Workloads that have enrolled with it are not affected.
+    /// Deletes an enrollment token. Workloads that have enrolled with it are not affected.
     DeleteToken { service: String, id: String },
-    /// Adds a workload. If `name` is taken, it gets a suffix, unless the other has stopped and can get one instead.
+    /// Adds a workload. If `name` is taken, it gets a suffix, unless the holder has stopped and is renamed instead.
     Enroll { id: String, service: String, name: String, credential: Credential },
     /// Updates workloads, by ID. Unknown and revoked ones are skipped.
     Register(BTreeMap<String, Registration>),
@@ -181,7 +181,7 @@ impl Workload {
 }
 
 impl MeshChange {
-    /// The service that an operator's change is about.
+    /// The service that an operator's change applies to.
     pub fn service(&self) -> Option<&str> {
         match self {
             Self::CreateToken { token, .. } => Some(&token.service),
@@ -194,7 +194,7 @@ impl MeshChange {
         }
     }
 
-    /// Its action and subject in the history. What sidecars do is left out, because it would push out everything else.
+    /// Its action and subject in the history. Changes by sidecars are omitted, because they would flood the history.
     pub(crate) fn named(&self) -> Option<(&'static str, String)> {
         Some(match self {
             Self::CreateToken { id, token } => {
@@ -385,7 +385,7 @@ impl State {
                     }
                 }
                 for id in expired {
-                    // It may have come back, or have been revoked, since the leader looked.
+                    // It may have reconnected or been revoked since the leader checked.
                     if registry.workloads.get(id).is_some_and(|it| it.has_expired(at_ms)) {
                         registry.workloads.remove(id);
                     }
@@ -396,7 +396,7 @@ impl State {
         Ok(())
     }
 
-    /// Revokes the workloads and tokens of deleted services, which would otherwise pass for a later service of that name.
+    /// Revokes the workloads and tokens of deleted services, so that they are not valid for a new service of that name.
     pub(crate) fn revoke_orphans(&mut self, at_ms: u64) {
         let services = &self.config.mesh_services;
         let is_orphan = |it: &Workload| {
@@ -415,7 +415,7 @@ impl State {
 }
 
 impl Workload {
-    /// Whether the registry can forget it.
+    /// Whether it can be removed from the registry.
     pub fn has_expired(&self, now_ms: u64) -> bool {
         const HOUR_MS: u64 = 3_600_000;
         let kept_ms = match (self.state(), &self.credential) {

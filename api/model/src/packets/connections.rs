@@ -99,7 +99,7 @@ pub struct ConnectionFilter {
     pub state: Option<ConnectionState>,
     /// Also the copies from other nodes.
     pub synced: bool,
-    /// The most that are listed.
+    /// Maximum number of connections to list.
     pub limit: usize,
 }
 

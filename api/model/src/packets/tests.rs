@@ -13,7 +13,7 @@ fn the_manual_lists_every_reason() {
 #[test]
 fn reasons_are_found_by_their_names() {
     let names: Vec<_> = DropReason::ALL.iter().map(|reason| reason.as_str()).collect();
-    // Counters of the kernel and of metrics go by this.
+    // The kernel's counters and the metrics depend on this order and these names.
     let expected = "no_member denied packet_rate flow_rate malformed fragment budget too_big no_route no_port \
                     bad_cookie asking no_room banned server_name no_server_name unscanned";
     assert_eq!(names.join(" "), expected);

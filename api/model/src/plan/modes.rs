@@ -1,4 +1,4 @@
-//! Warns of what virtual servers whose packets the kernel forwards ask of members and of the network.
+//! Warnings about what kernel-mode virtual servers require of members and of the network.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,10 +10,10 @@ use crate::message::Message;
 use crate::spec::pool::PoolSpec;
 use crate::spec::virtual_server::{Mode, Transport, VirtualServerSpec};
 
-/// The port of SSH.
+/// The SSH port.
 const SSH_PORT: u16 = 22;
 
-/// What the virtual servers among `drafts` need, in sentences.
+/// Warnings about the requirements of the virtual servers in `drafts`.
 pub(super) fn warnings(config: &Config, drafts: &[AnyDraft]) -> Vec<Warning> {
     let mut pools = BTreeMap::new();
     let mut floating: Vec<IpAddr> = Vec::new();
@@ -76,7 +76,7 @@ fn nic_reset(config: &Config, drafts: &[AnyDraft]) -> Option<Warning> {
     Some(Warning::about("nic_reset", Kind::VirtualServer, name, message))
 }
 
-/// What members must be ready for where the mode changes.
+/// Describes how members must be set up when the mode changes.
 fn change(before: Option<&VirtualServerSpec>, after: &VirtualServerSpec) -> Option<Message> {
     let was = before.map(|spec| spec.mode).unwrap_or_default();
     let sources = &after.packet_settings().source_addresses;
@@ -120,7 +120,7 @@ fn change(before: Option<&VirtualServerSpec>, after: &VirtualServerSpec) -> Opti
     })
 }
 
-/// What a pool has, or lacks, that matters by such a mode.
+/// Warnings about missing or ineffective pool settings in a kernel mode.
 fn of_pool(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Message> {
     let (mode, pool_name) = (server.mode.as_str(), &server.pool);
     let mut told = Vec::new();
@@ -150,7 +150,7 @@ fn of_pool(server: &VirtualServerSpec, pool: &PoolSpec) -> Vec<Message> {
     told
 }
 
-/// Whoever administers a node by an address whose packets are forwarded is locked out.
+/// Warns if SSH to a node's own address would be forwarded, which locks out its administrators.
 fn lost_ssh(config: &Config, server: &VirtualServerSpec) -> Option<Message> {
     if server.protocol.transport() != Transport::Tcp || !server.has_port(SSH_PORT) {
         return None;

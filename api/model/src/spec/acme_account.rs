@@ -1,7 +1,7 @@
-//! ACME accounts: an authority that issues certificates by itself (RFC 8555), and who the cluster is there.
+//! ACME accounts (RFC 8555): a CA that issues certificates automatically, and the cluster's identity at that CA.
 //!
-//! Invariant: the account's key belongs to one directory and one external account. Where either changes, the cluster
-//! has another key, and so another account.
+//! Invariant: the account key belongs to one directory and one external account. If either changes, the cluster gets
+//! a new key, and therefore a new account.
 
 use std::fmt;
 
@@ -99,9 +99,9 @@ fn default_propagation_s() -> u32 {
 /// What [`AcmeAccountSpec::secrets_sealed`] holds, as JSON.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountSecrets {
-    /// The account's private key: base64 of PKCS #8.
+    /// The account's private key, as base64-encoded PKCS #8.
     pub account_key: String,
-    /// The external account's, as it was declared.
+    /// The external account's HMAC key, as configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hmac_key: Option<String>,
 }
@@ -116,10 +116,10 @@ impl ChallengeType {
         }
     }
 
-    /// Checks that it can show that `name` is yours.
+    /// Checks that this challenge can prove control of `name`.
     ///
     /// # Errors
-    /// Why not.
+    /// Returns the reason if it cannot.
     pub fn check_name(self, name: &str) -> Result<(), &'static str> {
         self.name_error(name).map_or(Ok(()), |error| Err(error.text))
     }
@@ -164,7 +164,7 @@ impl fmt::Debug for AcmeAccountSpec {
 }
 
 impl AcmeAccountSpec {
-    /// An account without an external one at that directory, whose terms are agreed to.
+    /// An account at `directory_url`, with the terms of service accepted and no external account binding.
     pub fn at(directory_url: impl Into<String>) -> Self {
         Self {
             directory_url: directory_url.into(),
@@ -178,7 +178,7 @@ impl AcmeAccountSpec {
         }
     }
 
-    /// Whether both are one account, with one key: at the same directory, for the same external account.
+    /// Whether both specs are the same account with the same key: their directory and external account match.
     pub fn is_same_account(&self, other: &Self) -> bool {
         let key_id = |spec: &Self| spec.external_account.as_ref().map(|it| it.key_id.clone());
         self.directory_url == other.directory_url && key_id(self) == key_id(other)
@@ -195,7 +195,7 @@ impl AcmeAccountSpec {
                 )
             });
         };
-        // Authorities give it with or without padding.
+        // CAs provide the key with or without padding.
         let digits = key.trim_end_matches('=');
         let is_base64url = digits.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b));
         errors.length("hmac_key", digits.len(), 1, ACME_TEXT_MAX_BYTES);
@@ -216,7 +216,7 @@ impl Spec for AcmeAccountSpec {
             tidy_pem(pem, Content::Certificate);
         }
         for contact in &mut self.contacts {
-            // As other clients write them.
+            // Accept the `mailto:` form that other ACME clients use.
             if let Some(address) = contact.strip_prefix("mailto:") {
                 *contact = address.to_owned();
             }
@@ -313,7 +313,7 @@ fn is_directory_url(url: &str) -> bool {
         && authority.is_some_and(has_host)
 }
 
-/// One address without a name (RFC 8555 §7.3 allows nothing more).
+/// Whether `text` is a single email address without a display name, which is all that RFC 8555 §7.3 allows.
 fn is_mail_address(text: &str) -> bool {
     let parts = text.split_once('@');
     text.len() <= ACME_TEXT_MAX_BYTES

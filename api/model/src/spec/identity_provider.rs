@@ -1,8 +1,8 @@
-//! Identity providers: sign-in services (OpenID Connect) and directories (LDAP) whose people may sign in beside local
+//! Identity providers: OpenID Connect (OIDC) providers and LDAP directories, whose users can sign in alongside local
 //! users.
 //!
-//! Invariant: a secret goes only to whom it was given for. Where the place that it is sent to changes, it has to be
-//! given again.
+//! Invariant: a secret is sent only to the destination that it was entered for. If the destination changes, the secret
+//! must be entered again.
 
 use std::fmt;
 
@@ -86,7 +86,7 @@ pub struct GroupRole {
 }
 
 impl GroupRole {
-    /// Members of `group` may do what `role` may.
+    /// Grants `role` to the members of `group`.
     pub fn new(group: impl Into<String>, role: Role) -> Self {
         Self { group: group.into(), role, scope: Scope::UNLIMITED }
     }
@@ -113,12 +113,12 @@ impl Default for IdentityProviderSpec {
 }
 
 impl IdentityProviderSpec {
-    /// The role of somebody in `groups`, and the labels that it is limited to; none: no access.
+    /// The role and scope of a user who is in `groups`, or `None` if the user has no access.
     pub fn access_of<G: AsRef<str>>(&self, groups: &[G]) -> Option<(Role, Scope)> {
         let is_member = |wanted: &str| {
             groups.iter().any(|group| match &self.ldap {
                 Some(ldap) => ldap.is_group(wanted, group.as_ref()),
-                // Keycloak writes where a group stands among others, from the top: /staff/admins.
+                // Keycloak reports a group as its full path, such as /staff/admins.
                 None => wanted.trim_start_matches('/') == group.as_ref().trim_start_matches('/'),
             })
         };
@@ -130,7 +130,7 @@ impl IdentityProviderSpec {
         Some((role, scopes.flat_map(|it| it.scope.selectors()).cloned().collect()))
     }
 
-    /// Settings that may let in more people than intended. `name` is the provider's.
+    /// Settings that may grant access to more users than intended. `name` is the provider's name.
     pub fn problems(&self, name: &str) -> Vec<IdentityProblem> {
         let mut problems = Vec::new();
         if self.disabled {
@@ -155,7 +155,7 @@ impl IdentityProviderSpec {
         problems
     }
 
-    /// Whether the secret goes to the same servers, as well protected, as with `other`.
+    /// Whether the secret is sent to the same servers, with the same protection, as with `other`.
     fn sends_secret_as(&self, other: &Self) -> bool {
         match (&self.oidc, &other.oidc, &self.ldap, &other.ldap) {
             (Some(now), Some(before), None, None) => {
@@ -276,7 +276,7 @@ impl Spec for IdentityProviderSpec {
     }
 }
 
-/// Checks an address of the web without user, query and fragment; `path` says whether it may have one.
+/// Validates an HTTP or HTTPS URL without credentials, query or fragment. `may_have_path` allows a path.
 pub(super) fn validate_url(
     errors: &mut FieldErrors,
     segment: &str,
@@ -303,7 +303,7 @@ pub(super) fn validate_url(
     });
 }
 
-/// Whether it is `host` or `host:port`; an IPv6 address stands in brackets.
+/// Whether `authority` is `host` or `host:port`. An IPv6 address must be in brackets.
 pub(super) fn has_host(authority: &str) -> bool {
     let (host, port) = match authority.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),

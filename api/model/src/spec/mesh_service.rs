@@ -1,4 +1,4 @@
-//! Mesh services: an identity, who may call it, and what it calls.
+//! Mesh services: a service's identity, its allowed callers, and the services that it calls.
 
 use std::collections::BTreeSet;
 

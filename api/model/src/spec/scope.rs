@@ -1,6 +1,6 @@
-//! What an account is limited to, so that several teams can share a cluster.
+//! Scopes limit an account to resources with certain labels, so that several teams can share a cluster.
 //!
-//! Invariant: an account never gets more than its labels say. What is no label is refused when it is declared.
+//! Invariant: an account never has more access than its labels grant. An invalid selector is rejected on input.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,12 +14,12 @@ use crate::message::Message;
 use crate::resource::Labels;
 use crate::validate::FieldErrors;
 
-/// The label of resources that every limited account sees and may refer to, and none may change.
+/// The label of resources that every scoped account can see and refer to, but not change.
 pub const SHARED_LABEL: &str = "shared";
-/// Its value.
+/// The value that [`SHARED_LABEL`] must have.
 pub const SHARED_VALUE: &str = "true";
 
-/// One label, written `team=web`.
+/// A selector for one label, written `team=web`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LabelSelector {
     key: String,
@@ -27,7 +27,7 @@ pub struct LabelSelector {
 }
 
 impl LabelSelector {
-    /// Whether the label is among these.
+    /// Whether `labels` contains this label.
     pub fn matches(&self, labels: &Labels) -> bool {
         labels.get(&self.key) == Some(&self.value)
     }
@@ -78,7 +78,7 @@ impl<'de> Deserialize<'de> for LabelSelector {
     }
 }
 
-/// The labels that an account is limited to: it has the resources that carry one of them. Empty: no limit.
+/// The labels that limit an account. It owns the resources that have any of them. An empty scope is unlimited.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Scope(Vec<LabelSelector>);
@@ -97,17 +97,17 @@ impl Scope {
         self.0.is_empty()
     }
 
-    /// Whether the account may change what has these labels.
+    /// Whether the account may change a resource with these labels.
     pub fn owns(&self, labels: &Labels) -> bool {
         self.is_unlimited() || self.0.iter().any(|selector| selector.matches(labels))
     }
 
-    /// Whether the account may see what has these labels, and refer to it.
+    /// Whether the account may see and refer to a resource with these labels.
     pub fn sees(&self, labels: &Labels) -> bool {
         self.owns(labels) || labels.get(SHARED_LABEL).is_some_and(|value| value == SHARED_VALUE)
     }
 
-    /// Whether whoever has `other` may do no more than whoever has this.
+    /// Whether `other` grants no more access than this scope.
     pub fn includes(&self, other: &Self) -> bool {
         let is_mine = |selector| self.0.contains(selector);
         self.is_unlimited() || (!other.is_unlimited() && other.0.iter().all(is_mine))

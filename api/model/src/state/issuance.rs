@@ -1,4 +1,4 @@
-//! Steps on the way to a certificate that the cluster gets by itself (see [`issuance`](crate::issuance)).
+//! Applies the steps of ACME certificate issuance to the state (see [`issuance`](crate::issuance)).
 
 use std::sync::Arc;
 
@@ -62,7 +62,7 @@ impl State {
         let mut changed = Vec::new();
         match step {
             IssuanceStep::Ask => {
-                // Later than the last failure, also where the clock of who asks goes behind.
+                // The request must come after the last failure, even if the requester's clock is behind.
                 let failed_at_ms = issuance.failure.as_ref().map(|failure| failure.last_at_ms);
                 let earliest_ms =
                     failed_at_ms.map_or(0, |failed_at_ms| failed_at_ms.saturating_add(1));
@@ -71,7 +71,7 @@ impl State {
             IssuanceStep::Order(order) => issuance.order = Some(Order::clone(order)),
             IssuanceStep::Schedule(renewal) => issuance.renewal = Some(renewal.clone()),
             IssuanceStep::Fail { message, message_key, next_try_at_ms, keeps_order } => {
-                // It was asked for before, also where the clock of who did goes ahead.
+                // The request must not come after this failure, even if the requester's clock was ahead.
                 issuance.asked_at_ms =
                     issuance.asked_at_ms.map(|asked_at_ms| asked_at_ms.min(at_ms));
                 let before = issuance.failure.take();
@@ -99,8 +99,8 @@ impl State {
         Ok(changed)
     }
 
-    /// Puts the chain and key into the certificate. What was declared since the order was made stays; the certificate
-    /// is then ordered again.
+    /// Stores the issued chain and key in the certificate. Configuration changes made since the order was created are
+    /// kept, and the certificate is then ordered again.
     fn take_certificate(
         &mut self,
         issuance: &Issuance,
@@ -129,7 +129,7 @@ impl State {
         self.replace_config(next, &edits)
     }
 
-    /// Forgets what was on its way for certificates that are gone, or have no `acme`.
+    /// Drops the issuance state of certificates that were deleted or no longer have `acme`.
     pub(super) fn forget_issuances(&mut self) {
         let certificates = &self.config.certificates;
         let is_wanted = |name: &String| {
@@ -140,7 +140,7 @@ impl State {
         }
     }
 
-    /// Forgets orders whose certificate would come for a key that no node can open any more: they are made anew.
+    /// Drops orders whose private key no node can decrypt any more. Those certificates are ordered again.
     pub(super) fn forget_lost_orders(&mut self) {
         let mut issuances = Arc::clone(&self.issuances);
         for (name, order) in self.orders() {
@@ -154,12 +154,12 @@ impl State {
     }
 }
 
-/// Authorities choose what stands in orders, but not how much.
+/// Limits the size of an order, because its contents come from the CA.
 fn check_bounds(order: &Order) -> Result<(), Rejection> {
     at_most(order.url.len(), ACME_TEXT_MAX_BYTES, || {
         message!("rejection.limit_order_url", "bytes in the URL of an ACME order")
     })?;
-    // Two for a name and for `*.` before it.
+    // A name and its wildcard have one challenge each.
     at_most(order.challenges.len(), 2 * ACME_NAME_MAX_COUNT, || {
         message!("rejection.limit_challenges", "challenges in an ACME order")
     })?;

@@ -1,7 +1,7 @@
-//! Leave to join, and nodes that join by it: as new ones, or in the place of one that is gone.
+//! Join tokens, and nodes that use them to join the cluster, either as new nodes or to replace a failed one.
 //!
-//! Invariant: the number of a node that is replaced is barred by the very entry that lets the new one in, so that
-//! there are never two nodes of one name, nor a moment without either.
+//! Invariant: the log entry that admits a replacement also bars the ID of the replaced node, so exactly one node has
+//! that name at all times.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ impl State {
         Ok(Vec::new())
     }
 
-    /// The node of that name, where another can take its place.
+    /// Returns the node named `name`, if it can be replaced.
     fn replaceable(&self, name: &str) -> Result<&NodeSpec, Rejection> {
         let resource = ResourceRef { kind: Kind::Node, name: name.to_owned() };
         match self.config.nodes.get(name) {
@@ -125,8 +125,8 @@ impl State {
         }
     }
 
-    /// The node `replaced` as its successor takes it over, and the resource's identifier. Traffic groups name nodes by
-    /// their names, so that its places in them are the successor's, too.
+    /// Returns the node resource of `replaced`, updated for its successor, and the resource's UID. Traffic groups refer
+    /// to nodes by name, so the successor also inherits its positions in them.
     fn successor(
         &self,
         replaced: u64,
@@ -134,7 +134,7 @@ impl State {
         spec: NodeSpec,
     ) -> Result<(Draft<NodeSpec>, String), Rejection> {
         let mut nodes = self.config.nodes.iter();
-        // One that was removed or replaced meanwhile has no place left to take.
+        // A node that was removed or replaced in the meantime can no longer be replaced.
         let node = nodes.find(|node| node.spec.node_id == replaced);
         let node = node.ok_or(Rejection::JoinTicketInvalid)?;
         if node.name != name {

@@ -1,4 +1,4 @@
-//! Changing the cluster's keys, step by step (see [`key_change`](crate::key_change)), and those of TLS session tickets.
+//! Step-by-step rotation of the cluster's keys (see [`key_change`](crate::key_change)), and of TLS session ticket keys.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::spec::certificate::Sealed;
 use crate::validate::FieldErrors;
 
 impl AnyDraft {
-    /// Takes over the seal of what is stored under its name where both hold the same certificate, and so the same key,
-    /// or are the same account: that of a past document may be of keys that the cluster has replaced since.
+    /// Copies the encrypted secret from the stored resource of the same name, if both have the same certificate (and
+    /// thus key) or are the same account. An old document may be encrypted with a key that was rotated since.
     pub fn refresh_seal(&mut self, config: &Config) {
         match self {
             Self::AcmeAccount(draft) => {
@@ -42,14 +42,14 @@ impl AnyDraft {
 }
 
 impl State {
-    /// Whether no node can open it, as it is from before the cluster's keys were replaced.
+    /// Whether no node can decrypt `sealed`, because it was encrypted before the cluster's keys were rotated.
     pub fn is_seal_lost(&self, sealed: &Sealed) -> bool {
         let Some(present) = &self.cluster.ca_key_sealed else { return false };
         let next = self.cluster.key_change.as_ref().and_then(|change| change.keys.as_ref());
         sealed.key_id != present.key_id && next.is_none_or(|keys| keys.key_id != sealed.key_id)
     }
 
-    /// Refuses secrets that no node could open: those from before the cluster's keys were replaced.
+    /// Rejects secrets that no node can decrypt, because they were encrypted before the cluster's keys were rotated.
     pub(super) fn check_seals(&self, edits: &[Edit]) -> Result<(), Rejection> {
         let mut errors = FieldErrors::default();
         for edit in edits {
@@ -81,7 +81,7 @@ impl State {
         match body {
             CommandBody::BeginKeyChange => {
                 self.check_no_secret_waits()?;
-                // One that is under way goes on.
+                // If a rotation is already in progress, it continues.
                 Arc::make_mut(&mut self.cluster).key_change.get_or_insert_default();
             }
             CommandBody::NoteKeyStep { node_id, step, public_key } => {
@@ -114,7 +114,7 @@ impl State {
     }
 
     fn note_key_step(&mut self, node_id: u64, step: KeyStep, public_key: Option<&String>) {
-        // One that was removed meanwhile has nothing to say.
+        // Ignore a node that was removed in the meantime.
         if !self.config.nodes.iter().any(|node| node.spec.node_id == node_id) {
             return;
         }
@@ -126,7 +126,7 @@ impl State {
         *reached = step.max(*reached);
     }
 
-    /// Of several nodes that make new keys, one is heard.
+    /// If several nodes generate new keys, the first set that covers all nodes wins.
     fn set_new_keys(&mut self, keys: &NewKeys) {
         let nodes = &self.config.nodes;
         let has_envelope = |node_id| keys.envelopes.iter().any(|it| it.node_id == node_id);
@@ -139,7 +139,7 @@ impl State {
         }
     }
 
-    /// Secrets that were changed meanwhile are left as they are.
+    /// Stores re-encrypted secrets. Skips resources that changed in the meantime.
     fn reseal(&mut self, resources: &[Resealed], index: u64, at_ms: u64) -> Vec<ResourceRef> {
         let mut edits = Vec::new();
         for Resealed { kind, name, revision, sealed } in resources {
@@ -156,7 +156,7 @@ impl State {
         edits.iter().map(Edit::resource).collect()
     }
 
-    /// Ends the change once every node has forgotten the old keys, whoever was waited for last.
+    /// Completes the rotation once every node has dropped the old keys, including when the last holdout is removed.
     pub(super) fn settle_key_change(&mut self) {
         let Some(change) = &self.cluster.key_change else { return };
         let has_forgotten = |node_id: &u64| change.reached.get(node_id) == Some(&KeyStep::Forget);
@@ -167,7 +167,7 @@ impl State {
         let Some(KeyChange { keys: Some(keys), .. }) = cluster.key_change.take() else { return };
         cluster.ca_certificate_pem = keys.ca_certificate_pem;
         cluster.ca_key_sealed = Some(keys.ca_key_sealed);
-        // They name the old authority.
+        // Join tokens refer to the old CA.
         cluster.join_tickets.clear();
         self.forget_lost_orders();
     }

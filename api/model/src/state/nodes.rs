@@ -1,4 +1,4 @@
-//! Who is of the cluster, and what they do there: joining, moving, changing roles, leaving.
+//! Cluster membership: nodes that join, move, change roles or leave.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ impl State {
 
     fn note_format(&mut self, node_id: u64, format: u32) {
         let mut nodes = self.config.nodes.iter();
-        // One that was removed meanwhile has nothing to say.
+        // Ignore a node that was removed in the meantime.
         if nodes.any(|node| node.spec.node_id == node_id) {
             Arc::make_mut(&mut self.cluster).formats.insert(node_id, format);
         }

@@ -1,12 +1,12 @@
-//! Changes with a net: they are made at once, and undone where nobody confirms them in time.
+//! Confirmed commits: changes that take effect immediately, and are rolled back unless they are confirmed in time.
 //!
 //! ```text
 //! ProvisionalEdit ──► waits ──► Confirm ──► stays
-//!                       └─────► Undo ─────► what it touched is as it was before
+//!                       └─────► Undo ─────► affected resources are restored
 //! ```
 //!
-//! Invariant: no resource was touched by two changes that wait, so that each can be undone alone. What it was
-//! before stands in the state, so that nothing that is thrown away elsewhere can keep a change from being undone.
+//! Invariant: no resource is part of two pending changes, so each can be rolled back independently. The previous
+//! versions are stored in the state, so discarding data elsewhere cannot prevent a rollback.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,33 +23,33 @@ use crate::resource::ResourceRef;
 use crate::spec::pool::member_states::MemberStates;
 use crate::validate::FieldErrors;
 
-/// Undone changes that are remembered.
+/// Maximum number of rolled-back changes to remember.
 const UNDONE_MAX_COUNT: usize = 8;
-/// Resources that are named of an undone change.
+/// Maximum number of resources to list for a rolled-back change.
 const NAMED_MAX_COUNT: usize = 100;
 
-/// A change that waits to be confirmed.
+/// A change that awaits confirmation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ProvisionalChange {
-    /// The entry that made it.
+    /// The log index of the change.
     pub index: u64,
-    /// When its proposer made it, in ms since the Unix epoch.
+    /// When it was proposed, in ms since the Unix epoch.
     pub at_ms: u64,
     /// Who made it.
     pub actor: String,
-    /// How long it waits, in ms.
+    /// The confirmation timeout, in ms.
     pub confirm_within_ms: u64,
-    /// The edits that bring back what it touched.
+    /// The edits that restore the affected resources.
     edits_back: Vec<Edit>,
-    /// What was wanted of members right after it, by pool.
+    /// The members' admin states immediately after the change, by pool.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     member_states: BTreeMap<String, MemberStates>,
-    /// What it touched and others have changed since. Undoing it undoes that, too.
+    /// Affected resources that were changed again later. A rollback reverts those later changes too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub changed_since: BTreeSet<ResourceRef>,
 }
 
-/// The entry says all of a change but what came later.
+/// The log index determines every field except `changed_since`.
 impl PartialEq for ProvisionalChange {
     fn eq(&self, other: &Self) -> bool {
         self.index == other.index && self.changed_since == other.changed_since
@@ -77,7 +77,7 @@ pub struct UndoneChange {
 }
 
 impl ProvisionalChange {
-    /// The resources that it touched.
+    /// The resources that the change affected.
     pub fn touched(&self) -> impl ExactSizeIterator<Item = ResourceRef> {
         self.edits_back.iter().map(Edit::resource)
     }
@@ -105,7 +105,8 @@ impl State {
         }
     }
 
-    /// Remembers what others change of a change that waits. Operators' wishes for members are kept when it is undone.
+    /// Records later changes to the resources of a pending change. Member state changes are exempt: they survive a
+    /// rollback.
     pub(super) fn note_changed_since(&mut self, body: &CommandBody, changed: &[ResourceRef]) {
         if self.cluster.provisional.is_empty() || body.is_operation() {
             return;
@@ -174,7 +175,7 @@ impl State {
         Ok(changed)
     }
 
-    /// Refuses to replace the cluster's keys while a change waits that would bring back what is sealed with them.
+    /// Rejects a key rotation while rolling back a pending change would restore a secret encrypted with the old keys.
     pub(super) fn check_no_secret_waits(&self) -> Result<(), Rejection> {
         for waiting in &self.cluster.provisional {
             if let Some(edit) = waiting.edits_back.iter().find(|edit| holds_secret(edit)) {
@@ -229,7 +230,7 @@ impl State {
         Ok(changed)
     }
 
-    /// An edit that brings back a pool, with what operators have wanted of its members since the change.
+    /// Adjusts a rollback edit of a pool to keep the member states that operators have set since the change.
     fn with_present_states(&self, change: &ProvisionalChange, edit: &Edit) -> Edit {
         let mut edit = edit.clone();
         if let EditAction::Put { draft, .. } = &mut edit.action
@@ -247,7 +248,7 @@ fn holds_secret(edit: &Edit) -> bool {
     matches!(&edit.action, EditAction::Put { draft, .. } if draft.sealed().is_some())
 }
 
-/// Who may sign in, and who is of the cluster, is not undone by itself: a lock that was changed would open again.
+/// Rejects changes to accounts and cluster membership, because an automatic rollback could restore revoked access.
 fn check_kinds(edits: &[Edit]) -> Result<(), Rejection> {
     let mut errors = FieldErrors::default();
     for edit in edits.iter().filter(|edit| !edit.kind.is_declarable()) {

@@ -1,4 +1,4 @@
-//! Nodes that begin to carry traffic, or cease to.
+//! Promotes witnesses to traffic nodes, and demotes traffic nodes to witnesses.
 
 use super::State;
 use crate::command::{Edit, Rejection};
@@ -9,7 +9,7 @@ use crate::spec::node::{Availability, NodeRole};
 use crate::validate::FieldErrors;
 
 impl State {
-    /// Refuses to make a witness of a node that traffic groups name, and of the last one that carries traffic.
+    /// Sets a node's role. Refuses to demote a node that traffic groups refer to, or the last traffic node.
     pub(super) fn set_node_role(
         &mut self,
         name: &str,

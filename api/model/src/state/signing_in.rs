@@ -1,4 +1,4 @@
-//! What signing in depends on beside people's accounts: ended sessions, used codes, who needs a second factor.
+//! Sign-in state other than accounts: revoked sessions, used one-time codes and the 2FA requirement.
 
 use std::sync::Arc;
 

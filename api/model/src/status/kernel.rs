@@ -1,4 +1,4 @@
-//! What a node's kernel does for virtual servers whose packets it forwards.
+//! The status of kernel forwarding on a node.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Which member a packet gets to, and why.
+//! Explains which member a packet is forwarded to, and why.
 
 use ballast_client::Client;
 use ballast_model::packets::{PacketQuestion, PacketReport};
@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::output::Output;
 use crate::text::safe;
 
-/// Any port that a client may have.
+/// The default source port, an arbitrary ephemeral port.
 const SOURCE_PORT: u16 = 49_152;
 
 pub(super) async fn explain(

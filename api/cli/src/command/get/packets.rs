@@ -1,4 +1,4 @@
-//! What nodes' kernels do for a virtual server.
+//! Kernel forwarding statistics of a virtual server, per node.
 
 use ballast_model::status::{KernelVirtualServer, ServedBy};
 use serde::Deserialize;
@@ -9,7 +9,7 @@ use crate::output::{Field, Table, Tone};
 /// The kernel counts per member, not per member and virtual server.
 const MEMBERS_HEADING: &str = "Pool totals, including all virtual servers that use the pool:";
 
-/// What the nodes observe of a virtual server.
+/// The status of a virtual server, as reported by the nodes.
 #[derive(Debug, Default, Deserialize)]
 struct Observed {
     nodes: Vec<ObservedByNode>,
@@ -18,12 +18,12 @@ struct Observed {
 #[derive(Debug, Deserialize)]
 struct ObservedByNode {
     node: String,
-    /// Absent where the kernel forwards no packets of it.
+    /// Absent if the node's kernel does not forward for this virtual server.
     #[serde(default)]
     packets: Option<KernelVirtualServer>,
 }
 
-/// Tables of nodes and of members; nothing where no kernel forwards its packets.
+/// Renders a table of nodes and a table of members, or nothing if no kernel forwards for the virtual server.
 pub(super) fn render(status: &Value, colours: bool) -> String {
     let observed = ballast_client::tolerant::from_value::<Observed>(status).unwrap_or_default();
     let seen = observed.nodes.iter().filter_map(|it| Some((&*it.node, it.packets.as_ref()?)));

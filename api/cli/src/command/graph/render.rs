@@ -1,4 +1,4 @@
-//! Measurements as text.
+//! Renders the metrics history as text.
 
 use std::fmt::Write;
 
@@ -10,9 +10,9 @@ use crate::command::events::health_word;
 use crate::output::{Field, Table, Tone};
 use crate::text::{safe, utc};
 
-/// From nothing to the most.
+/// Sparkline bars, from zero to the maximum.
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-/// Most marks that are listed; of more the newest.
+/// Maximum number of events to list. The newest ones are shown.
 const MARK_MAX_COUNT: usize = 10;
 
 /// One line of a chart, or column of a table.
@@ -20,7 +20,7 @@ struct Measure {
     name: &'static str,
     heading: &'static str,
     unit: Unit,
-    /// None where there was nothing to measure.
+    /// Returns `None` if there was nothing to measure.
     value: fn(&MeasuredPoint) -> Option<f64>,
 }
 
@@ -88,7 +88,7 @@ const MEASURES: [Measure; 9] = [
     },
 ];
 
-/// How long requests took; for pools and members, how long connecting did.
+/// Returns the request latency, or the connect time for pools and members.
 fn times(point: &MeasuredPoint) -> Option<MeasuredTimes> {
     point.latency.or(point.connect)
 }
@@ -102,7 +102,7 @@ fn ms(us: u64) -> f64 {
 }
 
 impl Unit {
-    /// A value for people.
+    /// Formats a value for display.
     fn show(self, value: f64) -> String {
         match self {
             Self::Number => number(value, &["", "k", "M", "G"], 1_000.0),
@@ -112,7 +112,7 @@ impl Unit {
     }
 }
 
-/// With the unit in which it has few digits.
+/// Formats `value` in the largest unit that fits it.
 fn number(mut value: f64, units: &[&str], step: f64) -> String {
     let mut units = units.iter().peekable();
     loop {
@@ -129,7 +129,7 @@ fn number(mut value: f64, units: &[&str], step: f64) -> String {
     }
 }
 
-/// The point of each step, with none for those of which nothing is known.
+/// Returns the start time and data point of each step. Steps without data have `None`.
 fn steps(measured: &Measurements) -> Vec<(u64, Option<&MeasuredPoint>)> {
     let mut points = measured.points.iter().peekable();
     let step_ms = measured.step_ms.max(1);
@@ -138,7 +138,7 @@ fn steps(measured: &Measurements) -> Vec<(u64, Option<&MeasuredPoint>)> {
     starts.map(|at_ms| (at_ms, points.next_if(|point| point.at_ms == at_ms))).collect()
 }
 
-/// A line for each measure, with a column for each step; what may explain it stands below.
+/// Renders one line per metric and one column per step, followed by the events that may explain the data.
 pub(super) fn charts(measured: &Measurements, colours: bool) -> String {
     let steps = steps(measured);
     let Measurements { since_ms, until_ms, step_ms, .. } = measured;
@@ -151,11 +151,11 @@ pub(super) fn charts(measured: &Measurements, colours: bool) -> String {
         let values: Vec<_> = steps.iter().map(|(_, point)| (measure.value)((*point)?)).collect();
         let most = values.iter().flatten().copied().fold(0.0, f64::max);
         let Some(last) = values.iter().flatten().next_back() else { continue };
-        // Of pools and members bytes are not counted.
+        // Bytes are not counted for pools and members.
         if most <= 0.0 && matches!(measure.unit, Unit::BytesPerS) {
             continue;
         }
-        // Of quantiles that is the one number that people look for, and no reader could work it out.
+        // For quantiles, users want the overall value, and it cannot be derived from the chart.
         let overall = measured.total.as_ref().and_then(measure.value);
         let overall = overall.filter(|_| matches!(measure.unit, Unit::Ms));
         let overall = overall.map(|value| format!(", overall {}", measure.unit.show(value)));
@@ -186,7 +186,7 @@ pub(super) fn charts(measured: &Measurements, colours: bool) -> String {
     text
 }
 
-/// A bar for each value; a gap where there is none.
+/// Renders a bar for each value and a gap for each missing value.
 fn bars(values: &[Option<f64>], most: f64) -> String {
     let bar = |value: &Option<f64>| match value {
         None => ' ',
@@ -199,7 +199,7 @@ fn bars(values: &[Option<f64>], most: f64) -> String {
     values.iter().map(bar).collect()
 }
 
-/// A row for each step, with `-` where nothing is known.
+/// Renders a row for each step, with `-` for missing values.
 pub(super) fn table(measured: &Measurements) -> String {
     let headings = std::iter::once("TIME").chain(MEASURES.iter().map(|measure| measure.heading));
     let mut table = Table::new(&headings.collect::<Vec<_>>());

@@ -1,6 +1,6 @@
-//! Signing in with a browser on the same machine (RFC 8252 §7.3).
+//! Sign-in through a browser on the same machine, with a loopback redirect (RFC 8252 §7.3).
 //!
-//! Invariant: what arrives on the loopback address opens no session without the secret that stays here.
+//! Invariant: a ticket sent to the loopback address cannot open a session without the verifier that this process holds.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -16,19 +16,19 @@ use crate::failure::Failure;
 use crate::output;
 use crate::text::safe;
 
-/// How long somebody may take in the browser.
+/// How long the user has to complete the sign-in in the browser.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// How long a connection may take to say what it wants: browsers open some that say nothing.
+/// How long to wait for a request on a connection. Browsers open some connections that never send one.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest request line with its header, in bytes.
+/// Maximum size of the request line and headers, in bytes.
 const REQUEST_MAX_BYTES: usize = 32 * 1024;
 
 const PAGE: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Ballast</title><p>You can close \
     this page and return to the terminal.</p></html>\n";
 
-/// Has a browser sign in at `url`.
+/// Signs in by sending a browser to `url`.
 pub(super) async fn sign_in(client: &Client, url: &str) -> Result<SessionInfo, Failure> {
-    // Desktops open files and programs, too.
+    // Allow only web URLs, because the desktop's opener also launches files and programs.
     if !url.starts_with("https://") && !url.starts_with("http://") {
         return Err(Failure::Unfinished(format!(
             "{url:?} is not a valid sign-in URL; check the identity provider's public_url"
@@ -50,7 +50,7 @@ pub(super) async fn sign_in(client: &Client, url: &str) -> Result<SessionInfo, F
     Ok(client.redeem_ticket(&request).await?)
 }
 
-/// Waits for the browser to come back.
+/// Waits for the browser callback and returns its ticket.
 async fn ticket(listener: &TcpListener) -> Result<String, Failure> {
     loop {
         let accepted = listener.accept().await;
@@ -79,7 +79,7 @@ async fn ticket(listener: &TcpListener) -> Result<String, Failure> {
     }
 }
 
-/// What a request asks for: path and query. None where it is no GET.
+/// Reads a request and returns its target (path and query), or `None` if it is not a valid GET request.
 async fn target(stream: &mut TcpStream) -> Option<String> {
     let mut request = Vec::new();
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
@@ -95,7 +95,7 @@ async fn target(stream: &mut TcpStream) -> Option<String> {
     Some(target.to_owned())
 }
 
-/// A parameter of the query, decoded.
+/// Returns a percent-decoded query parameter.
 fn parameter(target: &str, name: &str) -> Option<String> {
     let (_, query) = target.split_once('?')?;
     let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
@@ -110,7 +110,7 @@ fn parameter(target: &str, name: &str) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// Opens the address in a browser where there is a desktop; otherwise the person does it.
+/// Opens the URL in a browser if there is a desktop session. Otherwise, the user opens it manually.
 fn open_browser(url: &str) {
     let program = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
     let has_desktop = cfg!(target_os = "macos")
@@ -118,7 +118,7 @@ fn open_browser(url: &str) {
     if has_desktop {
         let mut command = Command::new(program);
         command.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        // Where there is none, the address stands on the terminal.
+        // If this fails, the user can still copy the URL from the terminal.
         let _opened = command.spawn();
     }
 }

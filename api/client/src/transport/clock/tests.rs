@@ -1,6 +1,6 @@
 use super::*;
 
-/// What answers say that are asked for every 1.7 s and take 40 ms, of a server whose clock is ahead by that.
+/// Simulates a request every 1.7 s, each taking 40 ms, to a server whose clock is `ahead_ms` ahead.
 fn heard(clock: &mut Clock, from_ms: i64, ahead_ms: i64, count: i64) {
     for i in 0..count {
         let asked_ms = from_ms + i * 1_700;

@@ -19,7 +19,7 @@ fn certificate(name: &str) -> Edit {
     Edit::put(AnyDraft::Certificate(Draft::new("shop", spec)), "shop-uid")
 }
 
-/// Where the fault is, if there is one.
+/// Returns the pointer of the first error, or an empty string if there is none.
 fn fault(config: &Config, edits: &[Edit]) -> String {
     match config.edited(edits, 1, 0) {
         Ok(_) => String::new(),

@@ -27,7 +27,7 @@ fn config() -> Config {
     Config::default().edited(&edits, 7, 1_000).unwrap()
 }
 
-/// The pages of pools said "used by: none" of one that a policy sends requests to.
+/// Regression: the pool page showed "used by: none" for a pool that a policy routes requests to.
 #[test]
 fn every_resource_is_listed_with_what_it_names_each_once() {
     let index = config().indexed();

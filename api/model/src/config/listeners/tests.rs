@@ -17,7 +17,7 @@ fn pool() -> Edit {
     Edit::put(draft.unwrap(), "uid-p")
 }
 
-/// What is said where `edits` are refused.
+/// Returns the error messages if `edits` are rejected.
 fn refusals(config: &Config, edits: &[Edit]) -> Vec<String> {
     match config.edited(edits, 2, 0) {
         Ok(next) => {
@@ -70,7 +70,7 @@ fn ranges_that_meet_are_told_with_the_first_port_that_both_want() {
         let elsewhere = server("new", "192.0.2.2", ports, ranges);
         assert_eq!(refusals(&config, &[elsewhere]), [""; 0]);
     }
-    // A range that begins before others hides none of them.
+    // A range that starts at a lower port must not mask the conflict.
     let all = server("all", "192.0.2.3", &[], &["1-65535"]);
     let config = config.edited(&[all], 3, 0).unwrap();
     let told = refusals(&config, &[server("new", "192.0.2.3", &[9], &[])]);

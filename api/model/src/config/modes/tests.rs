@@ -26,7 +26,7 @@ fn server(fields: Value) -> Edit {
     put(Kind::VirtualServer, "v", &spec)
 }
 
-/// Where faults are and what is said of them.
+/// Returns the pointer and message of each error.
 fn faults(config: &Config, edits: &[Edit]) -> Vec<(String, String)> {
     match config.edited(edits, 2, 0).and_then(|next| next.check_newer_rules(config, edits)) {
         Ok(()) => Vec::new(),

@@ -1,4 +1,4 @@
-//! Certificates that the cluster gets from an authority by itself.
+//! Automatic certificates, which the cluster obtains from a CA with ACME.
 
 use std::collections::BTreeSet;
 
@@ -87,17 +87,17 @@ impl CertificateKeyType {
 }
 
 impl Obtained {
-    /// When to renew it, where the authority does not say.
+    /// When to renew the certificate if the CA suggests no window.
     pub fn renew_at_ms(&self) -> u64 {
         renew_at_ms(self.not_before_ms, self.not_after_ms)
     }
 
-    /// When a renewal that was due at `due_at_ms` is overdue: two thirds of the time are left then to see to it.
+    /// When a renewal that was due at `due_at_ms` becomes overdue. Two thirds of the remaining time are left to fix it.
     pub fn overdue_at_ms(&self, due_at_ms: u64) -> u64 {
         due_at_ms.saturating_add(self.not_after_ms.saturating_sub(due_at_ms) / 3)
     }
 
-    /// How long before its end a renewal is overdue, in seconds.
+    /// How long before expiry a renewal becomes overdue, in seconds.
     pub(super) fn warning_s(&self) -> i64 {
         let overdue_at_ms = self.overdue_at_ms(self.renew_at_ms());
         let left_ms = self.not_after_ms.saturating_sub(overdue_at_ms);
@@ -105,8 +105,8 @@ impl Obtained {
     }
 }
 
-/// When to renew a certificate that is valid from `not_before_ms` to `not_after_ms`: with a third of its time left,
-/// with half of it where it lasts less than ten days. All in ms since the Unix epoch.
+/// When to renew a certificate that is valid from `not_before_ms` to `not_after_ms`: when a third of its lifetime is
+/// left, or half if the lifetime is under ten days. All times are in ms since the Unix epoch.
 pub fn renew_at_ms(not_before_ms: u64, not_after_ms: u64) -> u64 {
     let lifetime_ms = not_after_ms.saturating_sub(not_before_ms);
     let is_short = lifetime_ms < 10 * DAY_MS;
@@ -114,7 +114,7 @@ pub fn renew_at_ms(not_before_ms: u64, not_after_ms: u64) -> u64 {
 }
 
 impl AcmeSource {
-    /// A certificate of the default kind.
+    /// A certificate with the default profile and key type.
     pub fn new<N: Into<String>>(
         account: impl Into<String>,
         names: impl IntoIterator<Item = N>,
@@ -127,9 +127,9 @@ impl AcmeSource {
         }
     }
 
-    /// What the authority is asked for, whose directory that is.
+    /// The parameters of an order at the CA with this directory URL.
     pub fn ordered_at(&self, directory_url: &str) -> Ordered {
-        // Let's Encrypt refuses a name together with the wildcard that holds for it.
+        // Let's Encrypt rejects an order that has both a name and a wildcard that covers it.
         let is_needed = |name: &&String| !self.has_wildcard_for(name);
         Ordered {
             directory_url: directory_url.to_owned(),
@@ -139,7 +139,7 @@ impl AcmeSource {
         }
     }
 
-    /// Whether another of the names is a wildcard that holds for this one.
+    /// Whether one of the other names is a wildcard that covers `name`.
     fn has_wildcard_for(&self, name: &str) -> bool {
         let above = name.split_once('.').filter(|(first, _)| *first != "*");
         above.is_some_and(|(_, above)| {
@@ -186,7 +186,7 @@ impl AcmeSource {
     }
 }
 
-/// Whether an authority may issue for it. A name of one part is nobody's.
+/// Whether a CA can issue a certificate for `name`. Nobody owns a single-label name.
 fn is_name(name: &str) -> bool {
     let host = name.strip_prefix("*.").unwrap_or(name);
     let is_address = name.parse::<std::net::IpAddr>().is_ok();

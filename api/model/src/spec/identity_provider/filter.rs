@@ -1,48 +1,48 @@
-//! Search filters of LDAP in their text form (RFC 4515).
+//! The string representation of LDAP search filters (RFC 4515).
 //!
-//! Invariant: names that somebody typed are put into a filter that has been read already. Whatever they hold, they
-//! stay a value.
+//! Invariant: user input is substituted only after the filter is parsed. Whatever the input contains, it remains a
+//! value and cannot change the filter's structure.
 
 use std::fmt;
 
 use crate::validate::{StaticMessage, static_message};
 
-/// Deepest nesting of filters.
+/// Maximum nesting depth of filters.
 const DEPTH_MAX: usize = 16;
 
 /// A search filter (RFC 4511 §4.5.1.7).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Filter {
-    /// All of these hold.
+    /// Matches if all filters match.
     And(Vec<Self>),
-    /// Any of these holds.
+    /// Matches if any filter matches.
     Or(Vec<Self>),
-    /// This does not hold.
+    /// Matches if the filter does not match.
     Not(Box<Self>),
-    /// The attribute has a value that compares so with this one.
+    /// Compares an attribute with a value.
     Compare(Comparison, String, String),
-    /// The attribute has a value that holds these texts in this order.
+    /// Matches if a value of the attribute contains these substrings in order.
     Substrings {
         /// The attribute.
         attribute: String,
-        /// What the value begins with; may be empty.
+        /// The prefix. May be empty.
         initial: String,
-        /// What stands in between.
+        /// The substrings between the prefix and the suffix.
         any: Vec<String>,
-        /// What the value ends with; may be empty.
+        /// The suffix. May be empty.
         last: String,
     },
     /// The attribute has a value.
     Present(String),
-    /// A rule of the server's says so.
+    /// An extensible match, which uses one of the server's matching rules.
     Extensible {
         /// The rule, such as `1.2.840.113556.1.4.1941`; may be empty.
         rule: String,
         /// The attribute; may be empty.
         attribute: String,
-        /// What is compared.
+        /// The value to match.
         value: String,
-        /// Whether the parts of the entry's name count, too.
+        /// Whether the components of the entry's DN are matched too (`dnAttributes`).
         names_count: bool,
     },
 }
@@ -60,21 +60,21 @@ pub enum Comparison {
     Approximately,
 }
 
-/// Where a filter can't be read, and why.
+/// A syntax error in a filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
 pub struct FilterError {
-    /// The byte.
+    /// The byte offset of the error.
     pub at: usize,
     /// What is wrong there.
     pub why: &'static str,
 }
 
 impl Filter {
-    /// Reads a filter.
+    /// Parses a filter.
     ///
     /// # Errors
-    /// It is none.
+    /// Fails if `text` is not a valid filter.
     pub fn parse(text: &str) -> Result<Self, FilterError> {
         Self::read(text).map_err(|SyntaxError { at, why }| FilterError { at, why: why.text })
     }
@@ -92,7 +92,7 @@ impl Filter {
         }
     }
 
-    /// The same with each name in braces replaced by its value.
+    /// Returns the filter with each placeholder, such as `{username}`, replaced by its value.
     #[must_use]
     pub fn filled(&self, values: &[(&str, &str)]) -> Self {
         let fill = |text: &String| filled(text, values);
@@ -123,7 +123,7 @@ impl Filter {
     }
 }
 
-/// `template` with each name replaced by its value, in one pass: values are not looked at again.
+/// Replaces each placeholder in `template` with its value. It makes one pass, so values are never expanded again.
 pub fn filled(template: &str, values: &[(&str, &str)]) -> String {
     let mut text = String::with_capacity(template.len());
     let mut rest = template;
@@ -139,7 +139,7 @@ pub fn filled(template: &str, values: &[(&str, &str)]) -> String {
     text
 }
 
-/// A value as it stands in a distinguished name (RFC 4514 §2.4).
+/// Escapes a value for use in a distinguished name (RFC 4514 §2.4).
 pub fn escaped_for_dn(value: &str) -> String {
     let mut escaped = String::with_capacity(value.len());
     let last = value.chars().count().saturating_sub(1);
@@ -268,7 +268,7 @@ impl Reader<'_> {
             ))),
             Err(parts) if parts.iter().all(String::is_empty) => Ok(Filter::Present(attribute)),
             Err(mut parts) => {
-                // There was a * at least, so that there are two parts.
+                // There was at least one `*`, so there are at least two parts.
                 let last = parts.pop().unwrap_or_default();
                 let initial = parts.remove(0);
                 parts.retain(|part| !part.is_empty());
@@ -277,7 +277,7 @@ impl Reader<'_> {
         }
     }
 
-    /// `attribute:dn:rule`, with parts left out.
+    /// Parses `attribute:dn:rule`, in which parts may be omitted.
     fn extensible(&self, left: &str, value: String) -> Result<Filter, SyntaxError> {
         let mut parts = left.split(':');
         let attribute = parts.next().unwrap_or_default().to_owned();
@@ -300,7 +300,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The texts between asterisks, up to the closing parenthesis.
+    /// Parses the substrings between asterisks, up to the closing parenthesis.
     fn values(&mut self) -> Result<Vec<String>, SyntaxError> {
         let mut parts = Vec::new();
         let mut part = Vec::new();
@@ -316,7 +316,7 @@ impl Reader<'_> {
                 Some(b'*') => parts.push(std::mem::take(&mut part)),
                 Some(b'\\') => {
                     let digits = self.text.get(self.at + 1..self.at + 3);
-                    // A sign would be read, too.
+                    // `from_str_radix` would also accept a sign.
                     let digits = digits.filter(|two| two.bytes().all(|b| b.is_ascii_hexdigit()));
                     let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
                     let Some(byte) = byte else {
@@ -378,7 +378,7 @@ impl fmt::Display for Filter {
     }
 }
 
-/// A value as it stands in a filter (RFC 4515 §3).
+/// Escapes a value for use in a filter (RFC 4515 §3).
 fn escaped(value: &str) -> String {
     let mut escaped = String::with_capacity(value.len());
     for c in value.chars() {

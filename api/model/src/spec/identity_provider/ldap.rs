@@ -1,4 +1,4 @@
-//! What is needed to sign in with name and password of an LDAP directory, Active Directory among them.
+//! Settings for signing in with a username and password from an LDAP directory, including Active Directory.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,9 +13,9 @@ use crate::pem::Content;
 use crate::spec::tls::{tidy_pem, validate_ca_pem};
 use crate::validate::FieldErrors;
 
-/// Stands for the name that somebody typed.
+/// The placeholder for the username entered at sign-in.
 pub const USERNAME: &str = "{username}";
-/// Stands for the distinguished name of the user's entry.
+/// The placeholder for the distinguished name of the user's entry.
 pub const DN: &str = "{dn}";
 
 /// An LDAP directory (RFC 4511) and how to look up users and groups in it.
@@ -200,7 +200,7 @@ pub(super) fn is_short_name(group: &str) -> bool {
     !group.contains('=')
 }
 
-/// Checks a filter, and that it depends on who signs in: one that does not would find anybody.
+/// Validates a filter. It must refer to the user who signs in, or it would match regardless of the user.
 fn validate_filter(errors: &mut FieldErrors, segment: &str, text: &str, needed: &[&str]) {
     errors.length(segment, text.len(), 1, IDENTITY_TEXT_MAX_BYTES);
     match Filter::read(text) {

@@ -1,4 +1,4 @@
-//! What is needed to sign in with OpenID Connect.
+//! Settings for signing in with OpenID Connect (OIDC).
 
 use serde::{Deserialize, Serialize};
 

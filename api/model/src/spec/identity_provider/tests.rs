@@ -147,7 +147,7 @@ fn a_team_is_limited_to_its_labels_unless_another_group_has_no_limit() {
     assert_eq!(scope(&spec, &["web", "all"]), "");
 }
 
-/// Whoever may change the address of a directory could otherwise have its password sent to them.
+/// Otherwise, anyone who can change the directory's address could have the bind password sent to their own server.
 #[test]
 fn a_secret_is_asked_for_again_where_it_would_be_sent_elsewhere() {
     let mut stored = directory();

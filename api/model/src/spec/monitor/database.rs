@@ -6,7 +6,7 @@ use super::{validate_name, validate_pattern};
 use crate::message;
 use crate::validate::FieldErrors;
 
-/// Longest SQL query, in bytes.
+/// Maximum length of an SQL query, in bytes.
 pub const QUERY_MAX_BYTES: usize = 4_096;
 
 /// The replication role that a database server must have.

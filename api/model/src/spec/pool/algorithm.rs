@@ -50,12 +50,12 @@ impl Algorithm {
         }
     }
 
-    /// Whether requests that are alike may get different members.
+    /// Whether identical requests can be sent to different members.
     pub fn spreads(self) -> bool {
         !matches!(self, Self::ConsistentHash | Self::SourceHash)
     }
 
-    /// Whether it goes by how long members take.
+    /// Whether it selects members by their latency.
     pub fn measures_time(self) -> bool {
         matches!(self, Self::LeastTime | Self::PeakEwma)
     }

@@ -9,7 +9,7 @@ use crate::message;
 use crate::validate::FieldErrors;
 
 impl PoolSpec {
-    /// False where no two members have one name or address, which is quick to see where addresses are their names.
+    /// Whether two members may share a name or address. Quickly rules this out if all are named by their address.
     pub(super) fn may_have_twins(&self) -> bool {
         if self.members.iter().any(|member| member.name.is_some() || member.path.is_some()) {
             return true;
@@ -19,13 +19,13 @@ impl PoolSpec {
         addresses.windows(2).any(|pair| pair[0] == pair[1])
     }
 
-    /// Most members that take new sessions: those declared, and as many as names may bring.
+    /// The maximum number of members that can accept new sessions: the static ones plus those that DNS may add.
     pub fn member_max_count(&self) -> usize {
         let of_name = |dns: &DnsMember| dns.address_max_count as usize;
         self.members.len() + self.dns_members.iter().map(of_name).sum::<usize>()
     }
 
-    /// Checks the members that are named by host name.
+    /// Validates the members that are discovered through DNS.
     pub(super) fn validate_dns(&self, errors: &mut FieldErrors) {
         errors.count("dns_members", self.dns_members.len(), 0, DNS_MEMBER_MAX_COUNT);
         let member_count = self.member_max_count();
@@ -79,7 +79,7 @@ impl PoolSpec {
         }
     }
 
-    /// Checks what decides which members can serve.
+    /// Validates the settings that determine which members receive traffic.
     pub(super) fn validate_health(&self, errors: &mut FieldErrors) {
         if let Some(count) = self.priority_min_members {
             errors.range("priority_min_members", count as usize, 1, POOL_MEMBER_MAX_COUNT);

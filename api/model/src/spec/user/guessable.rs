@@ -1,14 +1,14 @@
-//! Passwords that are long enough and yet among the first that anybody tries.
+//! Detects passwords that meet the length requirement but are easy to guess.
 //!
-//! NIST SP 800-63B §5.1.1.2 asks to refuse common words, repetitions, runs, and what the product is called. Those
-//! of the required length follow few patterns, so that patterns are looked for, not a list of millions.
+//! NIST SP 800-63B §5.1.1.2 requires rejecting common words, repetitions, sequences and the product's name. Weak
+//! passwords of the required length follow a few patterns, so this matches patterns instead of a list of millions.
 
 use crate::message;
 use crate::message::Message;
 
-/// Fewest different characters.
+/// Minimum number of distinct characters.
 const DIFFERENT_MIN_COUNT: usize = 5;
-/// What stands beside each other on keyboards and in alphabets.
+/// Character sequences from keyboard layouts and the alphabet.
 const RUNS: [&str; 6] = [
     "abcdefghijklmnopqrstuvwxyz",
     "01234567890",
@@ -17,7 +17,7 @@ const RUNS: [&str; 6] = [
     "azertyuiopqsdfghjklmwxcvbn",
     "1qaz2wsx3edc4rfv5tgb6yhn7ujm",
 ];
-/// Words that passwords are made of by adding digits and signs.
+/// Common words that people turn into passwords by adding digits and symbols.
 const WORDS: [&str; 16] = [
     "admin",
     "administrator",
@@ -37,7 +37,7 @@ const WORDS: [&str; 16] = [
     "welcome",
 ];
 
-/// Why a password is soon guessed, if it is.
+/// Returns the reason if the password is easy to guess.
 pub(super) fn fault(password: &str) -> Option<Message> {
     let lower = password.to_lowercase();
     let mut different: Vec<char> = lower.chars().collect();
@@ -60,7 +60,7 @@ pub(super) fn fault(password: &str) -> Option<Message> {
     })
 }
 
-/// Whether it is made of long pieces of runs, forwards or backwards.
+/// Whether `text` consists mostly of long pieces of [`RUNS`], forward or backward.
 fn is_run(text: &str) -> bool {
     let chars: Vec<char> = text.chars().collect();
     let follows = |pair: &[char]| {
@@ -72,8 +72,8 @@ fn is_run(text: &str) -> bool {
     breaks * 4 < chars.len()
 }
 
-/// Whether nothing but common words is left without digits and signs at the ends, with letters for the digits
-/// that stand for them.
+/// Whether `text` consists only of common words, after trimming digits and symbols from both ends and undoing
+/// substitutions such as `0` for `o`.
 fn is_words(text: &str) -> bool {
     let is_letter_like = |c: char| c.is_alphabetic() || matches!(c, '@' | '$');
     let core = text.trim_matches(|c: char| !is_letter_like(c));

@@ -34,12 +34,12 @@ impl Mode {
         }
     }
 
-    /// Whether the node's kernel forwards each packet by itself; otherwise streams and requests are passed on.
+    /// Whether the node's kernel forwards individual packets. Otherwise, the node proxies streams and requests.
     pub fn forwards_packets(self) -> bool {
         self != Self::Proxy
     }
 
-    /// Whether members answer clients directly, so that the node sees one direction only.
+    /// Whether members respond directly to clients (DSR), so that the node sees only one direction.
     pub fn answers_directly(self) -> bool {
         matches!(self, Self::Dr | Self::Tunnel)
     }

@@ -12,7 +12,7 @@ use crate::message;
 use crate::message::Message;
 use crate::validate::{self, FieldErrors};
 
-/// Most packets of a source per second that can be declared.
+/// The highest configurable packet rate per source, in packets per second.
 const PACKET_RATE_MAX: u32 = 100_000_000;
 
 /// Settings for the kernel modes `nat`, `dr` and `tunnel`.
@@ -99,7 +99,7 @@ pub struct RegionPool {
 }
 
 impl PacketSettings {
-    /// What holds where nothing is declared.
+    /// The default settings.
     pub const DEFAULT: Self = Self {
         source_addresses: Vec::new(),
         tunnel: Tunnel::Ip,
@@ -114,7 +114,7 @@ impl PacketSettings {
         packet_burst_count: None,
     };
 
-    /// The regions and pools that it names.
+    /// The regions and pools that the settings refer to.
     pub(super) fn references(&self) -> impl Iterator<Item = Reference> + '_ {
         let lists = [("deny_regions", &self.deny_regions), ("allow_regions", &self.allow_regions)];
         let regions = lists.into_iter().flat_map(|(field, names)| {
@@ -140,7 +140,7 @@ impl Default for PacketSettings {
 }
 
 impl VirtualServerSpec {
-    /// Notes what its mode can't keep, as far as the virtual server alone tells it.
+    /// Reports settings that the mode does not support. Checks only the virtual server itself, not its pools.
     pub(super) fn validate_mode(&self, errors: &mut FieldErrors) {
         let mode = self.mode.as_str();
         if !self.mode.forwards_packets() {
@@ -195,7 +195,7 @@ impl VirtualServerSpec {
         errors.within("packets", |errors| packets.validate(errors, self));
     }
 
-    /// Refuses what only somebody can do who holds the connections.
+    /// Rejects settings that require the node to terminate connections.
     fn validate_streams(&self, errors: &mut FieldErrors) {
         let mode = self.mode.as_str();
         let refuse = |errors: &mut FieldErrors, is_set: bool, field: &str| {
@@ -294,7 +294,7 @@ impl PacketSettings {
         );
     }
 
-    /// Where there is one source address, each family of clients needs one.
+    /// Validates the source addresses. If there are any, each address family of the virtual server needs one.
     fn validate_sources(&self, errors: &mut FieldErrors, server: &VirtualServerSpec) {
         let sources = &self.source_addresses;
         errors.count("source_addresses", sources.len(), 0, SOURCE_ADDRESS_MAX_COUNT);
@@ -340,7 +340,7 @@ impl PacketSettings {
     }
 }
 
-/// Each region stands in a list once.
+/// Checks the length of a list of regions, and rejects duplicates.
 fn validate_regions<'a>(
     errors: &mut FieldErrors,
     field: &str,

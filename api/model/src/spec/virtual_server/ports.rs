@@ -1,4 +1,4 @@
-//! The ports of a virtual server: single ones and ranges, and the addresses and ports that follow from them.
+//! The ports and port ranges of a virtual server, and the listeners that result from them.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -16,7 +16,7 @@ use crate::message;
 use crate::message::Message;
 use crate::validate::FieldErrors;
 
-/// Ports from one to another, both included, written `8000-8010`.
+/// An inclusive range of ports, written `8000-8010`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PortRange {
     first: u16,
@@ -27,7 +27,7 @@ impl PortRange {
     /// The ports from `first` to `last`.
     ///
     /// # Errors
-    /// Where `last` comes before `first`, or there is no port 0 to listen on.
+    /// Fails if `last` is less than `first`, or if `first` is 0.
     pub fn new(first: u16, last: u16) -> Result<Self, String> {
         Self::checked(first, last).map_err(|error| error.text)
     }
@@ -57,15 +57,15 @@ impl PortRange {
         usize::from(self.last - self.first) + 1
     }
 
-    /// The same as prefixes, for tables that go by leading bits: of each the first port, and how many of its 16 bits
-    /// count. All ports are one prefix of no bits.
+    /// Splits the range into prefixes for longest-prefix-match tables. Each is a first port and a length of up to 16
+    /// bits. The range of all ports becomes a single prefix of length 0.
     pub fn prefixes(self) -> impl Iterator<Item = (u16, u8)> {
         let is_all = (self.first, self.last) == (1, u16::MAX);
         let mut next = if is_all { 0 } else { u32::from(self.first) };
         let end = u32::from(self.last) + 1;
         std::iter::from_fn(move || {
             let left = end.checked_sub(next).filter(|left| *left > 0)?;
-            // The largest block that may begin here and does not go beyond the end; both fit into 16 bits.
+            // The largest aligned block that starts here and ends within the range. Both casts fit in 16 bits.
             let free_bits = next.trailing_zeros().min(left.ilog2());
             let prefix = (next as u16, 16 - free_bits as u8);
             next += 1 << free_bits;
@@ -127,7 +127,7 @@ impl<'de> Deserialize<'de> for PortRange {
     }
 }
 
-/// Ports in a row at one address, written `192.0.2.1:443` or `192.0.2.1:8000-8010`.
+/// Consecutive ports at one address, written `192.0.2.1:443` or `192.0.2.1:8000-8010`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListenerSpan {
     first: SocketAddr,
@@ -162,7 +162,7 @@ impl fmt::Display for ListenerSpan {
 }
 
 impl VirtualServerSpec {
-    /// Most ports that its ranges may have together.
+    /// The maximum total number of ports in its ranges.
     fn range_port_max_count(&self) -> usize {
         match self.mode.forwards_packets() {
             true => usize::from(u16::MAX),
@@ -170,8 +170,8 @@ impl VirtualServerSpec {
         }
     }
 
-    /// Whether workers open its [`sockets`](Self::sockets): in `nat` to serve what the kernel leaves to them, and for so
-    /// many ports only as they could listen on in `proxy`.
+    /// Whether workers open its [`sockets`](Self::sockets). In mode `nat` they do, to serve traffic that the kernel
+    /// passes up, but only if the number of ports is within the limit for mode `proxy`.
     pub fn is_listened_for(&self) -> bool {
         match self.mode {
             Mode::Proxy => true,
@@ -183,7 +183,7 @@ impl VirtualServerSpec {
         }
     }
 
-    /// Every port that it serves, those of `port_ranges` last; of a spec that breaks the bounds on them, those within.
+    /// Every port that it serves, with those of `port_ranges` last. Ports beyond the limits are omitted.
     pub fn port_numbers(&self) -> impl Iterator<Item = u16> + '_ {
         let single = self.ports.iter().copied().take(PORT_MAX_COUNT);
         let ranges = self.port_ranges.iter().take(PORT_RANGE_MAX_COUNT);
@@ -196,8 +196,8 @@ impl VirtualServerSpec {
             || self.port_ranges.iter().any(|range| range.ports().contains(&port))
     }
 
-    /// Every address and port it listens on while enabled; of a spec that breaks the bounds on
-    /// them, those within.
+    /// Every address and port that it listens on while enabled. Addresses and ports beyond the
+    /// limits are omitted.
     pub fn listeners(&self) -> impl Iterator<Item = SocketAddr> + '_ {
         self.addresses.iter().take(ADDRESS_MAX_COUNT).flat_map(move |address| {
             self.port_numbers().map(move |port| SocketAddr::new(*address, port))
@@ -214,7 +214,7 @@ impl VirtualServerSpec {
         std::iter::once(self.protocol.transport()).chain(self.has_http3().then_some(Transport::Udp))
     }
 
-    /// The same with ranges in one piece: conflicts between virtual servers follow from it.
+    /// Like [`Self::sockets`], but with ranges unexpanded. Used to detect conflicts between virtual servers.
     pub fn socket_spans(&self) -> impl Iterator<Item = (Transport, ListenerSpan)> + '_ {
         self.transports().flat_map(|transport| self.listener_spans().map(move |it| (transport, it)))
     }
@@ -228,8 +228,8 @@ impl VirtualServerSpec {
         self.addresses.len().min(ADDRESS_MAX_COUNT) * port_count
     }
 
-    /// What it takes of [`LISTENER_MAX_COUNT`](crate::limits::LISTENER_MAX_COUNT): its listeners, or where workers open
-    /// none, the entries of the kernel's tables.
+    /// How much it counts toward [`LISTENER_MAX_COUNT`](crate::limits::LISTENER_MAX_COUNT): its number of listeners or,
+    /// if workers open none, its number of entries in the kernel's tables.
     pub fn listener_cost(&self) -> usize {
         if self.is_listened_for() {
             return self.listener_count() * self.transports().count();
@@ -240,7 +240,7 @@ impl VirtualServerSpec {
         self.addresses.len().min(ADDRESS_MAX_COUNT) * port_count
     }
 
-    /// The same with ranges in one piece, for people.
+    /// Like [`Self::listeners`], but with ranges unexpanded, for display.
     pub fn listener_spans(&self) -> impl Iterator<Item = ListenerSpan> + '_ {
         self.addresses.iter().take(ADDRESS_MAX_COUNT).flat_map(move |address| {
             let single = self.ports.iter().take(PORT_MAX_COUNT).map(|port| (*port, *port));

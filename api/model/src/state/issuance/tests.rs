@@ -82,7 +82,7 @@ impl Bench {
         self.edit([Edit::put(draft, "shop-uid")])
     }
 
-    /// What the node that leads does next.
+    /// Applies the leader's next issuance step.
     fn step(&mut self, step: IssuanceStep) -> Vec<ResourceRef> {
         let task = self.state.issuance_task("shop").unwrap();
         let known_order_url = task.known_order_url.map(str::to_owned);
@@ -95,7 +95,7 @@ impl Bench {
         self.step(IssuanceStep::Order(Box::new(order(url, ordered))));
     }
 
-    /// Orders a certificate for 90 days, and gets it.
+    /// Orders and obtains a certificate that is valid for 90 days.
     fn obtain(&mut self, chain_pem: &str) {
         self.order("https://ca.test/order/1");
         let new = NewCertificate {
@@ -160,7 +160,7 @@ fn a_certificate_is_ordered_at_once_gone_on_with_by_anybody_and_renewed_in_time(
         bench.is_due()
     };
     assert_eq!([0, 59, 60].map(|day| at_day(&mut bench, day)), [false, false, true]);
-    // The authority wants it earlier.
+    // The CA suggests an earlier renewal.
     let (window_start_ms, window_end_ms) = (40 * DAY_MS, 42 * DAY_MS);
     let at_ms = 41 * DAY_MS;
     let renewal = Renewal { at_ms, window_start_ms, window_end_ms, explanation_url: None };
@@ -182,7 +182,7 @@ fn what_came_from_the_authority_stays_whatever_is_declared_again() {
         certificate(&["shop.test"]),
         AnyDraft::Certificate(exported.certificates[0].clone()),
         AnyDraft::Certificate(read),
-        // As the way back to a past configuration has it.
+        // The form that a rollback to an earlier configuration uses.
         AnyDraft::Certificate(whole),
     ];
     for draft in drafts {

@@ -68,7 +68,7 @@ fn undone_change_leaves_everything_as_it_was_and_a_confirmed_one_stays() {
     let mut undone = before.clone();
     done(&mut undone, 2, provisional(edits.clone()));
     assert_eq!(ports(&undone, "web"), [81]);
-    // As it comes back from a disk.
+    // Round-trip through JSON, as if loaded from disk.
     let text = serde_json::to_string(&undone).unwrap();
     let mut undone: State = serde_json::from_str(&text).unwrap();
     done(&mut undone, 3, CommandBody::Undo { change: 2 });
@@ -129,13 +129,13 @@ fn two_changes_that_wait_never_touch_the_same() {
     let second = refused(&mut state, 3, provisional(vec![pool("web", &[82]), pool("b", &[1])]));
     assert!(matches!(second, Rejection::ChangeWaits { change: 2, .. }), "{second:?}");
     done(&mut state, 4, provisional(vec![pool("b", &[1])]));
-    // What changes nothing leaves nothing to confirm.
+    // A no-op change leaves nothing to confirm.
     done(&mut state, 5, provisional(vec![pool("b", &[1])]));
     let waiting: Vec<_> = state.cluster.provisional.iter().map(|it| it.index).collect();
     assert_eq!(waiting, [2, 4]);
 }
 
-/// A change that can't be undone as a whole is not undone in part.
+/// A change that cannot be rolled back completely is not rolled back partially.
 #[test]
 fn undo_that_would_break_the_configuration_changes_nothing_and_can_be_repeated() {
     let mut state = state(vec![pool("a", &[1]), pool("b", &[1]), server("shop", 1, "a")]);
@@ -156,7 +156,7 @@ fn who_may_sign_in_is_not_changed_provisionally() {
     assert!(matches!(refusal, Rejection::Invalid { .. }), "{refusal:?}");
 }
 
-/// Undone later, such a change would bring back a private key that no node can open any more.
+/// Rolling back such a change after the rotation would restore a private key that no node can decrypt.
 #[test]
 fn the_keys_of_the_cluster_are_not_replaced_while_a_certificate_waits_to_be_confirmed() {
     let certificate = |text: &str| {

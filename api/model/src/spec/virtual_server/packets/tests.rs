@@ -3,7 +3,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::resource::Spec as _;
 
-/// Where faults are found in a virtual server with these fields besides the usual ones.
+/// Returns the error pointers for a minimal virtual server with these additional fields.
 fn faults(fields: Value) -> Vec<String> {
     let mut document = json!({
         "mode": "nat", "protocol": "tcp", "addresses": ["192.0.2.1"], "ports": [80], "pool": "p",

@@ -10,7 +10,7 @@ fn told(cell: &Cell) -> &str {
 }
 
 #[test]
-fn who_has_to_add_a_second_factor_comes_first() {
+fn users_who_must_set_up_2fa_sort_first() {
     let guard =
         |spec: Value| Guard::of(&json!({ "name": "ann", "spec": spec }), Some(Role::Editor));
     let factor = json!({ "enrolled_at_ms": 1 });
@@ -23,7 +23,7 @@ fn who_has_to_add_a_second_factor_comes_first() {
 }
 
 #[test]
-fn a_token_says_when_it_ends_and_who_used_it_last() {
+fn token_shows_its_expiry_and_last_use() {
     const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
     let token = |expires_at_ms: Value| json!({ "spec": { "expires_at_ms": expires_at_ms } });
     assert_eq!(told(&life(&token(json!(5)), 5)), "Expired");

@@ -19,7 +19,7 @@ HXZKvXhk6Os=
 ";
 
 #[test]
-fn a_certificate_says_for_whom_it_is_and_for_how_long() {
+fn names_issuer_and_validity_are_parsed() {
     let expected = Facts {
         names: ["shop.example.com", "*.shop.example.com", "192.0.2.10"].map(str::to_owned).into(),
         issuer: "Example Authority".to_owned(),
@@ -32,7 +32,7 @@ fn a_certificate_says_for_whom_it_is_and_for_how_long() {
 }
 
 #[test]
-fn damaged_certificates_do_no_harm() {
+fn corrupt_certificates_do_not_panic() {
     let der = pem::read(PEM, Content::Certificate).unwrap().into_ders().remove(0);
     for i in 0..der.len() {
         let _whatever = facts(&der[..i]);
@@ -46,7 +46,7 @@ fn damaged_certificates_do_no_harm() {
 }
 
 #[test]
-fn times_are_read_in_both_forms() {
+fn utc_time_and_generalized_time_are_parsed() {
     assert_eq!(at_ms(b"700101000000Z"), Some(0));
     assert_eq!(at_ms(b"19691231235959Z"), None);
     assert_eq!(at_ms(b"20240229120000Z"), Some(1_709_208_000_000));
@@ -56,7 +56,7 @@ fn times_are_read_in_both_forms() {
 }
 
 #[test]
-fn files_that_belong_together_become_one_chain() {
+fn related_files_are_joined_into_one_chain() {
     let block = |label: &str, body: &str| {
         format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n")
     };

@@ -5,7 +5,7 @@ use super::*;
 
 /// The API returns every field, so those that are not displayed must not break deserialization.
 #[test]
-fn what_the_api_tells_is_read_as_far_as_it_is_shown() {
+fn views_ignore_fields_that_are_not_displayed() {
     let member = MemberSpec::new(([10, 0, 0, 1], 8080).into());
     let spec = PoolSpec { members: vec![member.clone()], ..PoolSpec::default() };
     let told = json!({

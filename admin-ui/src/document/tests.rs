@@ -4,7 +4,7 @@ use super::*;
 use crate::forms::tests::forms;
 
 #[test]
-fn what_is_typed_stands_where_its_pointer_leads() {
+fn input_is_written_at_its_pointer() {
     let mut document = json!({ "spec": { "members": [{ "port": 1 }], "tls": null } });
     write(&mut document, "/spec/members/0/port", Some(json!("80a")));
     write(&mut document, "/spec/tls/verify", Some(json!(false)));
@@ -23,7 +23,7 @@ fn what_is_typed_stands_where_its_pointer_leads() {
 
 /// Regression test: a concurrent change to a member's state discarded all edits.
 #[test]
-fn own_changes_are_put_over_the_newest_version() {
+fn local_changes_are_rebased_on_the_newest_version() {
     let member = |name: &str, weight: u16, state: &str| json!({ "name": name, "weight": weight, "admin_state": state });
     let pool = |description: &str, members: &[Value]| json!({ "description": description, "spec": { "members": members, "fail_open": false } });
     let (a, b) = (member("a", 1, "enabled"), member("b", 1, "enabled"));
@@ -38,7 +38,7 @@ fn own_changes_are_put_over_the_newest_version() {
 }
 
 #[test]
-fn where_both_changed_the_same_the_own_change_stays_and_is_named() {
+fn conflicts_keep_the_local_value_and_are_reported() {
     let document =
         |name: &str, hosts: &[&str]| json!({ "spec": { "title": name, "hosts": hosts } });
     let (base, mine) = (document("a", &["x"]), document("b", &["x", "y"]));
@@ -49,7 +49,7 @@ fn where_both_changed_the_same_the_own_change_stays_and_is_named() {
 }
 
 #[test]
-fn what_was_deleted_by_one_and_left_alone_by_the_other_is_gone() {
+fn merge_keeps_deletions_from_either_side() {
     let with = |members: &[&str]| {
         json!(members.iter().map(|name| json!({ "name": name })).collect::<Vec<_>>())
     };
@@ -58,7 +58,7 @@ fn what_was_deleted_by_one_and_left_alone_by_the_other_is_gone() {
 }
 
 #[test]
-fn only_what_is_of_use_is_sent() {
+fn inapplicable_fields_and_member_states_are_not_sent() {
     let spec = json!({ "type": "tcp", "http": { "path": "/" }, "interval_ms": 5_000 });
     let sent = outgoing(&forms(), Kind::Monitor, &json!({ "name": "m", "spec": spec }));
     assert_eq!(sent, json!({ "name": "m", "spec": { "type": "tcp", "interval_ms": 5_000 } }));
@@ -69,7 +69,7 @@ fn only_what_is_of_use_is_sent() {
 }
 
 #[test]
-fn what_is_missing_or_no_number_is_found_where_it_stands() {
+fn missing_and_invalid_values_are_reported_at_their_pointers() {
     let member = json!({ "address": "web.example", "port": "80a", "weight": 1 });
     let pool = json!({ "name": "", "spec": { "members": [member, { "address": "::1" }] } });
     let faults = faults(&forms(), Kind::Pool, &pool);
@@ -86,7 +86,7 @@ fn what_is_missing_or_no_number_is_found_where_it_stands() {
 }
 
 #[test]
-fn a_copy_has_no_name_and_nothing_that_only_the_server_sets() {
+fn a_copy_has_no_name_and_no_server_set_fields() {
     let document = json!({ "name": "web", "uid": "u", "revision": 7, "spec": {} });
     assert_eq!(copied(&document), json!({ "name": "", "spec": {} }));
     let controlled = json!({"labels": {"ballast.lb/controller": "kubernetes", "team": "a"}});
@@ -94,7 +94,7 @@ fn a_copy_has_no_name_and_nothing_that_only_the_server_sets() {
 }
 
 #[test]
-fn of_a_new_resource_only_what_must_be_typed_is_missing() {
+fn new_resource_lacks_only_the_fields_that_the_user_must_enter() {
     let forms = forms();
     let missing = |kind, taken: &[u8]| {
         let faults = faults(&forms, kind, &begun(kind, taken));
@@ -113,7 +113,7 @@ fn of_a_new_resource_only_what_must_be_typed_is_missing() {
 }
 
 #[test]
-fn members_are_called_as_the_model_calls_them() {
+fn member_names_match_the_model() {
     for member in [
         json!({ "address": "10.0.0.1", "port": 80 }),
         json!({ "address": "fd00::1", "port": 80 }),

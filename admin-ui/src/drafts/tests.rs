@@ -21,7 +21,7 @@ fn collected() -> Collected {
 }
 
 #[test]
-fn all_is_one_declaration_and_faults_are_led_back_to_their_resource() {
+fn drafts_form_one_request_and_errors_map_back_to_their_resource() {
     let all = collected();
     let declaration = all.declaration(&forms());
     let name = |pointer: &str| declaration.pointer(pointer).and_then(Value::as_str);
@@ -37,7 +37,7 @@ fn all_is_one_declaration_and_faults_are_led_back_to_their_resource() {
 }
 
 #[test]
-fn what_others_changed_meanwhile_is_kept() {
+fn rebasing_keeps_concurrent_changes() {
     let mut all = collected();
     let web = reference(Kind::Pool, "web");
     let mut mine = all.find(&web).unwrap().clone();
@@ -60,7 +60,7 @@ fn what_others_changed_meanwhile_is_kept() {
 }
 
 #[test]
-fn a_name_that_is_taken_meanwhile_is_told() {
+fn a_name_taken_concurrently_is_reported() {
     let item = |action, resource| PlanItem { action, resource, fields: Vec::new() };
     let plan = |of_new| Plan {
         items: vec![

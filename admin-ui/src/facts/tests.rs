@@ -4,7 +4,7 @@ use super::*;
 use crate::forms::tests::forms;
 
 #[test]
-fn a_field_is_told_in_few_words() {
+fn field_values_are_summarized() {
     let forms = forms();
     let told = |kind, name: &str, value: Value| {
         let fields = fields(&forms, kind);
@@ -20,7 +20,7 @@ fn a_field_is_told_in_few_words() {
 }
 
 #[test]
-fn no_secret_and_no_key_is_told() {
+fn summaries_omit_passwords_and_private_keys() {
     let forms = forms();
     for kind in Kind::ALL {
         let fields = fields(&forms, *kind);

@@ -62,7 +62,7 @@ fn is_translatable(text: &str) -> bool {
 
 /// A new model field appears in forms automatically. This test ensures that it also gets a label and Chinese texts.
 #[test]
-fn every_field_and_word_has_its_line_in_fields_txt() {
+fn every_field_and_enum_value_has_a_line_in_fields_txt() {
     let mut missing = BTreeSet::new();
     walk(&forms(), &mut |owner, field, word| {
         if let Some(Field { name, help, .. }) = field
@@ -83,7 +83,7 @@ fn every_field_and_word_has_its_line_in_fields_txt() {
 }
 
 #[test]
-fn every_line_of_fields_txt_is_of_use() {
+fn fields_txt_has_no_unused_lines() {
     let mut known = BTreeSet::new();
     walk(&forms(), &mut |owner, field, word| {
         if let Some(field) = field {
@@ -102,7 +102,7 @@ fn every_line_of_fields_txt_is_of_use() {
 }
 
 #[test]
-fn fields_are_as_the_api_describes_them() {
+fn fields_match_the_openapi_schema() {
     let forms = forms();
     let pool = forms.spec(Kind::Pool);
     let front: Vec<_> = pool.iter().filter(|it| it.is_front).map(|it| it.name.as_str()).collect();
@@ -136,7 +136,7 @@ fn fields_are_as_the_api_describes_them() {
 }
 
 #[test]
-fn a_value_that_was_just_begun_has_the_form_that_was_chosen() {
+fn initial_value_of_a_variant_matches_exactly_one_variant() {
     let forms = forms();
     for name in ["Action", "Condition", "KeyPart", "Persistence", "QueryRewrite"] {
         let Shape::Variants(variants) = forms.resolve(&Shape::Named(name.to_owned())).clone()
@@ -152,13 +152,13 @@ fn a_value_that_was_just_begun_has_the_form_that_was_chosen() {
 }
 
 #[test]
-fn names_of_the_api_are_made_readable() {
+fn api_names_become_readable_labels() {
     assert_eq!(notes::readable("http2_limits"), "HTTP/2 limits");
     assert_eq!(notes::readable("round_robin"), "Round robin");
 }
 
 #[test]
-fn of_a_long_help_the_first_sentence_stands_alone() {
+fn help_text_is_split_after_the_first_sentence() {
     assert_eq!(
         split_help("Most members, such as 0.5. See `x`."),
         ("Most members, such as 0.5.".into(), "See x.".into())
@@ -168,7 +168,7 @@ fn of_a_long_help_the_first_sentence_stands_alone() {
 }
 
 #[test]
-fn a_pointer_is_told_as_people_call_the_place() {
+fn pointers_map_to_field_labels() {
     let forms = forms();
     let name = |kind, pointer: &str| forms.name_of(kind, pointer);
     assert_eq!(name(Kind::Pool, "/spec/members/1/port").as_deref(), Some("Members 2, Port"));

@@ -22,7 +22,7 @@ fn index() -> Index {
 }
 
 #[test]
-fn names_of_a_kind_are_in_order_and_of_no_other() {
+fn names_are_sorted_and_filtered_by_kind() {
     assert_eq!(index().names(Kind::Pool), ["search", "web"]);
     assert_eq!(index().names(Kind::Certificate), [""; 0]);
     assert!(index().find(Kind::Pool, "web").is_some());
@@ -30,7 +30,7 @@ fn names_of_a_kind_are_in_order_and_of_no_other() {
 
 /// Regression test: a pool that a policy routes requests to showed "Used by: none".
 #[test]
-fn a_pool_serves_the_virtual_servers_whose_policies_name_it() {
+fn a_pool_serves_the_virtual_servers_whose_policies_reference_it() {
     let index = index();
     assert_eq!(index.used_by(Kind::Pool, "search"), [reference(Kind::Policy, "routes")]);
     let served = |through| Served { virtual_server: "shop".to_owned(), through };

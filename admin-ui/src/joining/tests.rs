@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn one_paste_makes_the_file_and_has_the_machine_join() {
+fn commands_write_node_toml_and_join_the_cluster() {
     let machine = Machine::new("lb3", " 192.0.2.13 ").unwrap();
     let text = machine.commands(NodeRole::Witness, "t0k3n", "lb1:7400");
     let expected = r#"cat > /etc/ballast/node.toml <<'EOF'
@@ -22,7 +22,7 @@ systemctl enable --now ballast
 }
 
 #[test]
-fn addresses_are_taken_as_people_write_them_and_nothing_else_is() {
+fn common_address_formats_are_accepted_and_other_input_is_rejected() {
     let at = |address: &str| {
         Machine::new("a", address).map(|machine| (machine.advertise, machine.listen))
     };
@@ -39,7 +39,7 @@ fn addresses_are_taken_as_people_write_them_and_nothing_else_is() {
 }
 
 #[test]
-fn the_next_name_follows_the_others() {
+fn suggested_name_continues_the_numbering() {
     let next =
         |names: &[&str]| next_name(&names.iter().map(|it| (*it).to_owned()).collect::<Vec<_>>());
     assert_eq!(next(&["lb1", "lb2", "witness"]), "lb3");

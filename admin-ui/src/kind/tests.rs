@@ -2,7 +2,7 @@ use super::*;
 use crate::i18n::Language;
 
 #[test]
-fn every_kind_has_words_of_its_own_in_both_languages() {
+fn every_kind_has_unique_texts_in_both_languages() {
     for language in Language::ALL {
         let of = |kind: &Kind| {
             let (one, many, purpose) = texts(*kind);
@@ -18,7 +18,7 @@ fn every_kind_has_words_of_its_own_in_both_languages() {
 }
 
 #[test]
-fn pages_have_the_addresses_of_the_api() {
+fn page_paths_match_api_paths() {
     assert_eq!(path(Kind::VirtualServer, "shop"), "/virtual-servers/shop");
     assert_eq!(list_path(Kind::Monitor), "/monitors");
 }

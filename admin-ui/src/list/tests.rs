@@ -20,7 +20,7 @@ fn names(search: &str, sort: Sort) -> Vec<String> {
 }
 
 #[test]
-fn a_search_finds_rows_that_hold_all_its_words_anywhere() {
+fn search_finds_rows_that_contain_every_word() {
     let by_name = Sort::default();
     assert_eq!(names("", by_name), ["alpha", "beta", "gamma"]);
     assert_eq!(names("DOWN shop", by_name), ["beta"]);
@@ -29,7 +29,7 @@ fn a_search_finds_rows_that_hold_all_its_words_anywhere() {
 }
 
 #[test]
-fn rows_are_sorted_by_what_cells_mean_and_then_by_name() {
+fn rows_sort_by_cell_value_and_then_by_name() {
     let worst_first = Sort::default().toggled(Some(0));
     assert_eq!(names("", worst_first), ["beta", "alpha", "gamma"]);
     let busiest_first = Sort::default().toggled(Some(1)).toggled(Some(1));
@@ -48,7 +48,7 @@ fn pools_with_dead_members_come_first() {
 }
 
 #[test]
-fn of_thousands_only_those_in_view_are_drawn() {
+fn long_lists_render_only_rows_near_the_viewport() {
     assert_eq!(window(100, 0, 600, 40), 0..100);
     assert_eq!(window(5_000, 0, 600, 40), 0..27);
     assert_eq!(window(5_000, 40_000, 600, 40), 988..1_027);
@@ -57,7 +57,7 @@ fn of_thousands_only_those_in_view_are_drawn() {
 }
 
 #[test]
-fn rows_in_view_come_first_and_the_others_step_by_step() {
+fn visible_rows_render_first_and_the_rest_incrementally() {
     let nothing = |_| false;
     assert_eq!(next_step(&(0..100), &(0..5), nothing), 0..8);
     assert_eq!(next_step(&(0..100), &(0..20), nothing), 0..20);

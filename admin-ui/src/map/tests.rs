@@ -62,7 +62,7 @@ fn all() -> Vec<Site> {
 }
 
 #[test]
-fn a_site_has_every_way_to_a_pool_and_says_who_leads_there() {
+fn a_site_lists_every_route_to_a_pool_with_its_policy() {
     let sites = all();
     let names: Vec<_> = sites.iter().map(|site| site.name.as_str()).collect();
     assert_eq!(names, ["shop", "blog", ""], "what is wrong comes first, what nobody uses last");
@@ -77,7 +77,7 @@ fn a_site_has_every_way_to_a_pool_and_says_who_leads_there() {
 }
 
 #[test]
-fn a_site_is_found_by_all_that_is_behind_it() {
+fn search_matches_the_addresses_policies_and_members_of_a_site() {
     let sites = all();
     assert_eq!(shown(&sites, "W2", false), ["shop", "blog"]);
     assert_eq!(shown(&sites, "w2 routes", false), ["shop"]);

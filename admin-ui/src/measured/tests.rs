@@ -24,7 +24,7 @@ fn read(query: &str) -> View {
 }
 
 #[test]
-fn an_address_says_all_that_is_shown() {
+fn view_round_trips_through_the_url() {
     let member = Subject::Member { pool: "web".to_owned(), member: "10.0.0.1:80".to_owned() };
     let view = View::new(member).on(Some("lb1".to_owned())).at(Period::Last(7 * DAY_MS));
     assert_eq!(view.path(), "/measurements?pool=web&member=10.0.0.1:80&node=lb1&last=7d");
@@ -39,7 +39,7 @@ fn an_address_says_all_that_is_shown() {
 }
 
 #[test]
-fn what_makes_no_sense_in_an_address_is_left_out() {
+fn invalid_url_parameters_are_ignored() {
     for query in [
         "last=",
         "last=h",
@@ -58,7 +58,7 @@ fn what_makes_no_sense_in_an_address_is_left_out() {
 }
 
 #[test]
-fn one_can_go_back_and_forth_in_time() {
+fn time_range_can_be_shifted_and_zoomed() {
     let hour = Period::Last(HOUR_MS);
     assert_eq!(hour.later(NOW_MS), None);
     let earlier = hour.earlier(NOW_MS).unwrap();
@@ -72,7 +72,7 @@ fn one_can_go_back_and_forth_in_time() {
 }
 
 #[test]
-fn nobody_is_led_to_where_nothing_is_kept() {
+fn time_range_respects_retention_and_resolution() {
     let month = Period::Last(KEPT_MS);
     assert_eq!((month.earlier(NOW_MS), month.wider(NOW_MS)), (None, None));
     let oldest = Period::Between(NOW_MS - KEPT_MS, NOW_MS - KEPT_MS + DAY_MS);
@@ -138,7 +138,7 @@ fn charts_show_rates_gaps_and_reasons() {
 }
 
 #[test]
-fn spreadsheets_can_read_the_charts() {
+fn charts_export_as_csv() {
     let measured = measured(vec![point(0, &[("2xx", 90)], &[])]);
     let mut panels = panels(&measured, &Subject::Pool("web".to_owned()), &str::to_owned);
     panels.truncate(1);
@@ -149,7 +149,7 @@ fn spreadsheets_can_read_the_charts() {
 }
 
 #[test]
-fn connections_that_ended_well_are_no_errors() {
+fn successful_tcp_connections_are_not_errors() {
     let tcp = measured(vec![point(0, &[("none", 50)], &[("upstream_refused", 1)])]);
     let panels = panels(&tcp, &Subject::VirtualServer("db".to_owned()), &str::to_owned);
     assert!(panels.iter().all(|panel| panel.title != "Errors per second"));
@@ -159,7 +159,7 @@ fn connections_that_ended_well_are_no_errors() {
 }
 
 #[test]
-fn errors_that_members_make_are_told_at_once() {
+fn recent_5xx_responses_are_reported_above_a_threshold() {
     let good = || point(0, &[("2xx", 900)], &[]);
     assert_eq!(errors_lately(&measured(vec![])), None);
     assert_eq!(errors_lately(&measured(vec![good(), point(1, &[("5xx", 4)], &[])])), None);
@@ -170,7 +170,7 @@ fn errors_that_members_make_are_told_at_once() {
 }
 
 #[test]
-fn values_beside_charts_have_no_digits_that_say_nothing() {
+fn axis_labels_omit_insignificant_digits() {
     let ticks = [(Unit::PerS, 200.0), (Unit::PerS, 0.5), (Unit::Number, 0.0), (Unit::Time, 5e6)];
     let ticks = ticks.map(|(unit, value)| unit.tick(value));
     assert_eq!(ticks, ["200", "0.5", "0", "5\u{a0}s"]);
@@ -178,7 +178,7 @@ fn values_beside_charts_have_no_digits_that_say_nothing() {
 }
 
 #[test]
-fn what_several_nodes_saw_is_one_line() {
+fn matching_reports_from_several_nodes_are_merged() {
     let down = |at_ms, node: &str| {
         let (node, pool, member) = (node.to_owned(), "web".to_owned(), "web-1".to_owned());
         let reason = "connection refused".to_owned();
@@ -203,7 +203,7 @@ fn what_several_nodes_saw_is_one_line() {
 }
 
 #[test]
-fn a_virtual_server_leads_to_every_pool_that_serves_it() {
+fn a_virtual_server_links_to_every_pool_that_serves_it() {
     let item = |kind: Kind, name: &str, uses: Value| {
         let at = json!({ "kind": kind, "name": name, "revision": 1, "updated_at_ms": 1 });
         let Value::Object(mut item) = at else { panic!() };
@@ -231,7 +231,7 @@ fn a_virtual_server_leads_to_every_pool_that_serves_it() {
 }
 
 #[test]
-fn links_stay_where_they_are_until_there_is_news() {
+fn links_keep_their_order_until_a_significant_change() {
     let part = |name: &str, is_bad| Part {
         of: Subject::All,
         name: name.to_owned(),

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn what_is_told_is_heard() {
+fn messages_round_trip() {
     let notes = [
         Note::Status { ahead_ms: -600_123, is_streaming: true, json: r#"{"a b": "c d"}"# },
         Note::Status { ahead_ms: 0, is_streaming: false, json: "" },
@@ -14,7 +14,7 @@ fn what_is_told_is_heard() {
 }
 
 #[test]
-fn other_versions_are_not_misunderstood() {
+fn unknown_and_malformed_messages_are_rejected() {
     for text in
         ["", "event", "status", "status 1", "status x true {}", "status 1 maybe {}", "new {}"]
     {

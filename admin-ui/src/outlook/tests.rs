@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn outages_come_first_and_nothing_is_said_twice() {
+fn outages_come_first_and_warnings_are_not_duplicated() {
     let expiring = Diagnostic::text_only("certificate shop expires in 3 days");
     let outage =
         Diagnostic { severity: Severity::Critical, ..Diagnostic::text_only("shop returns 503") };

@@ -17,7 +17,7 @@ fn server(drops: &[(&str, u64)], packets_in: u64) -> KernelVirtualServer {
 }
 
 #[test]
-fn what_nodes_count_is_added_up() {
+fn counters_are_summed_across_nodes() {
     let seen = [
         ("lb1".to_owned(), server(&[("denied", 5), ("no_port", 1), ("fragment", 0)], 7)),
         ("lb2".to_owned(), server(&[("no_port", 9), ("of_tomorrow", 2)], 8)),
@@ -29,7 +29,7 @@ fn what_nodes_count_is_added_up() {
 }
 
 #[test]
-fn each_reason_is_put_into_words() {
+fn every_drop_reason_has_an_explanation() {
     for reason in DropReason::ALL {
         assert!(meaning(reason.as_str()).len() > 20, "{}", reason.as_str());
     }
@@ -37,7 +37,7 @@ fn each_reason_is_put_into_words() {
 }
 
 #[test]
-fn a_packet_is_typed_as_people_write_addresses() {
+fn packet_addresses_accept_an_optional_port() {
     let ask = |source: &str, destination: &str| {
         let asked = AskedPacket { source: source.to_owned(), destination: destination.to_owned() };
         asked.question("dns")
@@ -55,7 +55,7 @@ fn a_packet_is_typed_as_people_write_addresses() {
 }
 
 #[test]
-fn who_gets_a_packet_comes_first() {
+fn verdict_names_the_member_first() {
     let packet = FiveTuple {
         transport: Transport::Tcp,
         source: "203.0.113.9:7".parse().unwrap(),

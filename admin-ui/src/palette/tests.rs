@@ -59,7 +59,7 @@ fn titles(typed: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_name_that_was_typed_comes_first_and_parts_of_names_after_it() {
+fn exact_matches_rank_above_partial_matches() {
     assert_eq!(titles("web"), ["web", "old-web", "cobweb"]);
     assert_eq!(titles("pool"), ["Pools", "New pool", "web", "cobweb", "old-web"]);
     assert_eq!(titles("pool old"), ["old-web"]);
@@ -67,7 +67,7 @@ fn the_name_that_was_typed_comes_first_and_parts_of_names_after_it() {
 }
 
 #[test]
-fn an_address_finds_what_is_there_and_says_why() {
+fn an_address_finds_its_resource_and_shows_the_matching_line() {
     let (found, count) = find(&all(), "10.0.0.7");
     assert_eq!((found[0].title.as_str(), found[0].note.as_str()), ("web", "front-1 10.0.0.7:80"));
     assert_eq!(count, 1);
@@ -77,7 +77,7 @@ fn an_address_finds_what_is_there_and_says_why() {
 }
 
 #[test]
-fn what_is_wrong_is_offered_first_then_what_was_seen_last() {
+fn suggestions_list_problems_before_recent_destinations() {
     let diagnostic = Diagnostic {
         message_key: None,
         code: "new".to_owned(),

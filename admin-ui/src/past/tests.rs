@@ -28,7 +28,7 @@ fn indexes(feed: &Feed) -> Vec<u64> {
 }
 
 #[test]
-fn a_change_is_found_by_who_made_it_what_it_changed_and_why() {
+fn a_change_is_found_by_actor_resource_and_comment() {
     let mut entry = change(141, "edit", &[(Kind::Pool, "web")]);
     entry.note = Some("Summer sale".to_owned());
     let line = Line::of_change(&entry);
@@ -39,7 +39,7 @@ fn a_change_is_found_by_who_made_it_what_it_changed_and_why() {
 }
 
 #[test]
-fn only_what_is_declared_has_a_way_back() {
+fn only_declarative_changes_can_be_rolled_back() {
     let has_way_back = |entry: &HistoryEntry| match Line::of_change(entry).what {
         What::Done { has_way_back, .. } => has_way_back,
         other => panic!("{other:?}"),
@@ -54,7 +54,7 @@ fn only_what_is_declared_has_a_way_back() {
 }
 
 #[test]
-fn news_is_put_before_what_was_read_without_a_gap() {
+fn refresh_prepends_new_lines_without_leaving_a_gap() {
     let mut feed = page([5, 4, 3], Some("3"));
     feed.renew(page([7, 6, 5], Some("5")));
     assert_eq!(indexes(&feed), [7, 6, 5, 4, 3]);
@@ -71,7 +71,7 @@ fn news_is_put_before_what_was_read_without_a_gap() {
 }
 
 #[test]
-fn refused_tries_of_one_index_are_told_apart() {
+fn denied_requests_with_the_same_index_get_distinct_keys() {
     let refused = |code: &str| AuditEntry {
         index: 9,
         refusal: Some(Refusal { code: code.to_owned(), count: 3, ..Refusal::default() }),
@@ -86,7 +86,7 @@ fn refused_tries_of_one_index_are_told_apart() {
 }
 
 #[test]
-fn what_several_nodes_saw_is_one_line() {
+fn matching_reports_from_several_nodes_are_merged() {
     let down = |at_ms: u64, node: &str| {
         json!({"at_ms": at_ms, "kind": "health", "node": node, "pool": "web", "member": "web-1",
                "health": "down", "reason": "connection refused"})
@@ -119,7 +119,7 @@ fn what_several_nodes_saw_is_one_line() {
 }
 
 #[test]
-fn what_would_be_lost_with_a_change_is_found() {
+fn later_changes_that_a_rollback_would_overwrite_are_found() {
     let web = [(Kind::Pool, "web")];
     let many = HistoryEntry { changed_count: 5_000, ..change(6, "edit", &[(Kind::Pool, "a")]) };
     let entries = [
@@ -135,7 +135,7 @@ fn what_would_be_lost_with_a_change_is_found() {
 }
 
 #[test]
-fn addresses_of_changes_are_read_as_they_are_written() {
+fn change_urls_round_trip() {
     for (text, about) in [
         ("141", Some(About::Change(141))),
         ("120..141", Some(About::Between(120, Some(141)))),
@@ -154,7 +154,7 @@ fn addresses_of_changes_are_read_as_they_are_written() {
 }
 
 #[test]
-fn every_deed_of_the_history_has_its_words() {
+fn every_history_action_has_a_description() {
     // An action without a description would fall back to its API name.
     for action in [
         "ask_for_certificate",
@@ -238,7 +238,7 @@ fn an_automatic_rollback_is_explained_by_the_console() {
 }
 
 #[test]
-fn moved_groups_are_told_in_chinese() {
+fn failovers_are_described_in_chinese() {
     assert_eq!(moves("vip from lb1 to lb2"), "vip（lb1 → lb2）");
     assert_eq!(
         moves("a to lb2, b from lb1 to lb2 and 3 more"),

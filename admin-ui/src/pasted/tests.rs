@@ -18,7 +18,7 @@ fn unix_sockets_need_no_port() {
 }
 
 #[test]
-fn servers_are_taken_as_people_write_them() {
+fn common_server_formats_are_parsed() {
     let plain = json!({ "address": "10.0.0.1", "port": 8080 });
     for text in [
         "10.0.0.1:8080",
@@ -46,7 +46,7 @@ fn servers_are_taken_as_people_write_them() {
 }
 
 #[test]
-fn names_of_hosts_are_told_from_names_of_members() {
+fn host_names_are_distinguished_from_member_names() {
     let host = json!({ "host": "app.example.com", "port": 80 });
     for text in ["app.example.com:80", "server web-1 app.example.com:80 check"] {
         assert_eq!(one(text, None), host, "{text:?}");
@@ -59,7 +59,7 @@ fn names_of_hosts_are_told_from_names_of_members() {
 }
 
 #[test]
-fn what_a_server_may_do_goes_with_it() {
+fn connection_limit_and_disabled_state_are_imported() {
     let text = "server a 10.0.0.1:80 maxconn 100 disabled\nserver b 10.0.0.2:80 maxconn 0";
     let pasted = Pasted::read(text, None);
     let first = json!({
@@ -73,7 +73,7 @@ fn what_a_server_may_do_goes_with_it() {
 }
 
 #[test]
-fn of_a_configuration_only_its_servers_are_read() {
+fn only_server_lines_of_a_configuration_are_parsed() {
     let text =
         "backend web\n  balance roundrobin\n  server a 10.0.0.1:80\n  server b 10.0.0.2:80\n";
     let pasted = Pasted::read(text, None);
@@ -81,7 +81,7 @@ fn of_a_configuration_only_its_servers_are_read() {
 }
 
 #[test]
-fn lines_that_cannot_be_taken_are_told() {
+fn invalid_lines_are_reported() {
     let text = "10.0.0.1\naddress,port,weight\n\n???\n10.0.0.2:80 backup\n10.0.0.3:99999";
     let pasted = Pasted::read(text, None);
     assert_eq!(pasted.count(), 0, "{pasted:?}");
@@ -106,7 +106,7 @@ fn only_new_servers_are_added() {
 }
 
 #[test]
-fn every_address_on_a_line_is_taken_or_reported() {
+fn every_address_on_a_line_is_imported_or_reported() {
     for text in [
         "10.0.0.1:80,10.0.0.2:80",
         "10.0.0.1:80 10.0.0.2:80",

@@ -5,7 +5,7 @@ const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
 #[test]
-fn scales_end_at_plain_numbers() {
+fn scales_end_at_round_numbers() {
     for (most, is_whole, ticks) in [
         (0.0, false, vec![0.0, 1.0]),
         (1.0, false, vec![0.0, 0.5, 1.0]),
@@ -21,7 +21,7 @@ fn scales_end_at_plain_numbers() {
 }
 
 #[test]
-fn times_leave_something_to_see_beside_a_peak() {
+fn duration_scale_keeps_small_values_readable_next_to_a_peak() {
     let narrow = Scale::of_times(2_100.0, 9_400.0);
     assert_eq!(narrow.ticks, [2_000.0, 5_000.0, 10_000.0]);
     let wide = Scale::of_times(900.0, 30_000_000.0);
@@ -36,7 +36,7 @@ fn times_leave_something_to_see_beside_a_peak() {
 }
 
 #[test]
-fn lines_are_broken_where_nothing_is_known() {
+fn lines_have_gaps_where_data_is_missing() {
     let scale = Scale::linear(100.0, false);
     let values = [Some(0.0), Some(100.0), None, Some(50.0), None];
     assert_eq!(line(&scale, &values, false), "M0 100.0H0.5L1.5 0.0H2M3 50.0H3.5H4");
@@ -47,14 +47,14 @@ fn lines_are_broken_where_nothing_is_known() {
 }
 
 #[test]
-fn what_is_still_to_come_is_no_gap() {
+fn pending_steps_are_not_gaps() {
     assert_eq!(gaps(&[false, false, true, false, true, false]), "M0 0H2V100H0ZM3 0H4V100H3Z");
     assert_eq!(gaps(&[true, false, false, false, false]), "M1 0H5V100H1Z");
     assert_eq!(gaps(&[]), "");
 }
 
 #[test]
-fn moments_are_plain_where_people_are() {
+fn time_ticks_are_round_in_local_time() {
     // 2026-12-01T00:00:00Z.
     let start = 1_796_083_200_000;
     let here = |_: u64| (HOUR + HOUR / 2).cast_signed();
@@ -67,7 +67,7 @@ fn moments_are_plain_where_people_are() {
 }
 
 #[test]
-fn midnight_is_midnight_on_both_sides_of_a_change_of_clocks() {
+fn midnight_ticks_follow_daylight_saving_time() {
     // Berlin, 2026-10-25T01:00:00Z: from 2 h ahead of UTC to 1 h.
     let change = 1_792_890_000_000;
     let berlin = |at_ms: u64| HOUR.cast_signed() * if at_ms < change { 2 } else { 1 };

@@ -38,7 +38,7 @@ fn declared(site: &Site, index: &Index) -> Declaration {
 }
 
 #[test]
-fn a_site_is_a_virtual_server_with_all_that_it_needs() {
+fn a_site_creates_a_virtual_server_pool_and_monitor() {
     let index = index(&[]);
     assert!(site().missing(&index).is_empty());
     let made = declared(&site(), &index);
@@ -51,7 +51,7 @@ fn a_site_is_a_virtual_server_with_all_that_it_needs() {
 }
 
 #[test]
-fn what_is_there_is_used_and_never_replaced() {
+fn existing_resources_are_reused_and_never_replaced() {
     let pool = Some("web".to_owned());
     let made = declared(&Site { pool, ..site() }, &index(&[(Kind::Pool, "web")]));
     assert_eq!(made.virtual_servers[0].spec.pool, "web");
@@ -64,7 +64,7 @@ fn what_is_there_is_used_and_never_replaced() {
 }
 
 #[test]
-fn with_tls_there_is_a_certificate_and_clients_are_led_to_it() {
+fn https_site_gets_a_certificate_and_an_http_redirect() {
     let port = "443".to_owned();
     let secure = Site { protocol: Protocol::Https, port, is_redirected: true, ..site() };
     let index = index(&[]);
@@ -78,7 +78,7 @@ fn with_tls_there_is_a_certificate_and_clients_are_led_to_it() {
 }
 
 #[test]
-fn what_is_missing_is_told_part_by_part() {
+fn invalid_input_is_reported_by_form_section() {
     let there = index(&[(Kind::VirtualServer, "shop")]);
     assert_eq!(site().missing(&there), [Part::Name]);
     let (address, port) = ("shop.example.com".to_owned(), "http".to_owned());
@@ -89,7 +89,7 @@ fn what_is_missing_is_told_part_by_part() {
 }
 
 #[test]
-fn faults_of_the_declaration_stand_where_they_can_be_mended() {
+fn api_errors_map_to_their_form_section() {
     for (pointer, part) in [
         ("/virtual_servers/0/name", Part::Name),
         ("/pools/0/name", Part::Name),
@@ -113,7 +113,7 @@ fn faults_of_the_declaration_stand_where_they_can_be_mended() {
 }
 
 #[test]
-fn clients_are_led_to_a_site_where_nobody_else_has_their_port() {
+fn http_redirect_requires_a_free_port_80() {
     let server = Resource {
         name: "old".to_owned(),
         labels: Default::default(),

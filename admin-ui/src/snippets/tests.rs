@@ -6,7 +6,7 @@ fn pool() -> Value {
 }
 
 #[test]
-fn a_declaration_holds_what_was_declared_and_no_more() {
+fn snippets_omit_server_set_fields_and_member_states() {
     let expected = "description: \"it's\"\nkind: pool\nname: web\nspec:\n  members:\n    - address: \"10.0.0.1\"\n      port: 80\n";
     assert_eq!(text(Form::Yaml, Kind::Pool, &pool(), ""), expected);
     let applied = text(Form::Ballastctl, Kind::Pool, &pool(), "");
@@ -16,14 +16,14 @@ fn a_declaration_holds_what_was_declared_and_no_more() {
 }
 
 #[test]
-fn a_call_survives_the_shell() {
+fn curl_command_is_shell_quoted() {
     let call = text(Form::Curl, Kind::Pool, &pool(), "https://lb1:7443");
     assert!(call.contains(" https://lb1:7443/api/v1/pools/web "), "{call}");
     assert!(call.contains(r"it'\''s"), "{call}");
 }
 
 #[test]
-fn a_task_names_the_module_of_the_kind() {
+fn ansible_task_uses_the_module_for_the_kind() {
     let server = json!({ "name": "shop", "spec": { "pool": "web" } });
     let task = text(Form::Ansible, Kind::VirtualServer, &server, "");
     let expected = "- name: \"virtual server shop\"\n  ballast.lb.virtual_server:\n    name: shop\n    spec:\n      pool: web\n";

@@ -34,7 +34,7 @@ fn told(troubles: &[Trouble]) -> Vec<(String, Vec<&str>, usize)> {
 }
 
 #[test]
-fn a_dead_pool_is_one_trouble_with_all_whom_it_keeps_from_serving() {
+fn a_down_pool_is_one_group_with_all_affected_virtual_servers() {
     let troubles = troubles(vec![
         ClusterProblem::NoLeader {}.into(),
         member_down("spare", "s1"),
@@ -57,7 +57,7 @@ fn a_dead_pool_is_one_trouble_with_all_whom_it_keeps_from_serving() {
 }
 
 #[test]
-fn a_virtual_server_with_a_fault_of_its_own_is_named_for_it() {
+fn a_listener_error_is_grouped_under_its_virtual_server() {
     let port = ServingProblem::NotListening {
         virtual_server: "mail".to_owned(),
         node: "lb1".to_owned(),

@@ -5,7 +5,7 @@ use super::{Entry, Manner};
 const WHOLE: Manner = Manner::Number { is_whole: true };
 
 #[test]
-fn what_is_no_value_stays_as_it_was_typed() {
+fn unparsable_input_is_kept_as_a_string() {
     assert_eq!(WHOLE.read(" 80 "), Some(json!(80)));
     assert_eq!(WHOLE.read("80a"), Some(json!("80a")));
     assert_eq!(WHOLE.read("1.5"), Some(json!("1.5")));
@@ -18,7 +18,7 @@ fn what_is_no_value_stays_as_it_was_typed() {
 }
 
 #[test]
-fn lists_are_taken_as_people_paste_them() {
+fn lists_accept_common_separators() {
     let ports = Manner::Lines(Entry::Number);
     assert_eq!(ports.read("80, 443\n8080 x"), Some(json!([80, 443, 8080, "x"])));
     let texts = Manner::Lines(Entry::Text);
@@ -30,7 +30,7 @@ fn lists_are_taken_as_people_paste_them() {
 }
 
 #[test]
-fn what_is_written_reads_as_the_same() {
+fn values_round_trip_through_text() {
     let cases = [
         (WHOLE, json!(-5)),
         (Manner::Lines(Entry::Address), json!(["192.0.2.1", "::1"])),

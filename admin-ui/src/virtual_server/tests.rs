@@ -50,7 +50,7 @@ fn branches_keep_the_order_of_the_rules() {
 }
 
 #[test]
-fn a_pool_that_no_request_gets_to_is_told_as_one() {
+fn an_unreachable_pool_is_marked_as_unreachable() {
     let server = json!({ "spec": { "pool": "web" } });
     let rule = |name: &str, pool: &str| json!({ "name": name, "action": { "pool": pool } });
     let policy =
@@ -89,7 +89,7 @@ fn a_token_check_behind_a_broader_rule_is_marked_as_unreachable() {
 }
 
 #[test]
-fn of_thousands_of_rules_the_first_are_told() {
+fn only_the_first_of_thousands_of_rules_are_listed() {
     let rule = |i: usize| json!({ "name": i.to_string(), "when": {}, "action": { "pool": "web" } });
     let policy = json!({ "spec": { "rules": (0..5_000).map(rule).collect::<Vec<_>>() } });
     let found = branches(&json!({ "spec": { "pool": "web" } }), &[policy]);
@@ -98,7 +98,7 @@ fn of_thousands_of_rules_the_first_are_told() {
 }
 
 #[test]
-fn problems_of_all_that_it_needs_are_told() {
+fn problems_of_dependencies_are_included() {
     let uses = |kind: &str, name: &str, uses: &[(&str, &str)]| {
         let uses: Vec<_> = uses.iter().map(|(k, n)| json!({ "kind": k, "name": n })).collect();
         json!({ "kind": kind, "name": name, "revision": 1, "updated_at_ms": 0, "uses": uses })
@@ -143,7 +143,7 @@ fn point(at_ms: u64, good: u64, bad: u64) -> MeasuredPoint {
 }
 
 #[test]
-fn what_happened_before_it_went_wrong_is_told() {
+fn events_shortly_before_errors_began_are_possible_causes() {
     let mark = |at_ms, index| {
         let body = MarkBody::Config { index, actor: "ada".to_owned(), note: None, changed: vec![] };
         Mark { at_ms, diagnostic: None, body }
@@ -172,7 +172,7 @@ fn what_happened_before_it_went_wrong_is_told() {
 }
 
 #[test]
-fn shares_are_never_rounded_to_all_or_nothing() {
+fn percentages_are_never_rounded_to_0_or_100() {
     for (part, whole, expected) in [
         (0, 0, "0 %"),
         (0, 7, "0 %"),
@@ -187,7 +187,7 @@ fn shares_are_never_rounded_to_all_or_nothing() {
 }
 
 #[test]
-fn requests_are_typed_as_browsers_have_them() {
+fn test_requests_accept_urls_and_repeated_headers() {
     let asked = Asked {
         address: " https://shop.example:8443/a b?q=ä#top ".to_owned(),
         headers: "X-User: ada\n\nAccept: text/html\naccept: */*\nCookie: a=1\nCookie: b=2"
@@ -225,7 +225,7 @@ fn requests_are_typed_as_browsers_have_them() {
 }
 
 #[test]
-fn what_becomes_of_a_request_is_a_sentence() {
+fn request_outcome_is_described_in_a_sentence() {
     let report = |fields: Value| {
         let mut all = serde_json::to_value(ExplainReport::default()).unwrap();
         all.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -251,7 +251,7 @@ fn log(records: impl IntoIterator<Item = Value>) -> Log {
 }
 
 #[test]
-fn failures_tell_what_they_have_in_common() {
+fn common_attributes_of_failures_are_reported() {
     let failed = |i: usize| json!({ "uri": format!("/{i}?q"), "status": 502, "member": "web-2", "client": "[::ffff:192.0.2.9]:5" });
     let well = |_| json!({ "uri": "/", "status": 200, "member": "web-1", "client": "192.0.2.1:5" });
     let log = log((0..6).map(failed).chain((0..20).map(well)));
@@ -282,7 +282,7 @@ fn the_last_requests_are_kept_and_the_rest_is_counted() {
 }
 
 #[test]
-fn a_filter_says_what_is_wrong_with_it() {
+fn invalid_filter_fields_are_reported() {
     let typed = |pairs: &[(By, &str)]| -> Typed {
         pairs.iter().map(|(by, text)| (*by, (*text).to_owned())).collect()
     };
